@@ -88,6 +88,8 @@ class Found:
 class Chaos:
     """One run."""
 
+    count_open = OPEN  # A single statement cannot miss a job that moves between tables.
+
     def __init__(self, plan: Plan, start: Callable[..., RunWorker], server: Server, folder: Path) -> None:
         self.plan = plan
         self.server = server
@@ -199,7 +201,7 @@ class Chaos:
             )
 
     def _open(self) -> int:
-        return int(patiently(OPEN)[0][0]) + self.streams.open()
+        return int(patiently(self.count_open)[0][0]) + self.streams.open()
 
     def settle(self) -> int:
         """Wait until no work is left. Return the amount that is left if progress stops or the time runs out."""

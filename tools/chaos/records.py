@@ -231,7 +231,11 @@ def read(execute: Execute, undone: Iterable[int] = ()) -> Records:
         endings=dict(endings),
         effects=Counter(id for (id,) in execute("SELECT id FROM chaos_effects")),
         left=[f"#{id} is {where}: {what}" for where, text in LEFT.items() for id, what in execute(text)],
-        held=[f"#{id} holds the {what} {key}" for what, text in HELD.items() for id, key in execute(text)],
+        held=[
+            f"#{id} holds the {what} {key}; its endings: {endings.get(id, [])}"
+            for what, text in HELD.items()
+            for id, key in execute(text)
+        ],
         over_the_limit=seen.over_the_limit(),
         two_holders=seen.together(),
         batches=batches.wrong_at_the_end(execute, dict(members), gathered),

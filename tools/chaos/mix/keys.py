@@ -22,9 +22,8 @@ SECONDS_BETWEEN_ACTIONS: Final = 0.3
 # Once no healthy job follows, a rejected job looks like an outage. That takes this long, and would prolong the run.
 LAST_SECONDS_WITHOUT_REJECTED: Final = 15.0
 GUARDED: Final = Variant("sync", "", "", "", "breaker")
-OLD_HALTS: Final = """
-    SELECT id FROM pgbus_dead_letters WHERE strpos(task, '__halt__') > 0 AND died_at < now() - interval '2 seconds'
-"""
+HALTS: Final = "SELECT id FROM pgbus_dead_letters WHERE strpos(task, '__halt__') > 0"
+OLD_HALTS: Final = f"{HALTS} AND died_at < now() - interval '2 seconds'"
 OVERRIDDEN: Final = """
     SELECT key FROM (SELECT DISTINCT ON (key) key, value FROM chaos_overrides ORDER BY key, at DESC) AS latest
     WHERE value IS NOT NULL
@@ -111,6 +110,11 @@ def end_old_halts() -> None:
     for (id,) in execute(OLD_HALTS):
         if id % 2 or not act_on_dead_letter(id, "retry"):
             act_on_dead_letter(id, "cancel")
+
+
+def cause_halt() -> None:
+    """Enqueue a job that becomes a dead letter and halts its key."""
+    _send(Variant("sync", "", "halt", ""), "give_up")
 
 
 def cause_each_situation() -> None:

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from tests.processes.harness import execute
 from tools.chaos import batches, records
-from tools.chaos.chaos import Chaos, Found
+from tools.chaos.chaos import OPEN, Chaos, Found
 from tools.chaos.mix import checks, key_checks, keys, plans
 from tools.chaos.mix.producer import Producer
 from tools.chaos.samples import Sampler
@@ -54,6 +54,9 @@ BREAKERS: Final = """
 class Mix(Chaos):
     """One run of the mix scenario."""
 
+    # A dead letter that halts its key is open, because it keeps its slot until `end_old_halts` redrives or discards it.
+    count_open = f"SELECT ({OPEN}) + (SELECT count(*) FROM ({keys.HALTS}) AS halt)"
+
     def run(self) -> Found:
         execute(plans.CREATE)
         return super().run()
@@ -68,6 +71,10 @@ class Mix(Chaos):
 
     def settle(self) -> int:
         keys.restore()
+        if left := super().settle():
+            return left
+        # A halt with no job behind it must free its slot too. The producers rarely end a run with one.
+        keys.cause_halt()
         return super().settle()
 
     def _open(self) -> int:
