@@ -293,7 +293,8 @@ def _engine(alias: str) -> Iterator[CheckMessage]:
     if connections[alias].vendor != "postgresql":
         yield Error(
             f"pgbus needs PostgreSQL, but its database alias {alias!r} uses {connections[alias].vendor}.",
-            hint="Set PGBUS['DATABASE'] to a PostgreSQL alias, and list PgbusRouter in DATABASE_ROUTERS. To develop "
+            hint="Set DATABASES['default'] to a PostgreSQL database. To keep pgbus in a separate one, set "
+            "PGBUS['DATABASE'] to a PostgreSQL alias, and list PgbusRouter in DATABASE_ROUTERS. To develop "
             "without PostgreSQL, use Django's ImmediateBackend in TASKS.",
             id="pgbus.E002",
         )

@@ -44,10 +44,9 @@ PAGE_OF = {name: slug for slug, page in PAGES.items() for name in page.names}
 
 def index() -> str:
     """Return the page that lists all names."""
-    rows = [
-        f"| [{page.title}]({slug}.md) | {', '.join(f'[{_label(name)}]({_url(name)})' for name in page.names)} |"
-        for slug, page in PAGES.items()
-    ]
+    names = {slug: ", ".join(f"[{_label(name)}]({_url(name)})" for name in page.names) for slug, page in PAGES.items()}
+    names["celery"] = names["celery"] or "None; your code keeps using Celery's API."
+    rows = [f"| [{page.title}]({slug}.md) | {names[slug]} |" for slug, page in PAGES.items()]
     table = "\n".join(["| Page | Names |", "| --- | --- |", *rows])
     toctree = "\n".join(["```{toctree}", ":hidden:", "", *PAGES, "```"])
     return f"# Python API\n\n{inspect.cleandoc(INDEX)}\n\n{table}\n\n{toctree}"

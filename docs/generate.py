@@ -476,7 +476,7 @@ COLUMNS = {
     },
     "pgbus_semaphores": {
         "name": "The original key, if `key` is a hash.",
-        "capacity": "The concurrency limit.",
+        "capacity": "The declared concurrency limit. An override takes precedence.",
     },
     "pgbus_semaphore_slots": {
         "message_id": "The job that holds the slot.",

@@ -191,8 +191,8 @@ def remote(task: AnyTask | str, *, to: str, key: ShardKey | None = None) -> Remo
     - `task`: a task, or the dotted path of one that only the receiver has. A path is never imported here, so its
       arguments are not checked against the function, and all of them are treated as sensitive.
     - `key`: a string, integer or UUID, or a function of the task's arguments that returns one. Jobs with the same key
-      reach the same database. The default is the key of the task's concurrency limit, uniqueness, rate limit or debounce.
-      With several databases, `key` is required if those keys differ or if `task` is a path.
+      reach the same database. The default is the key of the task's concurrency limit, uniqueness, rate limit, debounce
+      or circuit breaker. With several databases, `key` is required if those keys differ or if `task` is a path.
 
     Raises InvalidTask or InvalidKey.
     """

@@ -52,6 +52,8 @@ def job_response(
 
     `job_id` is a job's id or result, a Celery id or result, a `ChainResult` or a `Batch`. Each update is JSON, or else the
     rendered `template`, to which `context` adds variables. Only a template can show the return value and the errors.
+
+    This function checks no permission, so your view must decide who may follow the job.
     """
     last_id = request.headers.get("Last-Event-ID", "")
     client = JobClient(request, _subject(job_id), template and loader.get_template(template), context or {}, last_id)

@@ -34,7 +34,8 @@ SECTION_SECONDS: Final = Metric(
 )
 LEFT_OUT: Final = Metric(
     "pgbus_series_left_out",
-    "Queues, streams, consumer groups or tasks omitted because a section reports at most 500. This is a lower bound.",
+    "Queues, streams, consumer groups or tasks omitted because a section reports at most 500 of them, "
+    "or 50 streams and 20 groups of each. This is a lower bound.",
     ("section",),
 )
 LOWER_BOUNDS: Final = Metric(

@@ -33,7 +33,7 @@ class JobInfo:
     """
     A running job, as `current_job()` returns it and middleware receives it.
 
-    id: the job's id, as an integer.
+    id: the job's id, as an integer. `TaskResult.id` is the same number as a string.
     kind: "task" or "handler".
     path: the dotted path of the job's function.
     queue: the name of the job's queue.

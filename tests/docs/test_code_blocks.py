@@ -34,6 +34,7 @@ def module(request: pytest.FixtureRequest) -> Iterator[ModuleType]:
     handlers.clear()
     made = ModuleType("docs_" + request.param.removesuffix(".md").replace("/", "_").replace("-", "_"))
     made.__file__ = f"docs/{request.param}"
+    vars(made)["urlpatterns"] = []  # Examples extend the list that a new project already has.
     sys.modules[made.__name__] = made
     with empty_registries(), no_schedules_in_code():
         yield made

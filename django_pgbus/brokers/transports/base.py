@@ -116,7 +116,7 @@ class Transport(ABC):
     @abstractmethod
     def send(self, messages: Sequence[Outgoing]) -> list[SendResult]:
         """
-        Send the messages in order, and return one result for each once the broker has stored it.
+        Send the messages in order, and return one result for each once it has been stored or rejected.
 
         A subject that no stream takes raises `BrokerUnavailable`. Some messages may have been stored before that error.
         """

@@ -6,8 +6,8 @@ that could drift. A job holds its slot from the time it is admitted to its queue
 backoff. While the job runs, the slot also has a lease.
 
 A job without a slot is parked: the complete job is stored in `pgbus_blocked_executions`. When a slot is free, the parked
-job with the highest priority (the oldest, among equals) is promoted, which moves it to its queue. Parked jobs never
-expire. They stay until they are promoted or an operator discards them.
+job with the highest priority (the oldest, among equals) is promoted, which moves it to its queue. A job stays parked
+until it is promoted, cancelled or discarded, or until its `expires` deadline passes.
 
 With `on_conflict="block"`, enqueuing never waits for a lock. The job is parked in the caller's transaction, and the
 caller checks for a free slot after the commit. Every transaction that locked a semaphore (the row that represents a
