@@ -21,11 +21,10 @@ from django_pgbus.jobs.constraints import NO_CONSTRAINTS, B, Bound, Constraints
 from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.releases import known
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import default_keys
+from django_pgbus.tasks import default_keys, tenant_keys
 from django_pgbus.tasks.compat import AnyTask, InvalidTask
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import Masked, scrubbed, secrets_of
-from django_pgbus.tasks.middleware import current_tenant
 from django_pgbus.tasks.scrubbing import masked_key
 
 Key = Callable[..., str]
@@ -121,9 +120,9 @@ class Rule:
         return key
 
     def scoped_key_of(self, task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
-        """Return the key of a call, prefixed with the selected tenant if each tenant has its own keys."""
+        """Return the key of a call, prefixed with its tenant if each tenant has its own keys."""
         key = default_keys.of(task) if self.key is None else self.key_of(task, args, kwargs)
-        return f"{tenant}:{key}" if self.is_per_tenant and (tenant := current_tenant()) else key
+        return tenant_keys.prefixed(key) if self.is_per_tenant else key
 
 
 def count_problem(name: str, value: object, most: int) -> str | None:

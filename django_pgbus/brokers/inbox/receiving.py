@@ -40,7 +40,7 @@ from django_pgbus.postgres.retrying import is_server_trouble
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.postgres.values import texts
 from django_pgbus.streams import appending
-from django_pgbus.tasks import default_keys
+from django_pgbus.tasks import default_keys, tenant_keys
 
 BATCH_SIZE: Final = 500
 # How long a transaction waits for a key or an id that another transaction holds. The halves of a failed transaction wait
@@ -203,7 +203,8 @@ def _new_jobs(verdicts: Iterable[JobToEnqueue]) -> list[NewJob]:
         run = list(alike)
         task, document = run[0].task, run[0].document
         default_keys.prepare(task)
-        jobs += create.new_jobs(task.get_backend(), task, [one.payload for one in run], document)
+        with tenant_keys.of_job(document.around(run[0].payload.text)):
+            jobs += create.new_jobs(task.get_backend(), task, [one.payload for one in run], document)
     return jobs
 
 

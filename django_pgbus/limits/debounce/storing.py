@@ -12,7 +12,7 @@ from django_pgbus.limits.debounce.policy import Debounce, as_timedelta
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
-from django_pgbus.tasks import default_keys
+from django_pgbus.tasks import default_keys, tenant_keys
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.rules import merging_rule
 
@@ -33,7 +33,7 @@ def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
         raise InvalidTask(
             f"{first.task} is debounced, so its due time comes from debounce(wait=...). Remove run_after."
         )
-    keys = [_stored_key(rule, call) for call in calls]
+    keys = [_stored_key(rule, job.call, job.payload) for job in jobs if job.call]
     last, wait = dict(zip(keys, jobs, strict=True)), as_timedelta(rule.wait)
     rows = sql.DEBOUNCE.rows(
         keys=texts(list(last)),
@@ -55,12 +55,13 @@ def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
     return outcomes
 
 
-def _stored_key(rule: Debounce, call: Call) -> str:
+def _stored_key(rule: Debounce, call: Call, payload: str) -> str:
     """
     Return the hash of the task's first path and a call's key.
 
     With the path, one task cannot replace the job of another. With the hash, a key may have any length and contain
     sensitive arguments.
     """
-    key = rule.scoped_key_of(call.task, call.arguments.args, call.arguments.kwargs)
+    with tenant_keys.of_job(payload):  # An inbox stores the calls of several tenants together.
+        key = rule.scoped_key_of(call.task, call.arguments.args, call.arguments.kwargs)
     return hashlib.sha256(f"{default_keys.of(call.task)}\x00{key}".encode()).hexdigest()

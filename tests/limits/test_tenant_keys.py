@@ -1,0 +1,61 @@
+"""A key that identifies duplicates belongs to the tenant that its job runs in."""
+
+from __future__ import annotations
+
+import pytest
+
+from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
+from django_pgbus.brokers.inbox import receiving
+from django_pgbus.exceptions import JobNotUnique
+from django_pgbus.models import Delayed
+from django_pgbus.tasks.middleware import TenantAware
+from tests.brokers import inbox_tasks as tasks
+
+pytestmark = pytest.mark.django_db
+
+TENANTS = ["acme", "globex", None]
+
+
+class Tenant(TenantAware):
+    name = "tenant"
+    selected = None
+
+    def capture(self):
+        return self.selected
+
+
+@pytest.fixture(autouse=True)
+def select(settings, monkeypatch):
+    settings.PGBUS = {**tasks.inbox_settings({"TRANSPORT": MEMORY_TRANSPORT}), "MIDDLEWARE": [f"{__name__}.Tenant"]}
+    return lambda name: monkeypatch.setattr(Tenant, "selected", name)
+
+
+def receive_twice_per_tenant(task, *args):
+    bodies = [tasks.job(task, *args, context={"tenant": name}) for name in TENANTS * 2]
+    messages = [tasks.message(str(id), body) for id, body in enumerate(bodies)]
+    return receiving.store(get_config().inboxes["default"], messages).totals
+
+
+@pytest.mark.parametrize("receiver", [None, "acme"])
+def test_a_remote_job_holds_the_uniqueness_key_of_its_tenant(select, receiver):
+    select(receiver)
+    assert receive_twice_per_tenant(tasks.unique, {"id": 1}) == {"accepted": 3, "rejected": 3}
+    for name in TENANTS:
+        select(name)
+        with pytest.raises(JobNotUnique):
+            tasks.unique.enqueue({"id": 1})
+    select("initech")
+    tasks.unique.enqueue({"id": 1})
+
+
+def test_a_remote_job_is_debounced_within_its_tenant(select):
+    receive_twice_per_tenant(tasks.debounced, "a", 1)
+    received = {str(id) for id in Delayed.objects.values_list("id", flat=True)}
+    for name in TENANTS:
+        select(name)
+        received.remove(tasks.debounced.enqueue("a", 2).id)
+    assert not received
+
+
+def test_remote_jobs_of_all_tenants_share_a_concurrency_limit():
+    assert receive_twice_per_tenant(tasks.limited, "a") == {"accepted": 2, "rejected": 4}
