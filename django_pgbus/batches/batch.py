@@ -35,7 +35,7 @@ from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.queues.message import current_job
 from django_pgbus.queues.stats import percent_done
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import middleware, results, rules
+from django_pgbus.tasks import middleware, results, rules, tenant_keys
 from django_pgbus.tasks.calls import call_error
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, InvalidTask, Task, TaskResult
 from django_pgbus.tasks.lookup import checked_path
@@ -145,6 +145,7 @@ class Batch:
             callbacks={event: checked_callback(event, task) for event, task in given if task is not None},
             key=key,
         )
+        self._given_key = key
         self._key = None if key is None else stored(key)
         self._on_conflict = on_conflict
         self._committed = False
@@ -215,7 +216,10 @@ class Batch:
         self._leave(block, error)
 
     def _capture_context(self) -> None:
-        """Capture the middleware context that the callbacks will run in."""
+        """Capture the middleware context that the callbacks will run in, and the tenant that a new batch's key is for."""
+        if self._new is not None and self._given_key is not None and self.id is None:
+            key = tenant_keys.prefixed(self._given_key)
+            self._new, self._key = replace(self._new, key=key), stored(key)
         if self._new is not None and self._new.callbacks:
             self._new = replace(self._new, context=middleware.capture())
 

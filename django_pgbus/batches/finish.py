@@ -50,7 +50,7 @@ class Callback:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NewBatch:
-    """A batch to be stored. `properties` is JSON, and `key` is the uniqueness key as the caller gave it."""
+    """A batch to be stored. `properties` is JSON, and `key` is the uniqueness key before it is hashed."""
 
     description: str = ""
     properties: str = "{}"

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import pytest
+from asgiref.sync import async_to_sync
 
+from django_pgbus import Batch
 from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
 from django_pgbus.brokers.inbox import receiving
-from django_pgbus.exceptions import JobNotUnique
+from django_pgbus.exceptions import BatchError, JobNotUnique
 from django_pgbus.models import Delayed
 from django_pgbus.tasks.middleware import TenantAware
 from tests.brokers import inbox_tasks as tasks
@@ -59,3 +61,30 @@ def test_a_remote_job_is_debounced_within_its_tenant(select):
 
 def test_remote_jobs_of_all_tenants_share_a_concurrency_limit():
     assert receive_twice_per_tenant(tasks.limited, "a") == {"accepted": 2, "rejected": 4}
+
+
+def fill(batch):
+    with batch:
+        tasks.ship.enqueue()
+
+
+async def afill(batch):
+    async with batch:
+        await tasks.ship.aenqueue()
+
+
+@pytest.mark.parametrize("store", [fill, async_to_sync(afill)], ids=["sync", "async"])
+def test_a_batch_holds_the_key_of_its_tenant(select, store):
+    for name in TENANTS:
+        select(name)
+        store(Batch(key="import"))
+        with pytest.raises(JobNotUnique):
+            store(Batch(key="import"))
+
+
+def test_a_member_cannot_use_the_key_of_its_batch_in_a_tenant(select):
+    select("acme")
+    fill(batch := Batch(key="inbox-1"))
+    for reopened in batch, Batch.get(batch.id):
+        with reopened, pytest.raises(BatchError):
+            tasks.unique.enqueue({"id": 1})
