@@ -12,7 +12,8 @@ from django_pgbus import enqueue_many, limits_concurrency, set_concurrency_limit
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests.queueing import COMMITTED, state
 from tests.running import a_worker
-from tests.sessions import execute, until
+from tests.sessions import TIMEOUT_SECONDS, execute, until
+from tests.waiting import poll
 
 pytestmark = COMMITTED
 
@@ -50,7 +51,7 @@ def first_starts(count, seconds, **tasks):
         for tenant, function in tasks.items():
             enqueue_many(function, [([tenant, seconds], {})] * count)
     with a_worker(threads=4):
-        until(lambda: len(STARTS) >= count)
+        poll(lambda: len(STARTS) >= count, seconds=TIMEOUT_SECONDS, pause=0.005, progress=lambda: len(STARTS))
     return STARTS[:count]
 
 
