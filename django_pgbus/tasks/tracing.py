@@ -29,7 +29,8 @@ class Sending:
     """
     An enqueue or publish, as a `sends` hook sees it. All `count` jobs or events get the same `headers`.
 
-    `operation` is "send" for tasks, "publish" for events, or "create" for a callback that a batch will enqueue later.
+    `operation` is "send" for tasks, "publish" for events, or "create" for a job that pgbus enqueues later: a batch's
+    callback, a chain's next link or a restarted workflow.
     """
 
     operation: str
