@@ -37,7 +37,7 @@ FUNCTIONS: Final = (
     "pgbus_archive_success",
     *(
         f"pgbus_{name}{suffix}"
-        for name in ("create_log", "attach_partition", "detach_partition", "drop_partition")
+        for name in ("create_log", "attach_partition", "detach_partition", "drop_partition", "append")
         for suffix in ("", "_in")
     ),
 )

@@ -439,7 +439,7 @@ ENABLED_TRIGGERS = Statement(
 
 FUNCTION_EXISTS = Statement(
     sql="""
-    SELECT to_regproc(%(name)s::text) IS NOT NULL AS is_there
+    SELECT EXISTS (SELECT FROM pg_proc WHERE proname = %(name)s::name AND pg_function_is_visible(oid)) AS is_there
     """
 )
 APPLIED = Statement(
