@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, urlencode
@@ -28,13 +29,18 @@ from django_pgbus.admin.workers import worker_row
 from django_pgbus.conf import get_settings
 from django_pgbus.insights import stats as insights
 from django_pgbus.insights.stats import Point, Window
-from django_pgbus.limits.concurrency.stats import Parked
+from django_pgbus.limits.concurrency.stats import Parked, parked
+from django_pgbus.limits.stats import StoppedCounts, stopped_params
+from django_pgbus.postgres.shared_reads import already_read, read_once, shared_reads
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues import stats
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import health
+from django_pgbus.reporting.awaited_code import AwaitedCode, awaited_code
+from django_pgbus.reporting.breakers import OpenBreakers, open_breakers
 from django_pgbus.reporting.health import OpenTransaction, Part
 from django_pgbus.reporting.queues import QueueView, queue_views
+from django_pgbus.reporting.sql import STOPPED_AND_BREAKERS
 from django_pgbus.streams import stats as stream_stats
 from django_pgbus.streams.stats import StreamState
 from django_pgbus.worker.stats import Health, WorkerStats
@@ -51,8 +57,27 @@ STATEMENT_TIMEOUT_MS: Final = 2_000
 logger = logging.getLogger("django_pgbus")
 
 
+def _stopped_row() -> Any:
+    return STOPPED_AND_BREAKERS.row(**stopped_params())
+
+
+def _awaited_code() -> list[AwaitedCode]:
+    kinds = already_read(parked)
+    return awaited_code() if kinds is None or kinds["feature"].number else []
+
+
+def _open_breakers() -> OpenBreakers:
+    row = already_read(_stopped_row)
+    return open_breakers() if row is None or row.has_open_breaker else OpenBreakers([], Count(0))
+
+
 PARTS: Final[dict[str, Part]] = {
     **health.PARTS,
+    # The page refreshes often, so "code" and "breakers" run no query if the preceding part shows that they are empty.
+    "parked": replace(health.PARTS["parked"], ask=partial(read_once, parked)),
+    "code": replace(health.PARTS["code"], ask=_awaited_code),
+    "stopped": replace(health.PARTS["stopped"], ask=lambda: StoppedCounts.from_row(read_once(_stopped_row))),
+    "breakers": replace(health.PARTS["breakers"], ask=_open_breakers),
     "delays": Part(_("retrying jobs"), stats.delays, ("delayed",)),
     "streams": Part(_("streams"), partial(stream_stats.overview, MAX_STREAMS + 1), ("streamlog",)),
     "series": Part(_("runs in the last hour"), partial(insights.series, Window.HOUR), ("runcount",)),
@@ -72,7 +97,8 @@ def overview(app_list: Sequence[dict[str, Any]], user: Any) -> dict[str, Any]:
     names = [name for name, part in PARTS.items() if any(page in pages for page in part.pages)]
     if not names:
         return {}
-    found, unread = _read(names)
+    with shared_reads():
+        found, unread = _read(names)
     return {
         "now": formatting.clock(timezone.now()),
         "pages": pages,

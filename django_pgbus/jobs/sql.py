@@ -93,15 +93,19 @@ PROMOTE = Statement(
     locks=("blocked_executions",),
 )
 
-# List the distinct keys that due jobs wait for, using a loose index scan. The collation and the condition on the length
-# select the index `pgbus_blocked_awaited`.
-AWAITED_KEYS = Statement(
-    sql="""
+
+def awaited_keys(waits_for: str) -> str:
+    """
+    Return a query for the distinct keys that due jobs wait for. `waits_for` is an expression for the kind of wait.
+
+    It uses a loose index scan. The collation and the condition on the length select the index `pgbus_blocked_awaited`.
+    """
+    return f"""
     WITH RECURSIVE waited AS (
         (
             SELECT blocked.key, 1 AS nth
             FROM pgbus_blocked_executions AS blocked
-            WHERE blocked.waits_for = %(waits_for)s::text
+            WHERE blocked.waits_for = {waits_for}
               AND blocked.key COLLATE "C" > %(after)s::text
               AND blocked.due_at IS NULL
               AND length(blocked.key) > 0
@@ -114,7 +118,7 @@ AWAITED_KEYS = Statement(
         CROSS JOIN LATERAL (
             SELECT blocked.key
             FROM pgbus_blocked_executions AS blocked
-            WHERE blocked.waits_for = %(waits_for)s::text
+            WHERE blocked.waits_for = {waits_for}
               AND blocked.key COLLATE "C" > waited.key
               AND blocked.due_at IS NULL
               AND length(blocked.key) > 0
@@ -128,7 +132,9 @@ AWAITED_KEYS = Statement(
     ORDER BY waited.key COLLATE "C"
     LIMIT %(limit)s::int
     """
-)
+
+
+AWAITED_KEYS = Statement(sql=awaited_keys("%(waits_for)s::text"))
 
 # Mark waiting jobs as due once their scheduled time has passed, so that they can get a slot or a uniqueness key. Their
 # waiting time is measured from the scheduled time. Only the returned rows are locked.

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus.limits.concurrency import stats
-from django_pgbus.limits.stats import stopped_counts
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.plugins.families import Metric, Readings, Section
 
@@ -74,8 +73,9 @@ OF_STOPPED: Final = (
 
 def read_concurrency(readings: Readings) -> None:
     """Read the slot and waiting-job totals over all concurrency keys, as shown on the Locks page of the admin."""
-    readings.set_each(OF_TOTALS, stats.totals())
-    readings.set_each(OF_STOPPED, stopped_counts())
+    totals, stopped = stats.totals_and_stopped()
+    readings.set_each(OF_TOTALS, totals)
+    readings.set_each(OF_STOPPED, stopped)
 
 
 # --- Metrics for uniqueness keys ----------------------------------------------------------------------------

@@ -51,6 +51,11 @@ class StoppedCounts(NamedTuple):
     halted: Count
     paused: Count
 
+    @classmethod
+    def from_row(cls, row: Any) -> StoppedCounts:
+        """Return the counts in a row of `COUNT_STOPPED`."""
+        return cls(Count.capped(row.halted), Count.capped(row.paused))
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StoppedKey(ListedKey):
@@ -105,8 +110,12 @@ def stopped_keys(keys: Sequence[str] | None, limit: int) -> list[StoppedKey]:
 
 def stopped_counts() -> StoppedCounts:
     """Count the halted and the paused keys, using one query."""
-    row = stats_sql.COUNT_STOPPED.row(keys=None, limit=MAX_COUNT + 1, reach=MAX_EXAMINED_SLOTS)
-    return StoppedCounts(Count.capped(row.halted), Count.capped(row.paused))
+    return StoppedCounts.from_row(stats_sql.COUNT_STOPPED.row(**stopped_params()))
+
+
+def stopped_params() -> dict[str, Any]:
+    """Return the parameters of `COUNT_STOPPED`, which other statements include."""
+    return {"keys": None, "limit": MAX_COUNT + 1, "reach": MAX_EXAMINED_SLOTS}
 
 
 def overrides(kind: str, keys: Sequence[str] | None, limit: int) -> dict[str, Override]:

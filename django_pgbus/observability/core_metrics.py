@@ -9,6 +9,7 @@ from django.apps import apps
 from django_pgbus.jobs import stats as job_stats
 from django_pgbus.plugins.families import Metric, Readings, Section
 from django_pgbus.postgres import stats as postgres_stats
+from django_pgbus.postgres.shared_reads import read_once
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count, Delays
 from django_pgbus.worker import stats as worker_stats
@@ -94,8 +95,8 @@ NO_DELAYS: Final = Delays(due=Count(0), retrying=Count(0))
 
 def read_queues(readings: Readings) -> None:
     """Read the metrics of the first `MAX_SERIES` queues, in name order."""
-    listed = queue_stats.queues()
-    delays = queue_stats.delays()
+    listed = read_once(queue_stats.queues)
+    delays = read_once(queue_stats.delays)
     for queue in readings.first(listed):
         readings.set_each(OF_QUEUES, queue, queue.name)
         readings.set_each(OF_DELAYS, delays.get(queue.name, NO_DELAYS), queue.name)

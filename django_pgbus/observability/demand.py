@@ -10,9 +10,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from django_pgbus.jobs import parked
 from django_pgbus.observability import sql
 from django_pgbus.plugins.families import Metric, Readings, Section
+from django_pgbus.postgres.shared_reads import read_once
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import MAX_COUNT, MAX_QUEUES, Count
 
@@ -41,29 +41,26 @@ class Demand:
 
 def measure() -> Demand:
     """Return the current demand. Call this in one snapshot, so that a job that moves between tables is counted once."""
-    queues = queue_stats.queues()
+    queues = read_once(queue_stats.queues)
     paused = {queue.name for queue in queues if queue.paused}
     due = sql.DUE.row(ahead=AHEAD_SECONDS, most=MAX_QUEUES, limit=MAX_COUNT)
-    delayed = (delays.due for name, delays in queue_stats.delays().items() if name not in paused)
+    delayed = (delays.due for name, delays in read_once(queue_stats.delays).items() if name not in paused)
     return Demand(
         ready=sum((queue.ready for queue in queues if not queue.paused), Count(0)),
         claimed=sum((queue.running for queue in queues), Count(0)),  # A pause does not stop a running job.
         due=sum(delayed, Count.capped(due.parked)),
-        parked=sum(map(_startable, ("rate", "semaphore", "key", "breaker")), Count(0)),
+        parked=_startable(),
         schedules=Count.capped(due.schedules),
     )
 
 
-def _startable(waits_for: str) -> Count:
-    """Count the parked jobs of one kind that a worker could start. Of a key that is not a rate limit, one job counts."""
-    keys = parked.awaited_keys(waits_for, "", MAX_KEYS + 1)
-    each = ROW_BUDGET // max(1, len(keys))
-    if waits_for == "rate":
-        number = sql.RATE_LIMITED.row(keys=keys, each=each, ahead=AHEAD_SECONDS).number
-    else:
-        number = sql.FREE_KEYS.row(keys=keys, each=each, waits_for=waits_for).number
-    # A key that was not read may have a job that can start, so keep one worker.
-    return Count(max(1, number), more=True) if len(keys) > MAX_KEYS else Count(number)
+def _startable() -> Count:
+    """Count the parked jobs that a worker could start. Of a key that is not a rate limit, one job counts."""
+    total = Count(0)
+    for kind in sql.STARTABLE.rows(after="", limit=MAX_KEYS + 1, budget=ROW_BUDGET, ahead=AHEAD_SECONDS):
+        # A key that was not read may have a job that can start, so keep one worker.
+        total += Count(max(1, kind.number), more=True) if kind.keys > MAX_KEYS else Count(kind.number)
+    return total
 
 
 DEMAND: Final = Metric(

@@ -19,6 +19,7 @@ from django_pgbus.conf import database
 from django_pgbus.observability import core_metrics, demand
 from django_pgbus.plugins.families import Family, Metric, Readings, Section
 from django_pgbus.postgres import Statement
+from django_pgbus.postgres.shared_reads import shared_reads
 from django_pgbus.postgres.timeouts import time_limited
 
 BUILD_INFO: Final = Metric(
@@ -59,7 +60,7 @@ def scrape() -> list[Family]:
     read: dict[str, list[Family]] = {}
     sections = [section for section in SECTIONS if section.is_configured()]
     try:
-        with open_snapshot() as snapshot:
+        with open_snapshot() as snapshot, shared_reads():
             for section in sections:
                 read[section.name] = _read(section, snapshot, about)
     # The read-only transaction could not start, or the connection was lost. Keep the metrics that were already read.

@@ -1,5 +1,6 @@
 """The read-only statements behind `demand.py`. Each reads a bounded number of rows."""
 
+from django_pgbus.jobs.sql import awaited_keys
 from django_pgbus.limits.overrides.sql import override
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import is_ordered, queue_paused
@@ -48,11 +49,10 @@ DUE = Statement(
 
 # Count the waiting jobs that these rate limit keys let start within `ahead` seconds, up to `each` per key and queue.
 # If a key's row does not have the limit that is in force, only a worker can tell when the next job starts, so all count.
-RATE_LIMITED = Statement(
-    sql=f"""
+_RATE_LIMITED = f"""
     WITH RECURSIVE line AS (
         SELECT wanted.key, ''::text AS queue
-        FROM unnest(%(keys)s::text[]) AS wanted (key)
+        FROM unnest(kind.keys) AS wanted (key)
         WHERE {override("rate", "wanted.key")} IS DISTINCT FROM 0
         UNION ALL
         SELECT line.key, following.queue
@@ -70,7 +70,7 @@ RATE_LIMITED = Statement(
             SELECT FROM pgbus_blocked_executions
             WHERE waits_for = 'rate' AND due_at IS NULL AND length(queue) > 0 AND key = line.key AND queue = line.queue
             ORDER BY priority DESC, id
-            LIMIT %(each)s::int
+            LIMIT share.each
         ) AS job
         GROUP BY line.key
     )
@@ -88,16 +88,14 @@ RATE_LIMITED = Statement(
               IS NOT FALSE
         OFFSET 0
     ) AS allowed ON true
-    """
-)
+"""
 
 # Count the keys that are free although a job waits for them, as after a timed pause or a process that died before it
 # could promote the job. An ordered job in a paused queue holds back the jobs behind it.
-FREE_KEYS = Statement(
-    sql=f"""
+_FREE_KEYS = f"""
     SELECT count(*) AS number
-    FROM unnest(%(keys)s::text[]) AS wanted (key)
-    WHERE CASE %(waits_for)s::text
+    FROM unnest(kind.keys) AS wanted (key)
+    WHERE CASE kind.waits_for
         WHEN 'semaphore' THEN (SELECT count(*) FROM pgbus_semaphore_slots WHERE key = wanted.key) < coalesce(
             {override("semaphore", "wanted.key")}, (SELECT capacity FROM pgbus_semaphores WHERE key = wanted.key), 1
         )
@@ -110,12 +108,25 @@ FREE_KEYS = Statement(
         FROM (
             SELECT {queue_paused("blocked.queue")} AS paused, blocked.constraints
             FROM pgbus_blocked_executions AS blocked
-            WHERE blocked.waits_for = %(waits_for)s::text AND blocked.key = wanted.key AND blocked.due_at IS NULL
+            WHERE blocked.waits_for = kind.waits_for AND blocked.key = wanted.key AND blocked.due_at IS NULL
             ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
-            LIMIT %(each)s::int
+            LIMIT share.each
         ) AS front
         WHERE NOT front.paused OR {is_ordered("front.constraints")}
         LIMIT 1
     )
+"""
+
+# For each kind of wait, read up to `limit` keys and count the parked jobs that can start. The keys share `budget` rows.
+STARTABLE = Statement(
+    sql=f"""
+    WITH kind AS MATERIALIZED (
+        SELECT named.waits_for, ARRAY({awaited_keys("named.waits_for")})::text[] AS keys
+        FROM unnest(ARRAY['rate', 'semaphore', 'key', 'breaker']) AS named (waits_for)
+    )
+    SELECT cardinality(kind.keys) AS keys,
+           CASE kind.waits_for WHEN 'rate' THEN ({_RATE_LIMITED}) ELSE ({_FREE_KEYS}) END AS number
+    FROM kind
+    CROSS JOIN LATERAL (SELECT %(budget)s::int / greatest(1, cardinality(kind.keys)) AS each) AS share
     """
 )

@@ -1,5 +1,6 @@
 """The read-only statements that search jobs, group errors and list running jobs."""
 
+from django_pgbus.limits.stats_sql import COUNT_STOPPED
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import first_failure
 
@@ -633,5 +634,13 @@ STUCK_KEYS = Statement(
                                    ELSE (SELECT name FROM pgbus_semaphores WHERE key = stuck.key) END, '') AS name
     FROM stuck
     ORDER BY seconds DESC, key
+    """
+)
+
+# Count the halted and the paused keys, and check whether any circuit breaker is open.
+STOPPED_AND_BREAKERS = Statement(
+    sql=f"""
+    SELECT stopped.*, EXISTS (SELECT FROM pgbus_breakers WHERE opened_at IS NOT NULL) AS has_open_breaker
+    FROM ({COUNT_STOPPED.sql}) AS stopped
     """
 )

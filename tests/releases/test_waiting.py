@@ -83,7 +83,7 @@ def waiting():
     return BlockedExecution.objects.filter(waits_for="feature").order_by("id")
 
 
-def test_a_backlog_waits_for_new_code_in_one_pass(monkeypatch):
+def test_a_backlog_waits_for_new_code_in_one_pass(monkeypatch, admin_client):
     stored.migrate("new", task=declared(NEW))
     results = [store_as(NEW, old.enqueue(number)) for number in range(30)]
     old.enqueue("plain")
@@ -98,6 +98,7 @@ def test_a_backlog_waits_for_new_code_in_one_pass(monkeypatch):
     assert list(waiting().values_list("attempts", "delivery", "errors")) == [(0, 1, None)] * 30
     (problem,) = (one for one in health_report().problems if one.page in {"blockedexecution", "message"})
     assert (problem.code, NEW in problem.text, "30" in problem.text) == ("awaited_code", True, True)
+    assert "awaited_code" in {warning["code"] for warning in admin_client.get("/admin/pgbus/").context["warnings"]}
 
     assert cancel(results.pop())
     deploy(monkeypatch, old)

@@ -21,6 +21,7 @@ from django_pgbus.jobs import constraints
 from django_pgbus.limits.concurrency import stats_sql
 from django_pgbus.limits.concurrency.policy import MAX_LIMIT
 from django_pgbus.limits.secret_keys import ListedKey
+from django_pgbus.limits.stats import StoppedCounts, stopped_params
 from django_pgbus.queues.stats import Count
 
 MAX_COUNT: Final = 1_000_000
@@ -143,14 +144,32 @@ class SlotStats:
 
 def parked(limit: int = MAX_SCAN_ROWS) -> dict[str, Parked]:
     """Return the counts of parked jobs by their `waits_for` value, each capped at `limit`."""
-    rows = stats_sql.PARKED.rows(kinds=constraints.waits(), limit=limit, reach=MAX_SCAN_ROWS)
+    rows = stats_sql.PARKED.rows(kinds=constraints.waits(), most_parked=limit, scanned=MAX_SCAN_ROWS)
+    return _by_kind(rows, limit)
+
+
+def _by_kind(rows: list[Any], limit: int) -> dict[str, Parked]:
     return {row.waits_for: Parked(number=Count.capped(row.number, limit), oldest=row.oldest) for row in rows}
 
 
 def totals(most_parked: int | None = None) -> ConcurrencyTotals:
     """Return the totals over all concurrency keys. Counting the parked jobs of each kind stops at `most_parked`."""
-    by_kind = parked(most_parked or MAX_COUNT)
-    row = stats_sql.SLOTS.row(limit=MAX_COUNT)
+    return _totals(parked(most_parked or MAX_COUNT), stats_sql.SLOTS.row(most_slots=MAX_COUNT))
+
+
+def totals_and_stopped() -> tuple[ConcurrencyTotals, StoppedCounts]:
+    """Return `totals()`, and the numbers of halted and of paused keys, using one query."""
+    rows = stats_sql.TOTALS_AND_STOPPED.rows(
+        kinds=constraints.waits(),
+        most_parked=MAX_COUNT,
+        scanned=MAX_SCAN_ROWS,
+        most_slots=MAX_COUNT,
+        **stopped_params(),
+    )
+    return _totals(_by_kind(rows, MAX_COUNT), rows[0]), StoppedCounts.from_row(rows[0])
+
+
+def _totals(by_kind: dict[str, Parked], row: Any) -> ConcurrencyTotals:
     return ConcurrencyTotals(
         parked=by_kind["semaphore"],
         parked_for_keys=by_kind["key"],

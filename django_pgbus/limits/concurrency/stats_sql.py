@@ -6,6 +6,7 @@ required columns. Details are read only for the few keys that are displayed.
 """
 
 from django_pgbus.limits.overrides.sql import override
+from django_pgbus.limits.stats_sql import COUNT_STOPPED
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
 
@@ -22,7 +23,7 @@ PARKED = Statement(
                    FROM pgbus_blocked_executions AS blocked
                    WHERE blocked.waits_for = kind.waits_for
                    ORDER BY blocked.key, blocked.due_at, blocked.priority DESC, blocked.id
-                   LIMIT %(limit)s::int + 1
+                   LIMIT %(most_parked)s::int + 1
                ) AS counted
            ) AS number,
            (
@@ -31,7 +32,7 @@ PARKED = Statement(
                    SELECT blocked.waits_for, blocked.due_at, blocked.parked_at
                    FROM pgbus_blocked_executions AS blocked
                    ORDER BY blocked.parked_at
-                   LIMIT %(reach)s::int
+                   LIMIT %(scanned)s::int
                ) AS oldest
                WHERE oldest.waits_for = kind.waits_for
                  AND oldest.due_at IS NULL
@@ -69,10 +70,18 @@ SLOTS = Statement(
             SELECT slot.key
             FROM pgbus_semaphore_slots AS slot
             ORDER BY slot.key, slot.ordinal
-            LIMIT %(limit)s::int + 1
+            LIMIT %(most_slots)s::int + 1
         ) AS counted
         GROUP BY counted.key
     ) AS held
+    """
+)
+
+# One row for each kind of wait. Every row repeats the counts of slots and of stopped keys.
+TOTALS_AND_STOPPED = Statement(
+    sql=f"""
+    WITH slots AS MATERIALIZED ({SLOTS.sql}), stopped AS MATERIALIZED ({COUNT_STOPPED.sql})
+    SELECT * FROM ({PARKED.sql}) AS parked, slots, stopped
     """
 )
 
