@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import threading
 import time
 from collections import deque
@@ -39,6 +40,7 @@ class HelperThread:
     in_use: threading.Lock | None
     scope: Scope
     connections: set[Any] = field(default_factory=set)
+    pid: int = field(default_factory=os.getpid)
 
 
 class _Executing(threading.local):
@@ -198,6 +200,29 @@ def release(scope: Scope) -> None:
             for own in scope.set_aside.values():
                 retired.extend(own.values())
                 own.clear()
+
+
+def close_ended() -> None:
+    """Close the connections of threads that have ended. Their job may be waiting for one, so `sweep()` would be too late."""
+    for thread, helper in helpers.copy().items():
+        # After a fork, the parent's threads appear to have ended, but the parent still uses their sessions.
+        if helper.pid != os.getpid() or thread.is_alive() or any(map(_is_handed_on, helper.connections)):
+            continue
+        with _lock:
+            if helpers.pop(thread, None) is None:
+                continue
+        try:
+            for connection in helper.connections:
+                cleanup.close(connection)
+        except BaseException:  # The calling job was interrupted.
+            retired.extend(helper.connections)
+            raise
+
+
+def _is_handed_on(connection: Any) -> bool:
+    """Return whether a thread other than its owner may be using the connection."""
+    state = state_of(connection.connection)
+    return bool(connection.allow_thread_sharing or (state and state.has_open_cursors()))
 
 
 def sweep(*, idle: bool) -> None:

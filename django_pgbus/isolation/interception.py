@@ -31,6 +31,7 @@ from django_pgbus.tasks.execution.scope import Scope, current, of_process, threa
 def install() -> None:
     """Install the wrappers, once per process."""
     threads.prepare_pool_call = _prepare_pool_call
+    shortages.releasers.add(helper_threads.close_ended)
     connection_created.connect(_connected, dispatch_uid="pgbus.interception")
     threads.install()
     if patches.install(patches.When.WORKER):

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 from django.db import connection
 
 from django_pgbus.contrib.celery import running
+from django_pgbus.tasks.execution import shortages
 from tests.celery.app import app
 from tests.celery.test_running import job_of
 from tests.sessions import until
@@ -31,6 +34,22 @@ def reconnect():
     until(lambda: "limited" in calls)
     connection.close()
     work()
+
+
+@app.task(ignore_result=True)
+def query_in_thread():
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(work).result()
+
+
+def test_a_thread_of_a_task_waits_as_long_as_the_task(monkeypatch):
+    monkeypatch.setattr(shortages, "WAIT_SECONDS", 0.0)
+    with limited_worker(spare=1):
+        result = query_in_thread.delay()
+        until(lambda: calls and shortage())
+        limit(-1)
+        until(lambda: job_of(result).state in {"succeeded", "dead"})
+    assert (job_of(result).state, len(calls)) == ("succeeded", 1)
 
 
 def test_a_task_that_could_not_start_runs_once_later():

@@ -210,6 +210,21 @@ class TestConnectionLimit:
             limit(-1)
             until(lambda: sessions("pgbus heart"))
 
+    @pytest.mark.parametrize("pool", [False, {"min_size": 0, "max_size": 4, "timeout": 5}], ids=["direct", "pool"])
+    def test_a_job_does_not_wait_for_the_connection_of_its_ended_thread(self, pool, configure, monkeypatch):  # noqa: F811
+        def query_in_two_threads():
+            for _ in range(2):
+                thread = threading.Thread(target=lambda: calls.extend(execute("SELECT 1")))
+                thread.start()
+                thread.join()
+
+        monkeypatch.setattr(shortages, "WAIT_SECONDS", 5.0)
+        configure(OPTIONS={**connection.settings_dict["OPTIONS"], "pool": pool})
+        bodies.put(query_in_two_threads)
+        with limited_worker(spare=1, threads=1):
+            assert_first_attempt_succeeds(int(supplied.enqueue().id))
+        assert calls == [(1,), (1,)]
+
     def test_a_connection_that_the_task_opens_itself_is_not_excused(self):
         bodies.put(lambda: psycopg.connect(**connection.get_connection_params()))
         with limited_worker():

@@ -157,6 +157,7 @@ class Run:
                 if not self._start():
                     return None
             delivery.is_repeatable = False  # From here on, Celery decides about retries.
+            delivery.connection_wait = CONNECTION_WAIT_SECONDS  # The task's threads do not inherit its context.
             sending.intercept.set(self._take)
             payloads.passes_on.set(self._passes_on)
             ending.current.set(self.ending)

@@ -76,6 +76,8 @@ _REFUSALS: Final = {
 _patience: Final[ContextVar[float | None]] = ContextVar("pgbus_patience", default=None)
 # Called with the shortage at each refusal, and with whether it is the first one of that wait.
 listeners: Final[list[Callable[[Shortage, bool], None]]] = []
+# Each closes connections that nothing uses any more. Called before a job tries to get a connection that may be scarce.
+releasers: Final[set[Callable[[], None]]] = set()
 
 
 class Demand:
@@ -130,6 +132,8 @@ def waiting_at_most(seconds: float | None) -> Iterator[None]:
 def connect_patiently(scope: Scope, connection: Any, connect: Callable[[], Any]) -> Any:
     """Open a job's connection, and try again for a while if a limit refuses it."""
     job, seconds = scope.job or handler_job.get(), _patience.get()
+    if seconds is None and job is not None:
+        seconds = job.connection_wait
     if seconds is None:
         # Async jobs share a connection. Those that queued behind a futile wait for it do not each wait again.
         has_waited = job is not None and job.started_at < getattr(connection, "pgbus_gave_up_at", 0.0)
@@ -150,6 +154,10 @@ def connect_patiently(scope: Scope, connection: Any, connect: Callable[[], Any])
             if job is not None:
                 job.waited_for = job.waited_for or Shortage.SERVER_LIMIT
             time.sleep(RETRY_SECONDS)
+        # A psycopg pool reports a refusal only after its timeout, which is too late to make room.
+        if not is_first or connection.settings_dict["OPTIONS"].get("pool"):
+            for release in releasers.copy():
+                release()
         began = time.monotonic()
         try:
             return connect()
