@@ -76,7 +76,8 @@ class JobActionAdmin(PgbusAdmin):
             and self.may(request, action)
             and not action.objection(row)
         ]
-        if self.place == stats.DONE and self.has_all(request, *RERUN.permissions) and RERUN.is_offered(row):
+        is_finished_job = self.place == stats.DONE and isinstance(row, Model)  # The Events page lists `Copy` rows.
+        if is_finished_job and self.has_all(request, *RERUN.permissions) and RERUN.is_offered(row):
             buttons.append({"label": RERUN.label, "url": self.url(RERUN.name, quote(pk)), "destroys": False})
         return buttons
 
