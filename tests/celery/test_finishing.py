@@ -68,7 +68,12 @@ def backend(request, monkeypatch):
     if request.param == "redis":
         redis = RedisBackend(app=app, url=request.getfixturevalue("redis_url"))
         monkeypatch.setattr(type(app), "backend", redis)
-    return app.backend
+    yield app.backend
+    if request.param == "redis":
+        # An open socket would fail whichever test collects it. A collected result would reconnect to unsubscribe.
+        redis.result_consumer.cancel_for = lambda task_id: None
+        redis.result_consumer.stop()
+        redis.client.connection_pool.disconnect()
 
 
 def interrupt_once(monkeypatch, name, how, *, afterwards=False):

@@ -21,7 +21,8 @@ from tests.docs.pages import PAGES, ROOT, blocks_of, is_generated
 pytestmark = [pytest.mark.extended, pytest.mark.timeout(600)]
 
 # An example may use the reader's own names without defining them, but it must import these.
-MUST_BE_IMPORTED = {*dir(django_pgbus), *sys.stdlib_module_names}
+# In an example, `migrations` is Django's module. `dir()` lists ours once another test has imported it.
+MUST_BE_IMPORTED = {*dir(django_pgbus), *sys.stdlib_module_names} - {"migrations"}
 
 # A `type: ignore` that is not needed is an error too, so these lines assert that the checker finds the mistake.
 TASKS = """
