@@ -5,11 +5,13 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import json
+import operator
 import threading
 from collections.abc import Callable
 from contextlib import ExitStack
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
+from asgiref.local import Local
 from asgiref.sync import async_to_sync, sync_to_async
 from django.core.serializers.json import DjangoJSONEncoder
 from django.db import connections
@@ -20,12 +22,25 @@ from django_pgbus.postgres import tenants
 T = TypeVar("T")
 
 
+def _copies_keep_locals() -> bool:
+    """Return whether a copy of a context keeps the values of a `Local`. Older versions of asgiref change them in place."""
+    local = Local()
+    local.is_kept = True
+    copy = contextvars.copy_context()
+    local.is_kept = False
+    return bool(copy.run(getattr, local, "is_kept"))
+
+
+_COPIES_KEEP_LOCALS: Final = contextvars.Context().run(_copies_keep_locals)
+
+
 class ViewContext:
     """The context variables, language, time zone and tenant that were active when the view asked for a response."""
 
     def __init__(self) -> None:
         self._variables, self._thread = contextvars.copy_context(), threading.get_ident()
         self._language, self._zone = translation.get_language(), timezone.get_current_timezone()
+        self._checked: list[Any] | None = None  # the variables' values when a call last had nothing to restore
         # A coroutine has a connection object of its own, on which the middleware of django-tenants has selected nothing.
         has_selection = tenants.in_tenant_schema if _in_event_loop() else tenants.has_tenants
         self._tenants = {
@@ -37,6 +52,8 @@ class ViewContext:
         if self._thread != threading.get_ident():
             self._variables.run(async_to_sync(_cross_threads))
             self._thread = threading.get_ident()
+        if self._is_unchanged():  # Reading the language and time zone costs more than most updates.
+            return self._variables.run(function, *args)
         return self._variables.run(self._call, function, args)
 
     async def enter_event_loop(self) -> None:
@@ -45,15 +62,21 @@ class ViewContext:
             await asyncio.create_task(_cross_threads(), context=self._variables)
             self._thread = threading.get_ident()
 
+    def _is_unchanged(self) -> bool:
+        if self._checked is None or len(self._checked) != len(self._variables):
+            return False
+        return all(map(operator.is_, self._checked, self._variables.values()))
+
     def _call(self, function: Callable[..., T], args: tuple[Any, ...]) -> T:
         with ExitStack() as stack:
-            # Older versions of asgiref change a `Local` in place, so a copy of the context does not keep these two.
-            if translation.get_language() != self._language:
+            if lacks_language := translation.get_language() != self._language:
                 stack.enter_context(translation.override(self._language))
-            if timezone.get_current_timezone() is not self._zone:
+            if lacks_zone := timezone.get_current_timezone() is not self._zone:
                 stack.enter_context(timezone.override(self._zone))
             for alias, selection in self._tenants.items():
                 stack.enter_context(tenants.selected(connections[alias], selection))
+            if _COPIES_KEEP_LOCALS and not (lacks_language or lacks_zone or self._tenants):
+                self._checked = list(self._variables.values())
             return function(*args)
 
 
