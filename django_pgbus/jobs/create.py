@@ -45,7 +45,7 @@ from django_pgbus.postgres.values import from_microseconds, json_texts, microsec
 from django_pgbus.queues import requirements, sql, wake
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.signals import send_to_each
-from django_pgbus.tasks import results, rules
+from django_pgbus.tasks import results, rules, tenant_keys
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTask, AnyTaskResult, BaseTaskBackend, task_enqueued
 from django_pgbus.tasks.execution.reporting import report_error, send_safely
 from django_pgbus.tasks.listeners import has_effect
@@ -324,7 +324,8 @@ def bind_late(
         return False
     task = with_options(task or find_task(delivery.task), document.options_in(delivery.payload))
     if is_unbound:
-        gained = rules.bind(task, args, kwargs, rules.missing(rules.rules_of(task), stored))
+        with tenant_keys.of_job(delivery.payload):
+            gained = rules.bind(task, args, kwargs, rules.missing(rules.rules_of(task), stored))
         added = gained.changed(lambda rule: rule.without_rejection()).rules
     else:
         added = tuple(bound for rule in new if (bound := _bind_for_backlog(task, rule, args, kwargs)))
@@ -378,7 +379,8 @@ def _rules_now(letter: StoredJobRow, task: AnyTask | None) -> Constraints:
     try:
         # Invalid constraints stay as they are, so that the job fails with that error.
         constraints.read(letter.constraints)
-        added = rules.bind(with_options(task, document.options_in(letter.payload)), *decode(letter.payload), new)
+        with tenant_keys.of_job(letter.payload):
+            added = rules.bind(with_options(task, document.options_in(letter.payload)), *decode(letter.payload), new)
     except (ValueError, InvalidKey, InvalidPayload):
         return kept
     return _with_added(kept, added.rules)

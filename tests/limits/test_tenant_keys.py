@@ -9,8 +9,11 @@ from django_pgbus import Batch
 from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
 from django_pgbus.brokers.inbox import receiving
 from django_pgbus.exceptions import BatchError, JobNotUnique
-from django_pgbus.models import Delayed
+from django_pgbus.jobs import constraints, create, operations
+from django_pgbus.models import DeadLetter, Delayed, Message, UniquenessKey
+from django_pgbus.queues.requirements import UNBOUND_RULES, UNREGISTERED_WORKER
 from django_pgbus.tasks.middleware import TenantAware
+from tests import queueing
 from tests.brokers import inbox_tasks as tasks
 
 pytestmark = pytest.mark.django_db
@@ -61,6 +64,28 @@ def test_a_remote_job_is_debounced_within_its_tenant(select):
 
 def test_remote_jobs_of_all_tenants_share_a_concurrency_limit():
     assert receive_twice_per_tenant(tasks.limited, "a") == {"accepted": 2, "rejected": 4}
+
+
+def test_a_dead_letter_gains_a_new_rule_in_its_own_tenant(select):
+    ids = []
+    for name in TENANTS:
+        select(name)
+        ids.append(int(tasks.unique.enqueue({"id": 1}).id))
+    queueing.dead_letter(*queueing.claim())
+    DeadLetter.objects.update(constraints=None)  # as if they had been enqueued before the rule was deployed
+    select("initech")
+    assert create.redrive(ids).ids == ids
+    assert set(UniquenessKey.objects.values_list("key", flat=True)) == {"acme:inbox-1", "globex:inbox-1", "inbox-1"}
+
+
+def test_a_claimed_job_gains_a_new_rule_in_its_own_tenant(select):
+    select("acme")
+    id = int(tasks.unique.enqueue({"id": 1}).id)
+    UniquenessKey.objects.all().delete()
+    Message.objects.update(constraints=constraints.Constraints(requires=frozenset({UNBOUND_RULES})).text())
+    select(None)
+    assert create.bind_late(queueing.claim_one(worker=UNREGISTERED_WORKER), [{"id": 1}], {})
+    assert [rule.key for rule in constraints.read(operations.find(id).constraints).rules] == ["acme:inbox-1"]
 
 
 def fill(batch):
