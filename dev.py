@@ -125,7 +125,7 @@ def main(arguments):
 
 def parallel_options(arguments):
     """Return the options that run the tests in parallel, unless the caller names one test file or wants the debugger."""
-    if "--pdb" in arguments or sum(".py" in argument for argument in arguments) == 1:
+    if "--pdb" in arguments or sum(".py" in argument and not argument.startswith("-") for argument in arguments) == 1:
         return []
     # One more process than cores, because tests often wait for PostgreSQL. A later `-n` overrides this one.
     cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
