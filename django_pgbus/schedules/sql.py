@@ -412,6 +412,8 @@ MARK_REMOVED = Statement(
         WHERE schedule.declared_by IS NOT NULL
           AND schedule.removed_at IS NULL
           AND NOT schedule.declared_by ?| ARRAY(SELECT fingerprint FROM live)
+          AND NOT (schedule.task ^@ ANY (%(broken_prefixes)s::text[])
+                   AND schedule.next_slot > statement_timestamp() - %(max_wait)s::interval)
         ORDER BY schedule.id
         LIMIT %(limit)s::int
         FOR UPDATE SKIP LOCKED

@@ -6,7 +6,9 @@ from datetime import timedelta
 from typing import Final
 
 from django_pgbus.queues.sweeps import Sweep
+from django_pgbus.releases.known import MAX_WAIT
 from django_pgbus.schedules import sql
+from django_pgbus.schedules.registry import registry
 
 MAX_ROWS: Final = 1000
 # How long a schedule's row is kept after the last worker that declares it has stopped. It exceeds a month, so that
@@ -19,9 +21,13 @@ def mark_removed() -> int:
     """
     Mark as removed the @recurring schedules that no running worker declares, and return how many.
 
+    A module that failed to import may still declare the schedules of its app's tasks. Those are left to become late, which
+    monitoring reports, and are marked only when they are a day overdue.
+
     Locks: schedules (skipping).
     """
-    return sql.MARK_REMOVED.count(limit=MAX_ROWS)
+    prefixes = [module.rpartition(".")[0] + "." for module in registry.failed_modules]
+    return sql.MARK_REMOVED.count(broken_prefixes=prefixes, max_wait=MAX_WAIT, limit=MAX_ROWS)
 
 
 def purge_removed() -> int:

@@ -42,7 +42,7 @@ def load_project(name: str, plan: ProcessPlan | None = None) -> None:
     """Import the project's tasks, handlers and schedules, and enter "starting". `name` is that of the worker process."""
     _start_loading(name, plan)
     handlers.autodiscover()
-    schedules.autodiscover()
+    schedules.registry.failed_modules = list(schedules.autodiscover())
     schedules.registry.in_use_by_worker = True
     enter("starting", name)
 

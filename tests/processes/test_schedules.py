@@ -9,6 +9,7 @@ import signal
 import pytest
 
 from django_pgbus import pause_schedule, schedule
+from django_pgbus.models import Schedule
 from tests.processes.harness import count, execute, sessions, until, value
 from tests.processes.slots import report_slot
 from tests.sessions import POOLED
@@ -83,6 +84,17 @@ def test_scheduler_connects_only_after_the_first_schedule_is_created(runworker):
     assert worker.stop() == 0
     assert "tests.processes.unimportable.tasks" in worker.log
     assert "tests.processes.unimportable.schedules" in worker.log
+
+
+def test_an_import_error_does_not_mark_the_schedules_of_its_app_as_removed(runworker):
+    for name in ("unimportable", "deleted"):
+        schedule(name, report_slot, every=3600, args=[name])
+        Schedule.objects.filter(name=name).update(task=f"tests.processes.{name}.tasks.report", declared_by=["stopped"])
+    apps = [*WITH_SCHEDULE["INSTALLED_APPS"], "tests.processes.unimportable"]
+    runworker(settings={"INSTALLED_APPS": apps}, sweep_every=0.05).ready()
+    removed = Schedule.objects.exclude(removed_at=None).values_list("name", flat=True)
+    until(removed.exists)
+    assert list(removed) == ["deleted"]
 
 
 def test_blocked_sweep_delays_no_slot(runworker):

@@ -22,7 +22,7 @@ from django_pgbus import (
     unschedule,
 )
 from django_pgbus.models import Schedule, ScheduleVersion, UniquenessKey
-from django_pgbus.schedules import sweeps
+from django_pgbus.schedules import stats, sweeps
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.loop import Scheduler
 from django_pgbus.schedules.registry import registry
@@ -181,6 +181,24 @@ def test_two_deployables_fire_their_own_schedules_and_share_the_others():
     assert sweeps.mark_removed() == 0
     assert [fired(shop, 1), fired(billing, 1)] == [["run time", "shared", "shop"], ["billing"]]
     assert [fired(billing, 2), fired(shop, 2)] == [["billing", "run time", "shared"], ["shop"]]
+
+
+@pytest.mark.parametrize(
+    ("module", "hours_overdue", "is_kept"),
+    [
+        ("tests.schedules.tasks", 23, True),
+        ("tests.schedules.schedules", 23, True),
+        ("tests.schedules.tasks", 25, False),
+        ("tests.sched.tasks", 1, False),
+    ],
+)
+def test_schedule_of_an_app_that_fails_to_import_is_late_for_a_day(monkeypatch, module, hours_overdue, is_kept):
+    expire(start(one="old"))
+    overdue = Now() - timedelta(hours=hours_overdue)
+    Schedule.objects.update(next_slot=overdue, due_at=overdue)
+    monkeypatch.setattr(registry, "failed_modules", [module])
+    sweeps.mark_removed()
+    assert (row().removed_at is None, stats.late() is not None) == (is_kept, is_kept)
 
 
 def test_burst_worker_runs_the_slot_that_came_due_between_its_runs(clock):  # noqa: F811
