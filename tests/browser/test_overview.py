@@ -257,6 +257,7 @@ def test_the_workers_page_refreshes_itself(strict: None, clocked: Any, opened: A
     rows.a_worker(name="web", pid=1)
     page = opened(reverse("admin:pgbus_worker_changelist"))
     page.locator(BUTTON).click()  # The test browser prefers reduced motion, so refreshing starts paused.
+    at_rest(page)  # The next refresh is scheduled only after this one has ended.
     rows.a_worker(name="web", pid=2)
     clocked.run_for(5000)
     page.get_by_text("web:2").wait_for()
