@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import signal
@@ -9,6 +10,7 @@ import subprocess
 import sys
 from datetime import UTC, datetime
 from decimal import Decimal
+from unittest import mock
 
 import pytest
 from celery.bin.celery import celery
@@ -44,7 +46,12 @@ def redis():
 
 def migrate(*arguments):
     vars(app).pop("amqp", None)  # As in a new process, the app must not know the queues that the test has sent to.
-    return CliRunner().invoke(celery, ["-A", "tests.celery.app", "migrate", *arguments], catch_exceptions=False)
+    # Celery's command leaves its own connections open until the process exits.
+    with (
+        contextlib.ExitStack() as opened,
+        mock.patch("celery.bin.migrate.Connection", lambda url: opened.enter_context(Connection(url))),
+    ):
+        return CliRunner().invoke(celery, ["-A", "tests.celery.app", "migrate", *arguments], catch_exceptions=False)
 
 
 def jobs():
