@@ -48,7 +48,7 @@ class Registry:
     def __init__(self) -> None:
         self.declarations: dict[str, Declaration] = {}
         self.in_use_by_worker = False
-        self.failed_modules: Sequence[str] = ()  # those of MODULES that this worker could not import, with their apps
+        self.failed_modules: Sequence[str] = ()  # modules that this worker could not import, such as "shop.tasks"
 
     def add(self, declaration: Declaration) -> bool:
         """Add a schedule. Return False if a different one already has its name."""
