@@ -43,11 +43,27 @@ def ended(result):
     return lambda seen: result.ready()
 
 
+def active(result):
+    return lambda seen: result.id in str(app.control.inspect(limit=1, timeout=60).active())
+
+
 def outcome(result):
     """Wait for a result, and record what its caller sees."""
     yield ended(result)
     value = result.get(propagate=False)
     effect("got", type(value).__name__ if isinstance(value, BaseException) else value)
+
+
+def outcome_of_crash(result):
+    """
+    Tell a task to end its process once the worker lists it as active, and record what its caller sees.
+
+    If a child exits before Celery's pool has read its acknowledgement, the pool gives the task to another child.
+    """
+    yield recorded("effect waiting to exit")
+    yield active(result)
+    (journal.FOLDER / f"exit {result.id}").touch()
+    yield from outcome(result)
 
 
 def on_either_side(name, condition):
@@ -75,7 +91,7 @@ def revoke():
 def terminate():
     result = hang.delay()
     yield recorded("effect hanging")
-    yield lambda seen: result.id in str(app.control.inspect(limit=1, timeout=60).active())
+    yield active(result)
     result.revoke(terminate=True)
     yield recorded("signal task_revoked")
 
@@ -98,13 +114,13 @@ def hard_time_limit():
 
 @program
 def crash():
-    yield from outcome(tasks.crash.apply_async(link_error=errback.s()))
+    yield from outcome_of_crash(tasks.crash.apply_async(link_error=errback.s()))
     yield recorded("effect errback")
 
 
 @program
 def crash_with_acks_late():
-    yield from outcome(tasks.crash_once.delay())
+    yield from outcome_of_crash(tasks.crash_once.delay())
 
 
 # --- One task -----------------------------------------------------------------------------------------------

@@ -30,6 +30,13 @@ def is_first_run(request):
     return is_first
 
 
+def exit_when_told(request):
+    effect("waiting to exit")
+    while not (journal.FOLDER / f"exit {request.id}").exists():
+        time.sleep(0.05)
+    os._exit(1)
+
+
 class Hooks(Task):
     def before_start(self, task_id, args, kwargs):
         effect("before_start")
@@ -182,15 +189,15 @@ def hang(*, catches=False):
     return "caught"
 
 
-@task(base=Hooks)
-def crash():
-    os._exit(1)
+@task(bind=True, base=Hooks)
+def crash(self):
+    exit_when_told(self.request)
 
 
 @task(bind=True, acks_late=True, reject_on_worker_lost=True)
 def crash_once(self):
     if is_first_run(self.request):
-        os._exit(1)
+        exit_when_told(self.request)
     return self.request.delivery_info["redelivered"]
 
 
