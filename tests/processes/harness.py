@@ -130,6 +130,11 @@ def count(table: str) -> int:
     return int(value(f"SELECT count(*) FROM {table}"))
 
 
+def is_drained() -> bool:
+    """Return whether no job is queued or delayed. Two statements could miss a job that moves between the tables."""
+    return not value("SELECT EXISTS (SELECT FROM pgbus_messages) OR EXISTS (SELECT FROM pgbus_delayed)")
+
+
 def job_sessions() -> int:
     """Count the database connections that jobs use, across all workers."""
     return sessions(JOBS)

@@ -15,7 +15,7 @@ from django.db import Error, connections
 from django_pgbus import enqueue_many
 from django_pgbus.tasks import lifecycle
 from tests.processes import tasks
-from tests.processes.harness import JOBS, RunWorker, count, execute, terminate, until, value
+from tests.processes.harness import JOBS, RunWorker, count, execute, is_drained, terminate, until, value
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
@@ -140,7 +140,7 @@ def test_nothing_is_lost_and_every_effect_is_there_once(server, runworker_there)
     print(f"seed {SEED}: {', '.join(chaos.happened)}")
 
     began = time.monotonic()
-    until(lambda: count("pgbus_messages") == count("pgbus_delayed") == 0, 80)
+    until(is_drained, 80)
     archived = {id for (id,) in execute("SELECT id FROM pgbus_archive")}
     print(
         f"{len(archived)} jobs; done {time.monotonic() - began:.1f} s after the end of it; "

@@ -18,6 +18,7 @@ from tests.processes.harness import (
     execute,
     finished,
     is_archived,
+    is_drained,
     row,
     runs,
     terminate,
@@ -169,7 +170,7 @@ def test_a_worker_survives_repeated_termination_of_all_its_sessions(runworker, h
             total += terminate()
         until(lambda: all(is_archived(job.id) for job in jobs))
     until(lambda: is_archived(long.id))
-    until(lambda: count("pgbus_messages") == count("pgbus_delayed") == 0)
+    until(is_drained)
     attempts = execute("SELECT attempts, count(*) FROM pgbus_archive GROUP BY 1 ORDER BY 1")
     print(f"{total} sessions ended in five blows; attempts {dict(attempts)}")
     assert count("pgbus_archive") == 251

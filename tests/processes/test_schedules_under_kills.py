@@ -12,7 +12,7 @@ from django.db import transaction
 
 from django_pgbus import pause_schedule, schedule
 from tests.processes import tasks
-from tests.processes.harness import count, execute, until, value
+from tests.processes.harness import execute, is_drained, until, value
 from tools.chaos import slots
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
@@ -64,7 +64,7 @@ def test_no_slot_is_doubled_or_missing(server, runworker_there):
     until(lambda: not execute(slots.BEHIND, ended_at))
     for name in names:
         pause_schedule(name)
-    until(lambda: count("pgbus_messages") == count("pgbus_delayed") == 0, 80)
+    until(is_drained, 80)
 
     histories = slots.read(execute)
     ids = {job.id for history in histories for job in history.jobs}
