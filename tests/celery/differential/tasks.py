@@ -15,6 +15,7 @@ from celery.utils.log import get_task_logger
 from tests.celery.differential import journal
 from tests.celery.differential.app import app
 from tests.celery.differential.journal import effect
+from tests.waiting import poll
 
 journal.connect()
 
@@ -32,8 +33,7 @@ def is_first_run(request):
 
 def exit_when_told(request):
     effect("waiting to exit")
-    while not (journal.FOLDER / f"exit {request.id}").exists():
-        time.sleep(0.05)
+    poll((journal.FOLDER / f"exit {request.id}").exists, seconds=600, pause=0.05)
     os._exit(1)
 
 
