@@ -134,7 +134,7 @@ def test_a_second_user_joins_and_the_last_one_stops_the_server(folder, start_use
 
 
 @pytest.mark.processes
-@pytest.mark.slow
+@pytest.mark.release
 def test_three_at_once_share_one_server(folder, start_user):
     users = [start_user(folder, wait=False) for _ in range(3)]
     for user in users:
@@ -159,7 +159,7 @@ def test_data_outlives_the_server(folder, start_user):
 
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])
 @pytest.mark.processes
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_killed_user_has_left_too(folder, start_user, number):
     killed, other = start_user(folder), start_user(folder)
     kill(killed, number)
@@ -169,7 +169,7 @@ def test_a_killed_user_has_left_too(folder, start_user, number):
 
 
 @pytest.mark.processes
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_throwaway_folder_is_deleted_with_its_server(folder, start_user):
     leave(start_user(folder, keep=False))
     wait_until_stopped(folder)
@@ -180,7 +180,7 @@ def test_a_throwaway_folder_is_deleted_with_its_server(folder, start_user):
 
 
 @pytest.mark.processes
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_start_while_the_last_one_leaves_finds_or_makes_a_server(folder, start_user):
     user = start_user(folder)
     for _ in range(5):
@@ -191,7 +191,7 @@ def test_a_start_while_the_last_one_leaves_finds_or_makes_a_server(folder, start
 
 @pytest.mark.skipif(not Path("/proc/self/cmdline").exists(), reason="finds the keeper in /proc")
 @pytest.mark.processes
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_lost_keeper_process_is_replaced_by_the_next_start(folder, start_user):
     user = start_user(folder)
     os.kill(keeper_of(folder), signal.SIGKILL)
@@ -214,7 +214,7 @@ def keeper_of(folder: Path) -> int:
 
 
 @pytest.mark.processes
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_stopped_server_comes_back(folder, start_user):
     start_user(folder)
     pid = postmaster(folder)
@@ -225,7 +225,7 @@ def test_a_stopped_server_comes_back(folder, start_user):
 
 @pytest.mark.skipif(not Path("/proc/self/comm").exists(), reason="knows a foreign process by /proc")
 @pytest.mark.processes
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_pid_file_whose_number_is_now_another_programs_is_ignored(folder, start_user):
     leave(start_user(folder))
     wait_until_stopped(folder)
@@ -235,7 +235,7 @@ def test_a_pid_file_whose_number_is_now_another_programs_is_ignored(folder, star
 
 
 @pytest.mark.processes
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_incomplete_cluster_is_created_again(folder, start_user):
     (folder / "cluster.new").mkdir(parents=True)
     folder.chmod(0o755)
@@ -255,7 +255,7 @@ def test_data_of_another_version_gives_a_clear_error(folder):
 
 
 @pytest.mark.processes
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_programs_that_made_the_data_are_used_again(folder, start_user, monkeypatch):
     start_user(folder)
     made_by = EmbeddedPostgres(folder).binaries
@@ -277,7 +277,7 @@ def test_data_of_another_user_gives_a_clear_error(folder, monkeypatch):
 
 
 @pytest.mark.processes
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_long_path_moves_the_socket(folder, start_user):
     deep = folder / ("x" * 90)
     folder.mkdir()
@@ -294,7 +294,7 @@ def test_a_long_path_moves_the_socket(folder, start_user):
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root has a deputy")
 @pytest.mark.processes
-@pytest.mark.slow
+@pytest.mark.release
 def test_root_leaves_closed_folders_closed(folder, start_user):
     folder.mkdir(mode=0o700)
     user = start_user(folder / "project" / ".pgdata", keep=False)
@@ -308,7 +308,7 @@ def test_root_leaves_closed_folders_closed(folder, start_user):
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root has a deputy")
 @pytest.mark.processes
-@pytest.mark.slow
+@pytest.mark.release
 def test_root_works_as_the_owner_of_the_folder(folder, start_user):
     folder.mkdir()
     os.chown(folder, 65534, 65534)

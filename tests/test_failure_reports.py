@@ -25,7 +25,7 @@ from tests.queueing import COMMITTED
 from tests.running import run_burst
 from tests.tasks import troubled
 
-pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
+pytestmark = [pytest.mark.django_db]
 
 BODY = {"token": SECRET, "in": {"cards": [SECRET]}}
 

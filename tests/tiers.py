@@ -20,7 +20,7 @@ from hypothesis import settings
 
 from tests.areas import AREAS
 
-LATER_TIERS = frozenset({"extended", "mutation", "processes", "browser", "slow"})
+LATER_TIERS = frozenset({"ci", "mutation", "processes", "browser", "release"})
 LONG_TIMEOUT_SECONDS = 300
 FULL_DEPTH = "PGBUS_TEST_FULL_DEPTH"  # In the environment, so that xdist workers and nested runs inherit it.
 
@@ -108,7 +108,7 @@ def start_with_process_tests(items: list[pytest.Item], workers: int) -> None:
 def allow_slow_tests_more_time(items: list[pytest.Item]) -> None:
     """Raise the default timeout for slow tests, which can reach it while they share the cores with tests of processes."""
     for item in items:
-        if item.get_closest_marker("slow") and not timeout_of(item):
+        if item.get_closest_marker("release") and not timeout_of(item):
             item.add_marker(pytest.mark.timeout(LONG_TIMEOUT_SECONDS))
 
 
@@ -119,7 +119,7 @@ def timeout_of(item: pytest.Item) -> float:
 
 def deselect_later_tiers(config: pytest.Config, items: list[pytest.Item]) -> None:
     chosen_by_hand = config.option.markexpr or config.args_source is pytest.Config.ArgsSource.ARGS
-    excluded = {"slow"} if chosen_by_hand else LATER_TIERS
+    excluded = {"release"} if chosen_by_hand else LATER_TIERS
     deselect(config, items, lambda item: any(mark.name in excluded for mark in item.iter_markers()))
 
 

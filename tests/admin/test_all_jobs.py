@@ -24,7 +24,7 @@ from tests.admin.markup import outcomes
 from tests.admin.test_bounds import seed
 from tests.sessions import exceed_statement_timeout
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 
 JOBS = "admin:pgbus_message_changelist"
 SECOND = timedelta(seconds=1)
@@ -223,7 +223,7 @@ def test_a_key_is_shown_only_to_users_who_may_view_locks(places: Places, login: 
 
 
 @pytest.mark.parametrize("query", [{}, {"q": "import"}, {"q": "k1"}, {"q": "17"}])
-@pytest.mark.extended
+@pytest.mark.ci
 def test_the_query_count_does_not_grow_with_the_rows(
     query: dict[str, str], admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -36,7 +36,7 @@ from tests.jobs import noop
 from tests.limits.constrained import one
 from tests.queueing import claim, complete, dead_letter, fail, long_server_uptime  # noqa: F401
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 MODEL = "batch"
 
 
@@ -351,7 +351,7 @@ def queries(client: Client, *addresses: str) -> list[int]:
     return numbers
 
 
-@pytest.mark.extended
+@pytest.mark.ci
 def test_as_many_queries_for_two_hundred_batches_and_members_as_for_one(admin_client: Client) -> None:
     batch = rows.a_batch(1, callbacks=rows.callbacks())
     members = a_member_everywhere(batch)

@@ -20,7 +20,7 @@ from tests.sessions import exceed_statement_timeout
 from tools.scale import measure
 from tools.scale.pages import Page
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 
 WORK = "'tests.admin.tasks.import_order', 'default', '{\"args\": [1], \"kwargs\": {}}'::json"
 SEED = [
@@ -159,7 +159,7 @@ def asked(client: Client, *, job_lists: bool = True) -> dict[str, list[str]]:
     return found
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_twenty_thousand_rows_take_as_many_queries_as_ten(admin_client: Client) -> None:
     rows.a_worker()
     StreamLog.objects.all().delete()

@@ -13,7 +13,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.models import Message
 from tests.admin import rows
 
-pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
+pytestmark = [pytest.mark.django_db]
 
 CHARGE = "tests.admin.tasks.charge"
 SECRET = "tok_live_31337"

@@ -20,7 +20,7 @@ from django_pgbus.reporting.search import JobFilter
 from django_pgbus.tasks.masking import MASK
 from tests.admin import rows
 
-pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals"), pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals"), pytest.mark.ci]
 
 URL = "/admin/pgbus/error/"
 CHARGE = "tests.admin.tasks.charge"

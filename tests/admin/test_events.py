@@ -40,7 +40,7 @@ from tests.queueing import complete
 from tools.scale.measure import visit
 from tools.scale.pages import Page
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 PAGE = "admin:pgbus_subscription_changelist"
 RECEIPT = "tests.admin.handlers.receipt"
 SECRET = "tok_live_31337"
@@ -606,7 +606,7 @@ def test_untrusted_text_is_escaped(admin_client: Client) -> None:
     harmless(admin_client, reverse("admin:index"))  # recent actions
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client) -> None:
     asked = []
     for number in (10, 3000):

@@ -26,7 +26,7 @@ from tools.scale import pages
 from tools.scale.pages import Examples, Page, every_page
 from tools.scale.seed import seed
 
-pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300), pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300), pytest.mark.ci]
 
 ROWS: Final = 200
 ANN: Final = """<b title="'a&b">"""  # a person, who is named on every page
@@ -175,7 +175,7 @@ def test_markup_is_escaped_on_every_page(client: Client) -> None:
     assert_escaped(client, [page for page in of_admin() if not is_list_variant(page)])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.usefixtures("short_lists")
 def test_markup_is_escaped_on_every_variant_of_a_list(client: Client) -> None:
     variants = [page for page in of_admin() if is_list_variant(page)]
@@ -202,7 +202,7 @@ def assert_escaped(client: Client, visited: list[Page]) -> None:
     assert [name for name in silent if name not in {"pgbus_schedule_add", "pgbus_inboxstate_changelist"}] == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.usefixtures("short_lists")
 def test_markup_in_query_parameters_is_escaped(client: Client) -> None:
     """What stands in an address comes from outside, too."""
@@ -228,12 +228,15 @@ def test_markup_in_query_parameters_is_escaped(client: Client) -> None:
             harmless(client, f"{path}?{asked}", status={200, 400})
 
 
-@pytest.mark.extended
+@pytest.mark.ci
 @pytest.mark.usefixtures("short_lists")
 # An action refuses a queue or schedule name with control characters, so it must also run without them.
 @pytest.mark.parametrize(
     "client",
-    [pytest.param(EVIL.removeprefix(CONTROLS), id="markup"), pytest.param(EVIL, id="controls", marks=pytest.mark.slow)],
+    [
+        pytest.param(EVIL.removeprefix(CONTROLS), id="markup"),
+        pytest.param(EVIL, id="controls", marks=pytest.mark.release),
+    ],
     indirect=True,
 )
 def test_markup_is_escaped_in_action_messages_and_the_admin_log(client: Client) -> None:

@@ -15,7 +15,7 @@ from tests.admin.crawling import crawl
 from tests.events import examples
 from tests.observability.mcp.asking import ask
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.ci
 
 DEEP = reduce(lambda inner, _: [inner], range(95), [])
 VALUE = {"huge": 10**4000, "float": 1e308, "tiny": 5e-324, "deep": DEEP, "": "\\u0000 \\ud800 \uffff\u2028\x01%s{}"}
@@ -50,7 +50,7 @@ def test_a_queue_named_like_a_parent_directory_can_be_paused(admin_client):
     assert admin_client.get(address.replace("/pause/", "/history/")).status_code == 200
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.parametrize("zone", ["Pacific/Kiritimati", "America/Adak"])
 @pytest.mark.parametrize("use_tz", [True, False])

@@ -14,7 +14,7 @@ from django_pgbus.queues import stats
 from django_pgbus.queues.message import ProgressReport
 from tests.queueing import claim_one, complete, dead_letter, put
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 MESSAGE = "<b>rows</b>"
 
 

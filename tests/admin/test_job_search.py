@@ -16,7 +16,7 @@ from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from tests.admin import rows
 from tests.admin.markup import listed_ids
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 
 JOBS = "admin:pgbus_message_changelist"
 CHARGE = "tests.admin.tasks.charge"

@@ -21,7 +21,7 @@ from tests.admin import rows
 from tests.admin.conftest import Login, Places
 from tests.cli import terminal
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 
 
 def listed(client: Client, model: str, **query: Any) -> Any:

@@ -24,7 +24,7 @@ from tests.limits.constrained import alone, claim_and_pick_up, enqueue, keys, on
 from tests.queueing import complete, expire_leases, long_server_uptime, snooze, state  # noqa: F401
 from tests.sessions import sessions
 
-pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("stats_long_up"), pytest.mark.sampled]
+pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("stats_long_up")]
 PAGE = "admin:pgbus_semaphore_changelist"
 ODD = ["a/b?c#d&e=f", "x\ny\r\nz", "'\"<b>", " %2F ", "Ümläut 💿", "k" * 300]
 
@@ -175,7 +175,7 @@ def test_without_any_key_the_page_says_so(admin_client: Client) -> None:
     assert "No concurrency slot is held" in text
 
 
-@pytest.mark.extended
+@pytest.mark.ci
 def test_the_query_count_does_not_grow_with_the_keys(admin_client: Client) -> None:
     asked = []
     for number in (1, 1000):

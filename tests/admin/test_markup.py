@@ -18,7 +18,7 @@ from tests.admin import rows
 from tests.admin.markup import EVIL, harmless
 from tests.queueing import insert
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 
 SHORT = "<script>x</script>"
 

@@ -23,7 +23,7 @@ from tests.admin import rows
 from tests.admin.markup import listed_ids
 from tests.observability.mcp.asking import ask
 
-pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals"), pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals"), pytest.mark.ci]
 
 CARD, WRONG = "4111222233334444", "4111222233335555"
 NOOP = "tests.jobs.noop"

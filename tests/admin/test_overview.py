@@ -28,7 +28,7 @@ from tests.admin.stream_rows import a_dead, a_group, a_stream
 from tests.admin.test_markup import EVIL, harmless
 from tests.sessions import exceed_statement_timeout, sessions
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 
 TABLES = ("queues", "workers", "database", "streams")
 SEEN: dict[str, tuple[set[str], set[str]]] = {
@@ -386,7 +386,7 @@ PARTS_WITHOUT_BROKERS = [name for name in overview_page.PARTS if name not in {"i
 @pytest.mark.parametrize("part", PARTS_WITHOUT_BROKERS)
 @pytest.mark.parametrize(
     "fault",
-    [pytest.param(away, marks=pytest.mark.extended), pytest.param(wrong, marks=pytest.mark.extended), failing],
+    [pytest.param(away, marks=pytest.mark.ci), pytest.param(wrong, marks=pytest.mark.ci), failing],
     ids=lambda fault: fault.__name__,
 )
 def test_a_failing_section_does_not_affect_the_others(
@@ -452,7 +452,7 @@ def asked(client: Client) -> int:
     return len(queries)
 
 
-@pytest.mark.extended
+@pytest.mark.ci
 def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client, login: Login) -> None:
     StreamLog.objects.all().delete()
     a_group(a_stream("first"), "totals")

@@ -22,7 +22,7 @@ from tests.admin.test_redrive_and_discard import decide, select, told
 from tests.limits.constrained import enqueue, one, one_or_error, run, unique
 from tests.queueing import dead_letter, state
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 MODEL = "blockedexecution"
 
 

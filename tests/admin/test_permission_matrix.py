@@ -32,13 +32,13 @@ from tools.scale import pages
 from tools.scale.pages import MONITORS, OURS, Examples, NoExample
 from tools.scale.seed import analyze, seed
 
-pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300), pytest.mark.sampled]
+pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300)]
 
 ROWS: Final = 200
 LOGIN: Final = "/admin/login/?next="
 BY_METHODS: Final = pytest.mark.parametrize(
     "methods",
-    [("get", "post"), pytest.param(("head", "options", "put", "patch", "delete"), marks=pytest.mark.slow)],
+    [("get", "post"), pytest.param(("head", "options", "put", "patch", "delete"), marks=pytest.mark.release)],
     ids="-".join,
 )
 READING: Final = ("get", "head")
@@ -284,7 +284,7 @@ def every(seeded: list[Page], db: None, short_lists: None, unlogged_refusals: No
 
 # These two get most pages rendered, which is slow. `test_permissions.py` checks them in CI.
 @pytest.mark.parametrize(
-    "who", [pytest.param(who, marks=pytest.mark.slow) if who in {Who.VIEWER, Who.SUPERUSER} else who for who in Who]
+    "who", [pytest.param(who, marks=pytest.mark.release) if who in {Who.VIEWER, Who.SUPERUSER} else who for who in Who]
 )
 @BY_METHODS
 def test_every_page_returns_the_expected_status_and_changes_nothing(
@@ -318,7 +318,7 @@ def test_a_confirmed_action_is_refused_without_both_permissions(who: Who, forms:
 
 
 @pytest.mark.usefixtures("every")
-@pytest.mark.extended
+@pytest.mark.ci
 def test_a_confirmed_action_is_carried_out_for_a_superuser(forms: dict[Page, dict[str, str]]) -> None:
     person, before, wrong = Person(Who.SUPERUSER), contents(), []
     for page, form in forms.items():

@@ -52,7 +52,7 @@ pytestmark = [
     pytest.mark.django_db,
     pytest.mark.timeout(300),
     pytest.mark.usefixtures("unlogged_refusals"),
-    pytest.mark.extended,
+    pytest.mark.ci,
 ]
 
 TABLES = [
@@ -167,7 +167,7 @@ def test_every_action_has_its_own_url() -> None:
     }
 
 
-@pytest.mark.extended
+@pytest.mark.ci
 def test_an_invalid_id_causes_no_server_error(places: Places, admin_client: Client) -> None:
     paths = set()
     for id in ("a\x00b", "9" * 30, "x"):
@@ -244,7 +244,7 @@ def test_the_permissions_of_a_page_suffice_to_open_it(places: Places, login: Log
 
 
 @pytest.mark.parametrize(
-    "method", [one if one in {"get", "post"} else pytest.param(one, marks=pytest.mark.slow) for one in METHODS]
+    "method", [one if one in {"get", "post"} else pytest.param(one, marks=pytest.mark.release) for one in METHODS]
 )
 def test_only_a_post_to_an_action_changes_anything(method: str, places: Places, admin_client: Client) -> None:
     QueueState.objects.create(queue="default")

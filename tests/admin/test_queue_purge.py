@@ -12,7 +12,7 @@ from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, Message
 from tests.admin import rows
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 PURGE = "/admin/pgbus/queuestate/default/purge/"
 NEEDED = ("view_queuestate", "discard_job")
 

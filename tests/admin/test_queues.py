@@ -17,7 +17,7 @@ from tests.admin import rows
 from tests.admin.conftest import Login
 from tests.admin.markup import listed_ids
 
-pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
+pytestmark = [pytest.mark.django_db]
 PAGE = "admin:pgbus_queuestate_changelist"
 
 

@@ -34,7 +34,7 @@ from tests.queueing import claim_one, dead_letter
 from tests.workflows import families
 from tests.workflows.families import script  # noqa: F401
 
-pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
+pytestmark = [pytest.mark.django_db]
 
 
 def told(response: Any) -> list[str]:

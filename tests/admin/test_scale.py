@@ -27,7 +27,7 @@ def visited(rows: int) -> dict[str, Visit]:
     return found
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(300)
 @pytest.mark.django_db
 def test_every_page_answers_with_the_same_query_count_over_many_rows() -> None:
@@ -45,7 +45,7 @@ def test_every_page_answers_with_the_same_query_count_over_many_rows() -> None:
     assert over == {}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.django_db
 def test_a_page_without_a_measurement_fails_the_check(monkeypatch: pytest.MonkeyPatch, settings: object) -> None:
     seed(FEW)

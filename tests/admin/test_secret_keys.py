@@ -22,7 +22,7 @@ from tests.admin.crawling import crawl
 from tests.observability.mcp.asking import ask
 from tests.queueing import COMMITTED, claim_one, dead_letter
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.ci
 
 TOKEN = "s3cr3t-t0ken"
 

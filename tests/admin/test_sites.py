@@ -16,7 +16,7 @@ from django_pgbus.models import DeadLetter, QueueState
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 
 site = admin.AdminSite(name="office")
 pages.register(site)

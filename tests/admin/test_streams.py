@@ -43,7 +43,7 @@ from tests.admin.test_locks import ask, confirm, logged, told
 from tests.admin.test_markup import EVIL, SHORT, harmless
 from tests.sessions import exceed_statement_timeout, sessions
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 SECRET = "tok_live_31337"
 
 
@@ -814,7 +814,7 @@ def test_untrusted_text_is_escaped(admin_client: Client) -> None:
     harmless(admin_client, reverse("admin:index"))  # recent actions
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client) -> None:
     stream = a_stream(entries=10, partition_size=1000, retention=timedelta(days=1))
     group = a_group(stream, claimed=5)

@@ -17,7 +17,7 @@ from tests.admin.histories import a_clock, a_fulfilled_order, a_long_workflow, a
 from tests.admin.markup import ESCAPED, EVIL, harmless, listed_ids
 from tests.admin.workflow_jobs import CARD, fulfil
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 
 
 def url(job):

@@ -13,7 +13,7 @@ from django_pgbus.reporting.job import read_job
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 WORKERS = "admin:pgbus_worker_changelist"
 
 

@@ -50,7 +50,7 @@ def test_a_claim_skips_the_dead_rows_of_finished_jobs(clock):  # noqa: F811
     assert from_zero > 3 * above, "or there is nothing to walk over, and this shows nothing"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(300)
 def test_a_claim_reads_about_as_much_from_a_million_rows_as_from_a_thousand():
     fill = "INSERT INTO pgbus_messages (queue, task, payload) SELECT 'default', 't', '{}' FROM generate_series(1, %s)"

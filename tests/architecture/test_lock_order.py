@@ -92,7 +92,7 @@ from tests.releases import stored as stored_releases
 from tests.sessions import execute
 from tests.workflows.waiting import dying_after_commit, suspend
 
-pytestmark = [COMMITTED, pytest.mark.extended]
+pytestmark = [COMMITTED, pytest.mark.ci]
 
 
 def test_the_lock_recorder_detects_an_inversion() -> None:

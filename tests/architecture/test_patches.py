@@ -53,12 +53,11 @@ class Ours:
     assert foreign.private_names(trees) == {f"new.py _{letter}" for letter in "abcd"}
 
 
-@pytest.mark.extended
+@pytest.mark.ci
 def test_imports_patch_nothing_and_a_worker_patches_only_what_the_table_lists():
     run("imports")
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize("order", ["neighbour,pgbus,neighbour", "sentry,subclass,pgbus", "pgbus,sentry"])
 def test_a_jobs_threads_work_whoever_wraps_first(order):
     run("threads", *order.split(","))

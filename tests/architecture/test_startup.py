@@ -45,7 +45,7 @@ print(json.dumps(list(sys.modules)))
 """
 
 
-@pytest.mark.extended
+@pytest.mark.ci
 def test_nothing_imports_celery_without_its_app():
     apps = [*(["django_tasks"] if django.VERSION < (6,) else []), "django_pgbus"]
     output = subprocess.check_output([sys.executable, "-c", PROGRAM + IMPORT_EVERYTHING, *apps], text=True)

@@ -276,7 +276,7 @@ def test_invalid_terms_are_refused(terms):
 # --- opening --------------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
+@pytest.mark.ci
 def test_an_outage_of_twenty_seconds_costs_nine_calls_and_no_job(sent):
     errors["a"] = ConnectionError()
     enqueue_many(patient, [(("a", str(n)), {}) for n in range(200)])
@@ -423,7 +423,6 @@ def test_a_worker_without_the_feature_does_not_get_the_job():
 # --- probing --------------------------------------------------------------------------------------
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize("what", [awaited, atomic, stepped, counted_step, paced, limited, ordered, unique, alone])
 def test_jobs_with_one_attempt_survive_failed_probes(what):
     outage(what)

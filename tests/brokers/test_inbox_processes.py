@@ -51,7 +51,7 @@ def test_burst_empties_the_inbox_and_runs_its_jobs(runworker, nats_broker, setti
     until(is_all_acknowledged)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_worker_runs_its_jobs_and_exits_while_the_broker_is_silent(runworker):  # noqa: F811
     with socket.create_server(("127.0.0.1", 0)) as silent:
         broker = {"SERVERS": [f"nats://127.0.0.1:{silent.getsockname()[1]}"], "TIMEOUT": 0.2}

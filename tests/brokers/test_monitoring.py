@@ -32,7 +32,7 @@ from tests.admin import rows
 from tests.admin.stream_rows import a_dead, a_group, a_stream
 from tests.streams.following import empty_registries
 
-pytestmark = [pytest.mark.django_db, pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 
 PAGE = "admin:pgbus_inboxstate_changelist"
 DAY = 86400

@@ -48,8 +48,6 @@ from django_pgbus.testing import consume_stream
 from tests.processes.harness import execute
 from tests.streams.following import empty_registries
 
-pytestmark = pytest.mark.sampled
-
 SETTINGS = {
     "ORIGIN": "shop",
     "BROKERS": {"default": {"TRANSPORT": MEMORY_TRANSPORT}},

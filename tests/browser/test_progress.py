@@ -47,7 +47,7 @@ def confirm(page: Any) -> None:
     page.wait_for_load_state()
 
 
-@pytest.mark.parametrize("scheme", ["light", pytest.param("dark", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("scheme", ["light", pytest.param("dark", marks=pytest.mark.release)])
 def test_a_large_action_continues_by_itself_until_it_is_finished(
     scheme: str, letters: int, strict: None, opened: Any, complaints: list[str]
 ) -> None:

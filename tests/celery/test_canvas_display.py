@@ -31,7 +31,6 @@ SHAPES = {
 }
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize("shape", SHAPES)
 def test_the_id_of_a_canvas_and_each_member_find_all_its_jobs(shape):
     add.delay(1, 2)

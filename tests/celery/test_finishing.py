@@ -416,7 +416,7 @@ def test_a_crash_after_the_success_calls_no_errback(celery_worker):
 
 
 @committing
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.processes
 @pytest.mark.parametrize("pool", ["threads", "prefork"])
 def test_a_task_outlives_its_lease_and_its_time_limit_in_an_outage(server, runworker_there, pool, tmp_path):  # noqa: F811
@@ -434,7 +434,7 @@ def test_a_task_outlives_its_lease_and_its_time_limit_in_an_outage(server, runwo
 
 
 @committing
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.processes
 @pytest.mark.parametrize("pool", ["threads", "prefork"])
 def test_a_task_that_another_worker_has_failed_goes_on_and_succeeds(celery_worker, holding, pool):

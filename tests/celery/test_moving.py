@@ -232,7 +232,7 @@ def start_migrate(*arguments):
 
 @pytest.mark.processes
 @pytest.mark.django_db(transaction=True)
-@pytest.mark.parametrize("number", [signal.SIGKILL, pytest.param(signal.SIGINT, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("number", [signal.SIGKILL, pytest.param(signal.SIGINT, marks=pytest.mark.release)])
 @pytest.mark.parametrize("to_pgbus", [True, False])
 def test_an_interruption_loses_no_message(redis, to_pgbus, number):
     brokers = [redis, "pgbus://"] if to_pgbus else ["pgbus://", redis]
@@ -256,7 +256,7 @@ def test_an_interruption_loses_no_message(redis, to_pgbus, number):
     assert len(arrived) <= 3 + (number == signal.SIGKILL)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.processes
 def test_a_job_is_moved_or_run_but_never_both(redis, celery_worker):
     celery_worker("-c", "2")
@@ -274,7 +274,7 @@ def test_a_job_is_moved_or_run_but_never_both(redis, celery_worker):
     assert sorted([*ran, *waiting_in(redis)]) == sorted(sent)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.processes
 def test_a_worker_runs_a_job_that_it_had_to_skip(celery_worker):
     results = [add.delay(1, number) for number in range(3)]

@@ -118,7 +118,7 @@ def test_each_difference_is_reported_with_its_place(tmp_path):
     assert fields(document) <= set(re.findall(r"`(\w+)", row))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_task_module_that_fails_is_a_finding(tmp_path):
     done = check(tmp_path, PLAIN | {"shop/tasks.py": "import only_on_workers"})
     assert (done.returncode, done.stdout.splitlines()[-1:], "pgbus.E020" in done.stdout) == (1, ["not ready"], True)

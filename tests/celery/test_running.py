@@ -322,7 +322,7 @@ def test_middleware_must_not_open_a_transaction_around_a_task(seen, settings):
     assert ("call" in seen, job_of(result).state, result.state) == (False, "dead", "FAILURE")
 
 
-@pytest.mark.extended
+@pytest.mark.ci
 @pytest.mark.parametrize("state", ["ready", "dead"])
 def test_the_migration_is_not_reversed_while_a_job_can_still_run(state):
     result = tasks.always_fails.delay()

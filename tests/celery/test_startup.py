@@ -136,7 +136,7 @@ def prefixes(log, text):
 
 @pytest.mark.processes
 @pytest.mark.parametrize(
-    "options", [[], *(pytest.param([one], marks=pytest.mark.slow) for one in ("--pool=thread", "--processes=2"))]
+    "options", [[], *(pytest.param([one], marks=pytest.mark.release) for one in ("--pool=thread", "--processes=2"))]
 )
 def test_a_worker_starts_and_logs_as_celerys_does(site, options):
     log, seen = work(site, *options), notes(site)
@@ -151,7 +151,7 @@ def test_a_worker_starts_and_logs_as_celerys_does(site, options):
     assert (log.count("<native line>"), log.count("succeeded in")) == (1, 0)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.processes
 def test_the_reloader_starts_in_the_same_order(site):
     site.configure(f"{SETTINGS}\nLOGGING = {CONSOLE}")
@@ -177,7 +177,7 @@ def test_a_receiver_that_disables_loggers_does_not_silence_the_worker_or_native_
     assert (log.count("<module line>"), log.count("] received")) == (0, 2)  # as on Celery
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.processes
 @pytest.mark.parametrize("to_file", [False, True])
 def test_the_projects_root_handler_stays_and_the_console_shows_each_line_once(site, to_file):

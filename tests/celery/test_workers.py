@@ -73,7 +73,7 @@ def test_limits_and_termination_interrupt_only_their_own_task(celery_worker, hol
     assert interrupted in senders(tmp_path, "worker_process_shutdown")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_process_with_a_stuck_task_lets_the_others_finish(celery_worker, holding):
     worker = celery_worker("--threads=2", settings=THREADS, hard_margin=0.2, logs_drain=True)
     with holding("other"):
@@ -103,7 +103,7 @@ def test_a_task_that_is_not_acknowledged_on_timeout_runs_again(celery_worker):
     assert ended(result) == "again"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_task_survives_a_database_restart_that_outlasts_its_lease(server, runworker_there, tmp_path):  # noqa: F811
     apps = {"INSTALLED_APPS": [*WORKER_APPS, *CELERY_APPS]}
     runworker_there(pgbus=PGBUS | {"VISIBILITY_TIMEOUT": 3}, settings=apps)
@@ -118,7 +118,7 @@ def test_a_task_survives_a_database_restart_that_outlasts_its_lease(server, runw
 
 
 @pytest.mark.parametrize("pool", ["threads", "prefork"])
-@pytest.mark.parametrize("supervisor_too", [False, pytest.param(True, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("supervisor_too", [False, pytest.param(True, marks=pytest.mark.release)])
 def test_only_tasks_with_acks_late_run_again_after_a_crash(celery_worker, holding, supervisor_too, pool):
     options = {"pgbus": {"VISIBILITY_TIMEOUT": 3} if supervisor_too else {}, "keeps_buffer": True}
     options["settings"] = {"CELERY_WORKER_POOL": pool}
@@ -229,7 +229,7 @@ def test_a_worker_is_ready_and_shuts_down_once(celery_worker, tmp_path, options)
     assert names.count("worker_init") > 1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_supervisor_waits_for_a_task_until_the_second_signal(celery_worker, holding):
     worker = celery_worker("--grace=0", logs_drain=True)
     with holding("long"):

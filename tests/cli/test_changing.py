@@ -18,7 +18,7 @@ from tests.cli.terminal import Keyboard, Screen, dead, document, listed, pgbus
 from tests.limits import constrained
 from tests.workflows.families import echo, script, start  # noqa: F401
 
-pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
+pytestmark = [pytest.mark.django_db]
 
 BULK = [("cancel", "--queue", "default"), ("cancel", "--all"), ("purge", "default")]
 

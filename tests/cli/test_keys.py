@@ -22,7 +22,7 @@ from tests.cli.terminal import Keyboard, document, pgbus
 from tests.limits.constrained import enqueue, keys, one, parked, run, slots, unique
 from tests.queueing import complete, dead_letter, state
 
-pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.extended]
+pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.ci]
 
 
 def found(text):

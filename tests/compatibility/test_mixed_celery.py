@@ -25,7 +25,7 @@ BLOCKED = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() A
 
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("released", [RELEASE], indirect=True)
-@pytest.mark.parametrize("killed", ["new", pytest.param("old", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("killed", ["new", pytest.param("old", marks=pytest.mark.release)])
 def test_the_other_release_runs_only_what_a_killed_worker_had_not_started(killed, database, released):  # noqa: F811
     first, second = (ROOT, released) if killed == "new" else (released, ROOT)
 

@@ -127,7 +127,7 @@ def test_a_worker_of_the_previous_release_runs_through_the_upgrade_and_shares_wo
         assert most_at_once([times for _, kind, _, *times in runs if kind == limited]) <= allowed
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("released", ["0.2.0", PREVIOUS], indirect=True)
 def test_parked_jobs_run_and_limits_hold_while_old_and_new_workers_run_together(database, released):
@@ -182,7 +182,7 @@ def test_parked_jobs_run_and_limits_hold_while_old_and_new_workers_run_together(
         assert most <= seconds * STARTS_PER_SECOND
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("released", ["0.2.0"], indirect=True)
 def test_an_old_worker_leaves_ordered_jobs_halted_keys_and_breakers_alone(database, released):

@@ -115,7 +115,7 @@ Stream("late").ensure()
     assert drain(old) == [1, 2, 3, 4, 5, 6]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_one_schema_is_restored_elsewhere_and_renamed(old, new):
     old.sql("CREATE SCHEMA shop; ALTER DATABASE postgres SET search_path = shop")
     fill(old)
@@ -137,7 +137,7 @@ def test_one_schema_is_restored_elsewhere_and_renamed(old, new):
     assert drain(new) == [1, 2, 3, 4]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_logical_cut_over(old, new):
     fill(old)
     old.run("pg_dump", "-Fc", "--schema-only", "-f", "schema")
@@ -160,7 +160,7 @@ def test_a_logical_cut_over(old, new):
     assert drain(new) == [1, 2, 3, 4]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_point_in_time_recovery(old, new):
     old.sql("ALTER SYSTEM SET wal_keep_size = '1GB'")
     old.sql("SELECT pg_reload_conf()")

@@ -15,8 +15,6 @@ from tests.docs.pages import all_blocks, blocks_of
 from tests.schedules.rows import no_schedules_in_code
 from tests.streams.following import empty_registries
 
-pytestmark = pytest.mark.sampled
-
 PYTHON = all_blocks("python")
 RUN_PAGES = sorted({block.page for block in PYTHON if block.mark == "run"})
 

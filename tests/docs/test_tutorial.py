@@ -15,7 +15,7 @@ import pytest
 
 from tests.docs.pages import ROOT, Block, blocks_of
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.processes, pytest.mark.release, pytest.mark.timeout(300)]
 
 PATIENCE = 60.0
 

@@ -18,7 +18,7 @@ import pytest
 import django_pgbus
 from tests.docs.pages import PAGES, ROOT, blocks_of, is_generated
 
-pytestmark = [pytest.mark.extended, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]
 
 # An example may use the reader's own names without defining them, but it must import these.
 # In an example, `migrations` is Django's module. `dir()` lists ours once another test has imported it.
@@ -113,7 +113,7 @@ def test_mypy_accepts_the_examples(project: Path) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.skipif(not shutil.which("pyright"), reason="pyright is not on PATH")
 def test_pyright_accepts_the_examples(project: Path) -> None:
     options = {"extraPaths": [str(ROOT)], "reportMissingImports": False, "reportUnnecessaryTypeIgnoreComment": True}

@@ -19,7 +19,7 @@ from tests.streams.following import a_stream
 
 pytestmark = [
     pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions"),
-    pytest.mark.extended,
+    pytest.mark.ci,
 ]
 
 # --- settings -----------------------------------------------------------------------------------------

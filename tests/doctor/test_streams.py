@@ -21,7 +21,7 @@ from tests.doctor.support import findings
 from tests.sessions import execute
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries, nothing
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.ci
 
 Look = Callable[..., list[tuple[str, str]]]
 WORKER: dict[str, Any] = {

@@ -19,7 +19,7 @@ from django_pgbus import cancel, get_progress
 from django_pgbus.models import Archived, DeadLetter
 from django_pgbus.testing import run_enqueued
 
-pytestmark = [pytest.mark.django_db, pytest.mark.urls("config.urls"), pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.urls("config.urls"), pytest.mark.ci]
 
 
 def create_orders(count):

@@ -12,7 +12,7 @@ from shop.models import Order
 from django_pgbus.models import Batch
 from django_pgbus.testing import run_enqueued
 
-pytestmark = [pytest.mark.django_db, pytest.mark.urls("config.urls"), pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.urls("config.urls"), pytest.mark.ci]
 
 HEADER = "order_id,customer_id,placed_on,quantity,amount\n"
 ROW = "17,3,2024-06-17,2,9.90\n"

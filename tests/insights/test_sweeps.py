@@ -13,7 +13,7 @@ from django_pgbus.models import RunCount
 from tests.insights.rows import NUMBERS, a_row, in_spans, in_totals, rows, write
 from tests.sessions import execute
 
-pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
+pytestmark = [pytest.mark.django_db]
 
 SUMS = [sweeps.sum_written, sweeps.sum_minutes, sweeps.sum_ten_minutes]
 FROM = {sweeps.sum_written: "raw", sweeps.sum_minutes: "minute", sweeps.sum_ten_minutes: "ten_minutes"}

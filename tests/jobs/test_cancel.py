@@ -43,7 +43,7 @@ from tests.queueing import COMMITTED, claim, claim_one, holding
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
 
-pytestmark = [COMMITTED, pytest.mark.sampled]
+pytestmark = [COMMITTED]
 
 here = SimpleNamespace()
 

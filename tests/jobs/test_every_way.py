@@ -256,7 +256,7 @@ def cases():
         if option in REFUSED.get(way, ()):
             yield pytest.param(option, way, [], id=f"{option}-{way}-refused")
             continue
-        yield pytest.param(option, way, ENDINGS, marks=pytest.mark.extended, id=f"{option}-{way}-all")
+        yield pytest.param(option, way, ENDINGS, marks=pytest.mark.ci, id=f"{option}-{way}-all")
         if number % 3 == 0:
             ending = ENDINGS[number // 3 % len(ENDINGS)]
             yield pytest.param(option, way, [ending], id=f"{option}-{way}-{ending.__name__}")

@@ -259,7 +259,7 @@ SAMPLE = [(*pair, ending) for pair, ending in zip(PAIRS[::4], itertools.cycle(EN
 
 def all_of(option):
     cases = [(*pair, ending) for pair in PAIRS if pair[0] == option for ending in ENDINGS]
-    return pytest.param(cases, id=option, marks=pytest.mark.slow)
+    return pytest.param(cases, id=option, marks=pytest.mark.release)
 
 
 # One worker runs many cases, because its start takes as long as ten of them.

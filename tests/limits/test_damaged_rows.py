@@ -25,8 +25,6 @@ from tests.races.guards import patch_lifecycle
 from tests.running import a_worker
 from tests.sessions import until
 
-pytestmark = pytest.mark.sampled
-
 LIMIT = {"key": "a", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block"}
 UNIQUE = {"key": "a", "name": "", "strategy": "while_executing", "on_conflict": "reject"}
 DAMAGED = {

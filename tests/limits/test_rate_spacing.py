@@ -14,7 +14,7 @@ from tests.limits.test_rates import let_pass
 from tests.running import a_worker
 from tests.sessions import until
 
-pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.slow]
+pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.release]
 
 
 @limits_rate(to=10, per=1, burst=1)

@@ -20,7 +20,6 @@ from tests.sessions import until
 pytestmark = [
     COMMITTED,
     pytest.mark.needs_session("it never polls, and is woken by notifications", listen="none"),
-    pytest.mark.sampled,
 ]
 NEVER = 60.0  # seconds between polls: longer than the test has patience
 

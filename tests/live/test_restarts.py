@@ -31,7 +31,7 @@ def test_uvicorn_stops_with_open_responses_and_spreads_their_return(visitor):
     assert max(response.retry for response in responses[:20]) > 2000
 
 
-@pytest.mark.parametrize("kind", [GUNICORN_ASGI, pytest.param("gunicorn:asgi", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("kind", [GUNICORN_ASGI, pytest.param("gunicorn:asgi", marks=pytest.mark.release)])
 def test_gunicorn_replaces_a_worker_that_has_an_open_response(visitor, kind):
     orders = a_stream()
     with WebServer(kind, max_requests=4) as web:
@@ -79,7 +79,7 @@ class Page(threading.Thread):
         self.join()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(400)
 def test_300_logged_in_clients_return_within_the_default_connection_limit():
     with own_postgres() as postgres, WebServer(database=postgres.database) as web, contextlib.ExitStack() as stack:

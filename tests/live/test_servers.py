@@ -348,7 +348,7 @@ def test_a_client_that_stops_reading_loses_its_slot_and_can_resume(asgi, visitor
     assert len(healthy.responses) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_client_that_falls_1000_entries_behind_is_disconnected_and_can_resume(asgi, visitor):
     orders = a_stream()
     slow, healthy = visitor.get(asgi, path_of(orders)), visitor.follow(asgi, path_of(orders))

@@ -13,7 +13,7 @@ from django_pgbus.observability.access import Access, access
 from tests.admin.conftest import Login
 from tests.observability.reading import METRICS, TOKEN
 
-pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
+pytestmark = [pytest.mark.django_db]
 ADDRESSES = [METRICS, "/pgbus/api/health", "/pgbus/api/health/live", "/pgbus/api/health/ready"]
 
 

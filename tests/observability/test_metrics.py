@@ -31,8 +31,6 @@ from tests.observability.reading import Scraped
 from tests.queueing import COMMITTED
 from tests.sessions import exceed_statement_timeout, sessions
 
-pytestmark = pytest.mark.sampled
-
 COUNTERS = ("pgbus_runs_total", "pgbus_events_skipped_total")
 NAMES = [section.name for section in SECTIONS if section.name != "brokers"]  # It needs the BROKERS setting.
 

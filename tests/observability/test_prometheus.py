@@ -21,7 +21,7 @@ from tests.admin.stream_rows import a_group, a_stream
 from tests.insights.rows import a_row
 from tests.observability.reading import METRICS
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.ci
 
 OPEN = "application/openmetrics-text; version=1.0.0"
 ODD = [

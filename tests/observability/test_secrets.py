@@ -123,7 +123,7 @@ def test_the_secret_is_in_no_span(told: list[str], spans: Spans) -> None:
     assert not leaks(told_by_spans(spans.all()), "spans")
 
 
-@pytest.mark.extended
+@pytest.mark.ci
 def test_the_secret_is_on_no_page(told: list[str]) -> None:
     client = Client()
     client.force_login(get_user_model().objects.create_superuser("ann"))

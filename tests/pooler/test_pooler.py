@@ -19,7 +19,7 @@ pytestmark = [
 ]
 
 
-@pytest.mark.parametrize("listen", [pytest.param("direct", marks=pytest.mark.slow), "none"])
+@pytest.mark.parametrize("listen", [pytest.param("direct", marks=pytest.mark.release), "none"])
 def test_the_core_works_through_a_transaction_pooler(listen):
     command = [sys.executable, "tools/pooler/run.py", "--listen", listen, "--short", "-q", "--tb=short"]
     command += ["-m", "not mutation"]  # Whether a test detects a missing safeguard does not depend on the pooler.

@@ -33,7 +33,7 @@ def read_and_deleted():
     return counts
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_burst_does_not_rescan_a_freshly_vacuumed_table_for_each_batch(runworker):
     jobs = 10_000
     execute("ALTER TABLE pgbus_messages SET (autovacuum_enabled = false)")
@@ -51,7 +51,7 @@ def test_a_burst_does_not_rescan_a_freshly_vacuumed_table_for_each_batch(runwork
     assert (read_and_deleted()[0] - read) / jobs < 10
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_burst_with_nothing_to_do_exits_with_0(runworker):
     assert runworker("--burst").wait() == 0
 

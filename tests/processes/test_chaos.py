@@ -17,7 +17,7 @@ from django_pgbus.tasks import lifecycle
 from tests.processes import tasks
 from tests.processes.harness import JOBS, RunWorker, count, execute, is_drained, terminate, until, value
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.release]
 
 SEED = int(os.environ.get("PGBUS_TEST_SEED", "1"))
 LENGTH = float(os.environ.get("PGBUS_TEST_CHAOS", "12"))  # seconds

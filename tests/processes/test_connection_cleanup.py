@@ -82,7 +82,7 @@ def test_state_left_by_an_async_job_does_not_reach_the_next(runworker, alone):
     assert worker.stop() == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("settings", "more"),
     [({}, {}), ({"DEBUG": True}, PERSISTENT)],
@@ -197,7 +197,7 @@ SESSION = {
 
 @pytest.mark.parametrize("options", SESSION.values(), ids=SESSION.keys())
 @pytest.mark.needs_session("sets up its sessions by `options`, which PgBouncer refuses")
-@pytest.mark.slow
+@pytest.mark.release
 def test_database_wide_session_settings_do_not_disturb_a_worker(runworker, options):
     worker = runworker("--processes=2", "--threads=4", database_more={"OPTIONS": {"options": options, "pool": False}})
     children = worker.ready(2)

@@ -67,7 +67,7 @@ def test_an_outage_is_logged_once_and_work_resumes_within_two_seconds_of_its_end
     assert worker.stop() == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_idle_worker_takes_the_next_job_within_two_seconds_of_the_databases_return(server, runworker_there):
     worker = runworker_there("--processes=2", "--threads=2")
     children = worker.ready(2)
@@ -88,7 +88,7 @@ def test_an_idle_worker_takes_the_next_job_within_two_seconds_of_the_databases_r
     assert worker.stop() == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_worker_obeys_signals_during_a_database_outage(server, runworker_there):
     worker = runworker_there("--threads=2", "--grace=1", pgbus={"VISIBILITY_TIMEOUT": 6})
     worker.ready()
@@ -190,7 +190,7 @@ def test_a_worker_that_is_started_before_its_database_waits_for_it(server, runwo
     assert worker.stop() == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_worker_that_waits_for_its_database_obeys_signals(server, runworker_there):
     server.stop()
     worker = runworker_there()

@@ -29,7 +29,7 @@ def test_a_job_that_ends_its_process_runs_out_of_attempts_whatever_its_exit_code
     assert worker.stop() == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_one_crashing_job_does_not_exhaust_a_hundred_others(runworker):
     # What had been claimed and not yet been reported when its process died waits for its lease.
     worker = runworker("--processes=2", "--threads=4", pgbus={"VISIBILITY_TIMEOUT": 6})

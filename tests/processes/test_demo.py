@@ -118,14 +118,14 @@ def test_the_demo_passes_its_checks(tmp_path: Path) -> None:
     assert_adds_up(demo(tmp_path, seconds=590))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(900)
 def test_the_demo_passes_again_in_the_same_folder_while_serving_the_admin(tmp_path: Path) -> None:
     assert_adds_up(demo(tmp_path, seconds=440))
     assert_adds_up(watched(tmp_path))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_port_in_use_is_reported_before_the_shop_is_emptied(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         printed = demo(tmp_path, "--serve", "--address", f"127.0.0.1:{taken.getsockname()[1]}", seconds=60, code=1)
@@ -133,7 +133,7 @@ def test_a_port_in_use_is_reported_before_the_shop_is_emptied(tmp_path: Path) ->
     assert "Database:" not in printed
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(960)
 def test_the_demo_finishes_however_often_a_worker_is_killed(tmp_path: Path) -> None:
     closing = table(demo(tmp_path, "--kill-every", "0.01", seconds=900))
@@ -145,7 +145,7 @@ def test_the_demo_finishes_however_often_a_worker_is_killed(tmp_path: Path) -> N
     assert int(closing["worker processes killed"]) > 3
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(1860)
 @pytest.mark.skipif(not REAL, reason="PGBUS_TEST_ORDERS does not name the file")
 def test_the_real_file_is_imported_with_a_kill_every_second(tmp_path: Path) -> None:
@@ -165,7 +165,7 @@ def test_the_real_file_is_imported_with_a_kill_every_second(tmp_path: Path) -> N
     assert int(closing["worker processes killed"]) > 3
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(300)
 def test_the_shop_works_across_two_databases(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("PGBUS_DATABASES_UNDER_TEST", raising=False)  # The demo starts its own broker and databases.

@@ -77,7 +77,7 @@ def claim(event):
 # --- longer than a lease ------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("topic", ["slow.sync", pytest.param("slow.async", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("topic", ["slow.sync", pytest.param("slow.async", marks=pytest.mark.release)])
 def test_a_handler_three_times_as_long_as_its_lease_runs_once(topic, worker):
     """Its message is renewed, and its claim with it; a duplicate that comes meanwhile is skipped."""
     w = worker("--threads=2", "--processes=2", processes=2, lease=LEASE)
@@ -253,7 +253,7 @@ def test_a_replaced_process_takes_away_no_pattern_that_a_newer_worker_has_writte
         ("Mail.gone.far", "gone"),
     ],
 )
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_event_for_a_missing_handler_becomes_a_dead_letter_with_a_reason(name, said, worker):
     """It was renamed or removed while events were on their way: attempts, and then a dead letter that says why."""
     path = f"{MODULE}.{name}"

@@ -69,7 +69,7 @@ def test_a_busy_process_keeps_its_leases_and_a_runaway_one_is_killed(runworker):
     assert "hold_the_gil" in worker.log
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_async_job_is_ended_when_its_sync_call_holds_the_gil(runworker):
     runworker("--queues=*", settings=BUSY, hard_margin=0.5)
     job = tasks.async_runaway.enqueue()
@@ -77,7 +77,7 @@ def test_an_async_job_is_ended_when_its_sync_call_holds_the_gil(runworker):
     assert [error["exception"] for error in dead(job.id)["errors"]] == ["django_pgbus.exceptions.TaskTimeout"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_runaway_stream_handler_is_ended_and_costs_other_jobs_no_attempt(runworker):
     worker = runworker("--streams=stuck", "--queues=*", settings=BUSY, hard_margin=0.5)
     (child,) = worker.ready()

@@ -87,7 +87,7 @@ def test_without_a_supervisor_the_children_finish_their_jobs_and_exit(runworker)
     assert value("SELECT count(*) FROM pgbus_messages WHERE leased_until IS NOT NULL") == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_without_a_supervisor_a_job_that_outlasts_the_grace_runs_again_after_its_lease(runworker):
     worker = runworker("--threads=1", "--grace=0.5", pgbus={"VISIBILITY_TIMEOUT": 4})
     (child,) = worker.ready()

@@ -50,7 +50,7 @@ def test_a_burst_survives_crashes_and_exits_with_1(preloaded):
     assert "code 7" in worker.log
 
 
-@pytest.mark.parametrize("number", [signal.SIGKILL, pytest.param(signal.SIGSTOP, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("number", [signal.SIGKILL, pytest.param(signal.SIGSTOP, marks=pytest.mark.release)])
 def test_a_lost_template_costs_only_the_sharing(preloaded, number):
     worker = preloaded()
     [process] = worker.ready()

@@ -112,7 +112,7 @@ def test_workers_get_settings_that_need_a_hook_in_manage_py(project, monkeypatch
     assert [report["greeting"] for report in project.reports("runworker", "--burst")] == ["hooked"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(
     "run", ["execute_from_command_line(sys.argv)", "import django; django.setup(); call_command(*sys.argv[1:])"]
 )
@@ -122,7 +122,7 @@ def test_workers_get_settings_that_are_configured_in_code(project, monkeypatch, 
     assert [report["greeting"] for report in project.reports("runworker", "--burst")] == ["set"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_workers_get_the_settings_and_pythonpath_options(project, monkeypatch):
     project.configure("GREETING = 'elsewhere'", name="elsewhere/chosen.py")
     project.enqueue(monkeypatch)
@@ -173,7 +173,7 @@ def test_a_worker_that_a_test_starts_uses_only_test_databases(project, monkeypat
     assert reports == [{"databases": databases, "mail": "django.core.mail.backends.locmem.EmailBackend"}] * 2
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.needs_session("it creates databases")
 def test_parallel_tests_start_workers_on_their_own_databases(project):
     project.write("tests_of_it.py", TESTS.format(second="call_command('runworker', burst=True)"))

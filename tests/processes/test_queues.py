@@ -82,7 +82,7 @@ def test_an_unregistered_level_is_found_by_the_dispatcher(runworker):
     assert worker.stop() == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_delayed_jobs_start_when_they_are_due(runworker):
     worker = runworker("--threads=4")
     worker.ready()
@@ -98,7 +98,7 @@ def test_delayed_jobs_start_when_they_are_due(runworker):
     assert worker.stop() == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_paused_queue_stops_within_a_second_and_continues_when_resumed(runworker):
     worker = runworker("--processes=2", "--threads=2")
     worker.ready(2)
@@ -128,7 +128,7 @@ def test_a_paused_queue_stops_within_a_second_and_continues_when_resumed(runwork
     assert runs("busy") == 800
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_jobs_behind_long_jobs_are_not_claimed_repeatedly(runworker):
     worker = runworker("--threads=4")
     worker.ready()
@@ -149,7 +149,7 @@ def test_jobs_behind_long_jobs_are_not_claimed_repeatedly(runworker):
 
 
 @pytest.mark.needs_session("it counts what a worker asks that listens", listen="none")
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_idle_worker_runs_few_queries_and_writes_one_row_per_heartbeat(runworker):
     def numbers() -> dict[str, int]:
         # The task's own table is left out, because the session of its thread reports those rows up to ten seconds late.

@@ -15,7 +15,7 @@ from tests.processes import tasks
 from tests.processes.harness import execute, is_drained, until, value
 from tools.chaos import slots
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.release]
 
 WORKERS = 3
 SCHEDULES = 100

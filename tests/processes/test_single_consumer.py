@@ -12,7 +12,7 @@ from tests.processes.harness import count, execute, runs, suspend, until, until_
 
 pytestmark = [
     pytest.mark.processes,
-    pytest.mark.slow,
+    pytest.mark.release,
     pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
 ]
 

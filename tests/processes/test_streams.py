@@ -234,7 +234,7 @@ def test_a_handler_that_ignores_the_grace_period_is_handed_back_after_its_proces
 
 @COMMITTED
 @pytest.mark.parametrize(
-    "group", ["entries", *(pytest.param(group, marks=pytest.mark.slow) for group in ("batches", "asleep", "atomic"))]
+    "group", ["entries", *(pytest.param(group, marks=pytest.mark.release) for group in ("batches", "asleep", "atomic"))]
 )
 def test_a_handler_three_times_as_long_as_its_lease_keeps_it(group, follow):
     worker = follow("*/" + group, processes=2)
@@ -296,7 +296,7 @@ def test_an_entry_that_ignores_its_timeout_ends_its_process_and_becomes_a_dead_l
 # --- the database ---------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("group", [pytest.param("entries", marks=pytest.mark.slow), "atomic"])
+@pytest.mark.parametrize("group", [pytest.param("entries", marks=pytest.mark.release), "atomic"])
 @pytest.mark.needs_session("restarts a server of its own, before which no pooler stands")
 def test_consuming_survives_a_database_restart(group, server, runworker_there):
     follow = following(runworker_there)
@@ -333,7 +333,7 @@ def test_two_processes_share_a_group(follow):
 
 
 @COMMITTED
-@pytest.mark.slow
+@pytest.mark.release
 def test_three_processes_handle_the_entries_of_one_key_in_order(follow):
     follow("*/serial", processes=3, lease=60)
     appended(1000)
@@ -343,7 +343,7 @@ def test_three_processes_handle_the_entries_of_one_key_in_order(follow):
 
 
 @COMMITTED
-@pytest.mark.slow
+@pytest.mark.release
 def test_several_groups_consume_one_stream_each_at_its_own_pace(follow):
     worker = follow("steps/entries,steps/others")
     appended(20, n3={"seconds": 5})
@@ -368,7 +368,7 @@ def test_a_new_group_begins_with_the_entries_appended_before_it(follow):
 
 
 @COMMITTED
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_burst_ends_when_it_has_caught_up_and_its_exit_code_shows_failures(follow):
     appended(300)
     assert follow("*/entries", "--burst", processes=2).wait() == 0

@@ -84,7 +84,7 @@ def test_a_stuck_job_that_ends_after_all_interrupts_no_other_job(runworker, hold
     assert worker.stop() == 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_retry_after_the_hard_limit_waits_as_after_any_failure(runworker):
     worker = runworker("--threads=1", hard_margin=0.5, pgbus={"BACKOFF_BASE": 0.1})
     worker.ready()

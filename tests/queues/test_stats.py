@@ -14,7 +14,7 @@ from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 
-pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
+pytestmark = [pytest.mark.django_db]
 
 
 def by_name() -> dict[str, stats.QueueStats]:

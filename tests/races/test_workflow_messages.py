@@ -112,7 +112,7 @@ def assert_received(id):
 
 
 @pytest.mark.parametrize(
-    "workflow", [receives, pytest.param(limited, marks=pytest.mark.slow)], ids=["plain", "limited"]
+    "workflow", [receives, pytest.param(limited, marks=pytest.mark.release)], ids=["plain", "limited"]
 )
 def test_in_every_interleaving_the_job_is_woken_without_the_sweep(workflow):
     with sessions(2) as (sender, worker):
@@ -121,7 +121,8 @@ def test_in_every_interleaving_the_job_is_woken_without_the_sweep(workflow):
 
 
 @pytest.mark.parametrize(
-    "dying", [("sender", "sleeper"), *(pytest.param((side,), marks=pytest.mark.slow) for side in ("sender", "sleeper"))]
+    "dying",
+    [("sender", "sleeper"), *(pytest.param((side,), marks=pytest.mark.release) for side in ("sender", "sleeper"))],
 )
 def test_in_every_interleaving_the_sweep_replaces_a_side_that_died_after_its_commit(dying):
     with sessions(2) as (sender, worker):
@@ -367,7 +368,7 @@ def test_a_waiting_job_keeps_only_an_until_executed_key(workflow, held):
     assert keys() == {}
 
 
-@pytest.mark.extended
+@pytest.mark.ci
 def test_sleeping_waking_and_receiving_follow_the_lock_order():
     guard = LockGuard()
     with connection.execute_wrapper(guard):

@@ -30,13 +30,13 @@ def test_a_deploy_in_an_adverse_order_loses_doubles_and_unlimits_nothing(tmp_pat
     assert violations(plan, tmp_path) == {}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", range(1, 13))
 def test_deploys_and_rollbacks_in_any_order_lose_double_and_unlimit_nothing(seed, tmp_path):
     assert violations(draw(seed), tmp_path) == {}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("released", ["0.3.0"], indirect=True)
 def test_the_checks_find_the_faults_of_0_3_0(released, tmp_path):  # noqa: F811
     found = violations(draw(ADVERSE_SEED, handler_names=False), tmp_path, released, patience=10)

@@ -19,7 +19,7 @@ from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.stream_rows import a_dead, a_group, a_stream
 
-pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
+pytestmark = [pytest.mark.django_db]
 
 
 @pytest.fixture(autouse=True)

@@ -19,7 +19,7 @@ from django_pgbus.tasks import payload
 from tests.admin import rows
 from tests.cli.terminal import document
 
-pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
+pytestmark = [pytest.mark.django_db]
 
 MAKERS = (rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.an_archived, rows.a_dead_letter)
 NOOP = "tests.jobs.noop"

@@ -11,7 +11,7 @@ from django_pgbus.reporting.search import JobFilter, argument_previews, count, f
 from tests.admin import rows
 from tests.admin.rows import GONE, GONE_HANDLER, TASK
 
-pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
+pytestmark = [pytest.mark.django_db]
 
 SECRET, WRONG = "hunter2-Zoë-9c41", "hunter3-Zoë-9c41"
 CHARGE, RECEIPT = "tests.admin.tasks.charge", "tests.admin.handlers.receipt"

@@ -19,7 +19,7 @@ from django_pgbus.schedules.beat import entries, plan
 from django_pgbus.schedules.beat.entries import UntranslatableError
 from django_pgbus.schedules.timing import parse_timing
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.ci
 
 PAST, FUTURE = datetime(2001, 1, 1, tzinfo=UTC), datetime(2201, 1, 1, tzinfo=UTC)
 

@@ -104,7 +104,7 @@ def test_slots_are_correct_on_a_day_that_a_zone_skipped():
     check("Pacific/Apia", change - DAY, change + DAY, [change - MINUTE, change])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(1800)
 def test_slots_are_correct_in_all_zones_for_two_years():
     # Zones with the same offsets and changes are checked once.

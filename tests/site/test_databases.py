@@ -17,7 +17,7 @@ from tests.compatibility.servers import POSTGRES_15, server
 from tests.developing.conftest import Project
 from tests.processes.harness import until
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.processes, pytest.mark.release, pytest.mark.timeout(300)]
 
 MANAGE = """
 from django.core.management import execute_from_command_line

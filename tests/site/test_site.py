@@ -68,8 +68,11 @@ def missing_spans(outcome):
     ("neighbours", "pools"),
     [
         pytest.param(harness.NEIGHBOURS, ("thread", "process"), id="all"),
-        pytest.param(harness.NEIGHBOURS, ("",), id="all, default pools", marks=pytest.mark.slow),
-        *(pytest.param((name,), ("thread", "process"), id=name, marks=pytest.mark.slow) for name in harness.NEIGHBOURS),
+        pytest.param(harness.NEIGHBOURS, ("",), id="all, default pools", marks=pytest.mark.release),
+        *(
+            pytest.param((name,), ("thread", "process"), id=name, marks=pytest.mark.release)
+            for name in harness.NEIGHBOURS
+        ),
     ],
 )
 def test_neighbours_change_nothing(neighbours, pools, alone, template, tmp_path_factory):
@@ -99,7 +102,7 @@ def test_neighbours_change_nothing(neighbours, pools, alone, template, tmp_path_
             assert "task_succeeded" in beside.worker_log
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("options", [{}, {"pool": True}], ids=["direct", "psycopg pool"])
 def test_more_children_than_the_connection_limit_allows_cost_no_job_an_attempt(options, alone, template, tmp_path):
     with harness.limited_role(10) as login:

@@ -92,7 +92,7 @@ IN_CHILDREN = [(platform, processes, "process") for platform, processes, _ in ON
     "workers",
     [
         pytest.param([*ON_THREADS, (PLATFORMS[1], 1, "process")], id="threads, and children on heroku"),
-        pytest.param(IN_CHILDREN, id="children", marks=pytest.mark.slow),
+        pytest.param(IN_CHILDREN, id="children", marks=pytest.mark.release),
     ],
 )
 def test_no_platform_costs_a_job_an_attempt(workers, tmp_path):

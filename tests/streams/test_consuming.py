@@ -35,7 +35,6 @@ from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 
 pytestmark = [
     pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"]),
-    pytest.mark.sampled,
 ]
 
 FOLLOW: dict[str, Any] = {"streams": ("*",), "poll": 0.05}

@@ -26,7 +26,6 @@ from tests.streams.producing import append, cursor, followed, lapse_ranges
 
 pytestmark = [
     pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"]),
-    pytest.mark.sampled,
 ]
 
 FOLLOW: dict[str, Any] = {"streams": ("*",), "poll": 0.05}

@@ -25,7 +25,7 @@ from tests.events.test_publishing import heard
 from tests.sessions import execute, sessions
 from tests.streams.logs import declared, group, made, numbers, payloads, tables  # noqa: F401
 
-pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared"), pytest.mark.sampled]
+pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
 
 
 # --- declaring ------------------------------------------------------------------------------------------

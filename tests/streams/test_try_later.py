@@ -38,7 +38,6 @@ from tests.streams.test_consuming import (
 
 pytestmark = [
     pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"]),
-    pytest.mark.sampled,
 ]
 
 HOUR = 3600

@@ -237,7 +237,7 @@ def test_structlog():
     assert messages(run(lambda: log.info("paid", order=7, card=SECRET))) == [["paid order=7 card='********'"]]
 
 
-@pytest.mark.parametrize("count", [2000, pytest.param(1_000_000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("count", [2000, pytest.param(1_000_000, marks=pytest.mark.release)])
 def test_a_long_log_keeps_its_start_and_end(count, monkeypatch):
     monkeypatch.setattr(logger, "handlers", [])
     job = run(lambda: any(logger.info(number) for number in range(count)))

@@ -22,7 +22,7 @@ from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, until
 from tests.workflows.scripted import stored
 
-pytestmark = [COMMITTED, pytest.mark.sampled]
+pytestmark = [COMMITTED]
 
 here = SimpleNamespace()
 

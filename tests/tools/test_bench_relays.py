@@ -49,7 +49,7 @@ def test_latency_relay_holds_requests_unless_the_latency_is_suspended():
             server.recv(1, socket.MSG_DONTWAIT)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_trip_counter_counts_only_durable_commits():
     try:
         find_binaries()

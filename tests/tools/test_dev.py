@@ -57,7 +57,7 @@ def test_run_starts_python_with_the_package():
     assert Path(output.splitlines()[-1]).samefile(ROOT / "django_pgbus" / "__init__.py")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.processes
 @pytest.mark.timeout(300)
 def test_bench_handles_every_stream_entry_and_every_slot_once(postgres_programs):
@@ -83,7 +83,7 @@ def test_bench_everyday_measures_each_system_and_skips_missing_peers(postgres_pr
     assert {version.partition(":")[0] for version in result["settings"]["versions"].values()} == {"skipped"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(300)
 def test_bench_everyday_runs_each_celery_job_once_on_the_transport(postgres_programs):
     options = ("--runs=1", "--seconds=0.3", "--jobs=100", "--parts=celery", "--json")
@@ -94,7 +94,7 @@ def test_bench_everyday_runs_each_celery_job_once_on_the_transport(postgres_prog
     assert {goal["met"] for goal in result["goals"].values()} == {None}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(300)
 def test_bench_pool_runs_each_job_once_with_one_connection_per_child(postgres_programs):
     options = ("--runs=1", "--seconds=0.3", "--jobs=300", "--json")
@@ -104,7 +104,7 @@ def test_bench_pool_runs_each_job_once_with_one_connection_per_child(postgres_pr
     assert 0 < result["median"]["pool_job_connections"] <= 8
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.processes
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("parts", ["many_keys", pytest.param("", id="all")])
@@ -119,7 +119,7 @@ def test_bench_options_compares_each_option_with_a_plain_drain(postgres_programs
         assert ratio == pytest.approx(result["median"][part] / result["median"][baseline], abs=0.001)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(300)
 @pytest.mark.skipif(sys.version_info < (3, 12), reason="needs sys.monitoring")
 def test_bench_shop_splits_the_cpu_time_of_the_sample_orders(postgres_programs):
@@ -129,7 +129,7 @@ def test_bench_shop_splits_the_cpu_time_of_the_sample_orders(postgres_programs):
         assert min(result["median"][f"{owner}_{name}"] for name in ("worker_ms", "server_ms", "statements")) > 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(300)
 def test_bench_growth_and_trips_measure_every_goal(postgres_programs):
     result = dev_json("bench", "all", "--only=growth,trips", "--seconds=0.3", "--jobs=3")
@@ -137,7 +137,7 @@ def test_bench_growth_and_trips_measure_every_goal(postgres_programs):
     assert result["parts"]["growth"]["median"]["rate_keys"] == 3
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(300)
 def test_bench_network_reaches_each_database_through_the_relay(postgres_programs):
     options = ("--runs=1", "--seconds=0.3", "--jobs=50", "--json")
@@ -148,7 +148,7 @@ def test_bench_network_reaches_each_database_through_the_relay(postgres_programs
     assert median["pgbus_kept_drain"] > 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.timeout(300)
 def test_bench_live_delivers_each_entry_once_across_reconnects(postgres_programs):
     # So short a run can miss the goals for statements and buffers by timing alone, and then exits with 1.
@@ -181,7 +181,7 @@ def test_chaos_injects_faults_and_finds_no_violation(postgres_programs):
     assert result["seen"]["connections through the proxy"] > 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.processes
 @pytest.mark.timeout(300)
 def test_soak_loses_and_repeats_no_job(postgres_programs, tmp_path):
@@ -194,7 +194,7 @@ def test_soak_loses_and_repeats_no_job(postgres_programs, tmp_path):
     assert (tmp_path / "soak.json.gz").exists()
 
 
-@pytest.mark.slow  # installs tox
+@pytest.mark.release  # installs tox
 @pytest.mark.timeout(600)
 def test_tox_lists_its_environments(tmp_path):
     output = dev("tox", "list", "--no-desc", PGBUS_VENV=str(tmp_path / "venv"))

@@ -11,7 +11,7 @@ from tools.hosts.net import why_not
 from tools.hosts.partition import Plan, checks
 from tools.hosts.three import cut_one_off
 
-pytestmark = [pytest.mark.processes, pytest.mark.slow]
+pytestmark = [pytest.mark.processes, pytest.mark.release]
 
 SEED = int(os.environ.get("PGBUS_TEST_SEED", "1"))
 

@@ -14,7 +14,7 @@ ROOT = Path(__file__).parents[2]
 NEED_SETTINGS = {"admin", "fixtures", "migrations", "models", "templatetags", "urls", "views"}
 
 
-@pytest.mark.extended
+@pytest.mark.ci
 def test_modules_without_models_import_without_settings():
     paths = (path.relative_to(ROOT).with_suffix("") for path in sorted((ROOT / "django_pgbus").rglob("*.py")))
     modules = [".".join(path.parts).removesuffix(".__init__") for path in paths if NEED_SETTINGS.isdisjoint(path.parts)]

@@ -21,7 +21,7 @@ from tests.running import a_worker, run_burst
 from tests.sessions import TIMEOUT_SECONDS, execute, until
 from tests.streams.following import a_group, a_stream, empty_registries
 
-pytestmark = [COMMITTED, pytest.mark.needs_session("a transaction pooler keeps no session state"), pytest.mark.sampled]
+pytestmark = [COMMITTED, pytest.mark.needs_session("a transaction pooler keeps no session state")]
 
 CHANGES = [
     "SET search_path TO acme, public",

@@ -35,7 +35,6 @@ from tests.worker.proxy import Proxy
 pytestmark = [
     COMMITTED,
     pytest.mark.needs_session("the tests tell sessions apart by their backend pid"),
-    pytest.mark.sampled,
 ]
 
 LONG = 600

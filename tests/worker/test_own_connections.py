@@ -19,7 +19,6 @@ from tests.sessions import execute, sessions, until
 pytestmark = [
     pytest.mark.django_db(transaction=True, databases=["default", "other"]),
     pytest.mark.needs_session("the tests read the settings of a session"),
-    pytest.mark.sampled,
 ]
 
 

@@ -66,7 +66,7 @@ def supervisor_in_a_terminal(main, place):
             os.close(theirs)
 
 
-@pytest.mark.parametrize("end", ["killed", pytest.param("stopped", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("end", ["killed", pytest.param("stopped", marks=pytest.mark.release)])
 def test_all_programs_are_gone_before_the_jobs_are_requeued(place, end):
     class Witness(Recorder):
         def _record(self, *call):
@@ -83,7 +83,7 @@ def test_all_programs_are_gone_before_the_jobs_are_requeued(place, end):
     assert run.recorder.calls[0] == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_only_a_detached_program_outlives_an_orderly_exit(place):
     with running("program_children.has_finished_jobs_with_programs", argument=str(place)) as run:
         assert len(surviving(place)) == 4

@@ -11,7 +11,7 @@ from tests.queueing import COMMITTED, state
 from tests.running import run_burst
 from tests.sessions import execute
 
-pytestmark = [COMMITTED, pytest.mark.sampled]
+pytestmark = [COMMITTED]
 
 
 def refuse(monkeypatch, id, code):

@@ -33,7 +33,7 @@ from tests.streams.following import a_group, a_stream
 from tests.streams.test_consuming import FOLLOW, _only_these, failed  # noqa: F401
 from tests.worker.test_kept_sessions import configure  # noqa: F401
 
-pytestmark = [COMMITTED, pytest.mark.needs_session("the tests limit the sessions of a role"), pytest.mark.sampled]
+pytestmark = [COMMITTED, pytest.mark.needs_session("the tests limit the sessions of a role")]
 
 ROLE = f"pgbus_limited_{os.getpid()}"
 OWN_CONNECTIONS = 5

@@ -35,7 +35,6 @@ from tests.worker.test_coroutines import delivery
 pytestmark = [
     COMMITTED,
     pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="reads /proc"),
-    pytest.mark.sampled,
 ]
 
 PF_EXITING = 0x4

@@ -261,7 +261,7 @@ def test_a_hard_timeout_fails_its_job_and_hands_the_others_back():
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_recycled_process_is_replaced_without_delay():
     with running("returns", argument="66") as run:
         eventually(lambda: len(run.starts) >= 3)
@@ -291,7 +291,7 @@ def test_processes_drain_beside_their_replacements_up_to_a_limit_and_stay_superv
 @pytest.mark.parametrize(
     ("main", "told"), [("declares", ["True", "False", "False"]), ("dies_once", ["True", "True", "False"])]
 )
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_replacement_declares_only_what_no_process_has_declared_yet(main, told, tmp_path):
     """It may be of an old version by now: what it would write is what newer workers have replaced."""
     path = tmp_path / "told"
@@ -311,7 +311,7 @@ def test_what_one_process_has_declared_no_other_declares_again(tmp_path):
     assert path.read_text().split().count("True") <= 2
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_process_that_cannot_start_is_tried_again_ever_more_slowly():
     with running("cannot_start") as run:
         eventually(lambda: len(run.ends) >= 4)
@@ -323,7 +323,7 @@ def test_a_process_that_cannot_start_is_tried_again_ever_more_slowly():
     assert "w: exited" in status.not_ready[0]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_shutdown_requests_are_obeyed_during_the_restart_delay():
     with running("cannot_start") as run:
         eventually(lambda: len(run.ends) >= 3)

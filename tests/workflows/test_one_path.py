@@ -50,13 +50,13 @@ def test_a_job_that_is_interrupted_at_all_points(seed):
     check_all_points_in_one_job(seed)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("number", range(300))
 def test_many_jobs_that_are_interrupted_at_all_points(number):
     check_all_points_in_one_job(FIRST_SLOW_SEED + number)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("number", range(10))
 def test_a_job_that_is_interrupted_at_one_point(number, kind):

@@ -20,7 +20,7 @@ STATEMENTS = {
     if isinstance(value, Statement)
 }
 
-pytestmark = [COMMITTED, pytest.mark.extended]
+pytestmark = [COMMITTED, pytest.mark.ci]
 
 # Jobs up to `rows` are delayed, and as many again have a concurrency limit. The newer half of the waits and of the
 # messages share one key, which is the worst case for a plan that reads in id order and filters.
@@ -102,7 +102,7 @@ def test_every_statement_has_a_case():
     assert of_the_mailbox - cases(1).keys() == {"COUNTS", "PAGE", "PURGE", "WAITING_KINDS"}  # reporting and retention
 
 
-@pytest.mark.parametrize("rows", [5000, pytest.param(100_000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("rows", [5000, pytest.param(100_000, marks=pytest.mark.release)])
 def test_statements_read_a_bounded_number_of_rows(rows):
     read = {}
     with sessions() as planner:

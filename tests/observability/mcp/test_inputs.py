@@ -10,8 +10,6 @@ from django_pgbus.observability.mcp import server
 from tests.admin import rows
 from tests.observability.mcp.asking import ask, refusal
 
-pytestmark = pytest.mark.sampled
-
 IDS: list[Any] = [
     0,
     -1,

@@ -16,7 +16,7 @@ from tests.admin import rows
 from tests.admin.stream_rows import a_dead, a_failed, a_group, a_stream, append
 from tests.observability.mcp.asking import ask
 
-pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("mcp_on_test_connection"), pytest.mark.sampled]
+pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("mcp_on_test_connection")]
 
 HERE = "tests.observability.mcp.carrying"
 OPEN = "open-sesame-4711"  # nobody says that it is sensitive

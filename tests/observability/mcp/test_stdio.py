@@ -75,7 +75,7 @@ def test_every_tool_is_listed_and_answers(places: Places, tmp_path: Path, mode: 
     assert answers["pgbus_why"].structured_content["id"] == places.parked.pk
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_only_the_protocol_goes_to_stdout_whatever_is_printed(tmp_path: Path) -> None:
     job = rows.a_message(task="tests.observability.mcp.noisy.loud", payload=rows.payload("hunter2"))
     lines = [
@@ -111,7 +111,7 @@ def test_only_the_protocol_goes_to_stdout_whatever_is_printed(tmp_path: Path) ->
         assert noise in errors
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_invalid_input_does_not_end_the_server() -> None:
     lines = [
         "no json",

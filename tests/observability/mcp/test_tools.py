@@ -24,7 +24,7 @@ from tests.insights.rows import a_row
 from tests.observability.mcp.asking import ask, refusal
 from tests.queueing import COMMITTED
 
-pytestmark = [COMMITTED, pytest.mark.extended]
+pytestmark = [COMMITTED, pytest.mark.ci]
 
 EVENT = uuid.UUID("0192b3f4-0000-7000-8000-0123456789ab")
 
@@ -255,7 +255,7 @@ def counted(monkeypatch: pytest.MonkeyPatch) -> Any:
     return count
 
 
-@pytest.mark.extended
+@pytest.mark.ci
 def test_two_thousand_rows_cost_as_many_queries_as_a_few(places: Places, counted: Any) -> None:
     rows.a_message(**rows.event(event_id=EVENT))
     few = {name: counted(name, given)[0] for name, given in questions(places).items()}

@@ -18,7 +18,7 @@ from tests.observability.mcp.asking import ask
 from tests.queueing import COMMITTED
 from tests.sessions import sessions
 
-pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("mcp_on_test_connection"), pytest.mark.extended]
+pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("mcp_on_test_connection"), pytest.mark.ci]
 
 
 def why(job: Any) -> Any:
