@@ -32,7 +32,7 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W002  USE_TZ is off
     W003  transactional tasks do not cover models in other databases
     W004  TASKS is not set
-    W005  the django-tasks backport is not in INSTALLED_APPS
+    W005  the checks of the django-tasks backport are not loaded
     W006  the task backend's OPTIONS have no effect
     W007  a transaction pooler blocks notifications
     W008  the connection pool is too small for the worker's threads
@@ -60,6 +60,7 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W030  the code uses an unsupported Celery control command
     W031  Celery tasks are sent that the workers do not have
     W032  a prefix in Celery's transport options has no effect
+    W033  pgbus models hide other models in `manage.py shell`
     W040  CELERY_BEAT is set while django-celery-beat is installed
     I001  pgbus overrides the `runworker` command of Channels
     I020  Celery's result backend shares the broker's server
@@ -79,7 +80,7 @@ from importlib.util import find_spec
 from typing import Any, Final
 
 import django
-from django.apps import apps
+from django.apps import AppConfig, apps
 from django.conf import settings
 from django.core.checks import CheckMessage, Error, Info, Tags, Warning, register
 from django.core.exceptions import ImproperlyConfigured
@@ -103,7 +104,7 @@ def check_project(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
     """Check the project's settings, routers and declarations, without connecting to a database."""
     if any(problems(getattr(settings, "PGBUS", None) or {})):
         return []  # E001 reports the invalid settings.
-    found = [*_channels(), *_time_zones()]
+    found = [*_channels(), *_hidden_models(), *_time_zones()]
     if not has_postgres():  # Development or test settings may use SQLite with another task backend.
         found += [*(_engine(database_alias()) if _uses_backend() else ()), *_declarations(), *_middleware()]
     elif unknown := list(_aliases()):
@@ -146,7 +147,7 @@ def _tasks_api() -> Iterator[CheckMessage]:
     if _lacks_tasks_api():
         yield Error(
             f"Django {django.get_version()} has no Task API, and its backport is not installed.",
-            hint='Install it with `pip install "django-pgbus[tasks]"` and add "django_tasks" to INSTALLED_APPS.',
+            hint='Install it with `pip install "django-pgbus[tasks]"`.',
             id="pgbus.E007",
         )
         return
@@ -154,9 +155,9 @@ def _tasks_api() -> Iterator[CheckMessage]:
     has_setting = settings.is_overridden("TASKS")  # type: ignore[misc]
     if not has_setting and features.installed() and not _declares_tasks():
         return
-    if django.VERSION < (6, 0) and not apps.is_installed("django_tasks"):
+    if django.VERSION < (6, 0) and "django_tasks.checks" not in sys.modules and not apps.is_installed("django_tasks"):
         yield Warning(
-            "The django-tasks backport is not in INSTALLED_APPS, so its checks and log lines are missing.",
+            "pgbus could not load the system checks of this version of django-tasks, so TASKS is not checked.",
             hint='Add "django_tasks" to INSTALLED_APPS.',
             id="pgbus.W005",
         )
@@ -262,6 +263,25 @@ def _channels() -> Iterator[CheckMessage]:
             "`manage.py runworker` runs the pgbus command, because pgbus is listed before Channels in INSTALLED_APPS.",
             hint='To use the Channels command, list "channels" first and start pgbus with `manage.py pgbus_worker`.',
             id="pgbus.I001",
+        )
+
+
+def _hidden_models() -> Iterator[CheckMessage]:
+    """Check the names that `manage.py shell` imports. Of two models with one name, it keeps that of the earlier app."""
+    our_apps = {app for app in apps.get_app_configs() if app.name.partition(".")[0] == "django_pgbus"}
+    first_app_by_name: dict[str, AppConfig] = {}
+    hidden = []
+    for model in apps.get_models():
+        app = model._meta.app_config
+        first_app = first_app_by_name.setdefault(model.__name__, app)
+        if first_app in our_apps and app not in our_apps:
+            hidden.append(model._meta.label)
+    if hidden:
+        yield Warning(
+            f"In `manage.py shell`, pgbus models of the same name hide {', '.join(hidden)}. A query that is meant for "
+            "a hidden model would read or change a pgbus table.",
+            hint="In INSTALLED_APPS, list the pgbus apps after the apps of these models.",
+            id="pgbus.W033",
         )
 
 

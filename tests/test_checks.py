@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import re
+import sys
 from datetime import timedelta
 from importlib.util import find_spec as real_find_spec
 from types import SimpleNamespace
@@ -122,11 +123,13 @@ def test_a_missing_tasks_setting_is_reported(monkeypatch):
 
 
 @pytest.mark.skipif(django.VERSION >= (6, 0), reason="Django has its own Task API")
-def test_the_backport_is_needed_and_installed(monkeypatch):
+def test_the_backport_and_its_checks_are_needed(monkeypatch):
     monkeypatch.setattr(checks, "find_spec", lambda name: None)
     assert "django-pgbus[tasks]" in found()["pgbus.E007"]
     monkeypatch.setattr(checks, "find_spec", real_find_spec)
     monkeypatch.setattr(checks.apps, "is_installed", lambda name: name != "django_tasks")
+    assert list(checks._tasks_api()) == []
+    monkeypatch.delitem(sys.modules, "django_tasks.checks")
     assert [one.id for one in checks._tasks_api()] == ["pgbus.W005"]
 
 

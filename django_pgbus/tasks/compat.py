@@ -6,6 +6,7 @@ The rest of the package imports these names from here. Where the two use differe
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import django
@@ -38,7 +39,7 @@ else:
     except ModuleNotFoundError as error:
         raise ImportError(
             f"Django {django.get_version()} has no django.tasks: install the backport with "
-            '`pip install "django-pgbus[tasks]"` and add "django_tasks" to INSTALLED_APPS.'
+            '`pip install "django-pgbus[tasks]"`.'
         ) from error
     from django_tasks import signals as task_signals
     from django_tasks.backends.base import BaseTaskBackend
@@ -52,10 +53,19 @@ else:
         TaskResult,
         TaskResultStatus,
     )
-    from django_tasks.exceptions import InvalidTaskBackendError as InvalidTaskBackend
-    from django_tasks.exceptions import InvalidTaskError as InvalidTask
     from django_tasks.exceptions import TaskException, TaskResultDoesNotExist, TaskResultMismatch
     from django_tasks.signals import task_enqueued, task_finished, task_started
+
+    try:
+        from django_tasks.exceptions import InvalidTask, InvalidTaskBackend
+    except ImportError:  # django-tasks 0.12
+        from django_tasks.exceptions import InvalidTaskBackendError as InvalidTaskBackend
+        from django_tasks.exceptions import InvalidTaskError as InvalidTask
+
+    # The backport's app only imports its signals and checks. Importing them here lets projects leave it out of
+    # INSTALLED_APPS, and use the same settings on every Django. System check W005 reports a failure.
+    with suppress(ImportError):
+        import django_tasks.checks
 
     DEFAULT_TASK_BACKEND_ALIAS = django_tasks.DEFAULT_TASK_BACKEND_ALIAS
     DEFAULT_TASK_QUEUE_NAME = django_tasks.DEFAULT_TASK_QUEUE_NAME

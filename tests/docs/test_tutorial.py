@@ -10,7 +10,6 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-import django
 import pytest
 
 from tests.docs.pages import ROOT, Block, blocks_of
@@ -72,9 +71,8 @@ def test_the_tutorial_works_as_written(place: Path, environment: dict[str, str])
                 case "file":
                     (place / file).write_text(block.text)
                 case "append":
-                    more = 'INSTALLED_APPS += ["django_tasks"]\n' if django.VERSION < (6,) else ""
                     with (place / file).open("a") as settings:
-                        settings.write(f"\n{block.text}{more}")
+                        settings.write(f"\n{block.text}")
                 case "background":
                     for command, _output in commands(block):
                         workers.append(subprocess.Popen(command.split(), cwd=place, env=environment))
