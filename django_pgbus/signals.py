@@ -384,6 +384,12 @@ schedule_not_discovered = Signal()  # name
 
 # --- Workers --------------------------------------------------------------------------------------------
 
+# A worker has imported the project. Each argument maps names to short descriptions. Sent once per `runworker`.
+code_loaded = Signal()  # tasks, handlers, schedules
+
+# Nothing uses a queue name or prefix that a starting worker was given. `nearest` is the most similar queue in use, or None.
+queue_unused = Signal()  # queue, nearest
+
 # A process lost its database connection. Sent once per outage. `part` names the thread that noticed first.
 database_lost = Signal()  # part, exception
 

@@ -779,7 +779,7 @@ Each stream also has a table `pgbus_stream_<id>`, partitioned by position, with 
 COMMANDS_INTRO = """# Commands
 
 Options that all Django commands share are not listed. `--verbosity` sets the worker's log level on the terminal: 0 shows
-warnings and errors, 1 adds what happens to jobs and processes, and 2 adds debug lines such as maintenance sweeps. If your
+warnings and errors, 1 adds what happens to jobs and processes, and 2 adds the tasks and each job that succeeds. If your
 project configures the `django_pgbus` logger, its handlers and level apply instead."""
 
 METRICS_INTRO = """# Metrics

@@ -84,7 +84,9 @@ def attempts_run(delivery: Any, exception: BaseException | None) -> int:
 
 def job_label(delivery: Any, attempts: int | None = None) -> str:
     """Return the label that identifies a job in log lines."""
-    about = "" if delivery.topic is None else f" on {delivery.topic} ({delivery.event})"
+    about = "" if delivery.topic is None else f" on {delivery.topic}"
+    if about and delivery.event is not None:  # A routed stream entry has no event id.
+        about += f" ({delivery.event})"
     attempt = delivery.attempts if attempts is None else attempts
     return f"{delivery.task} #{delivery.id}{about} (delivery {delivery.delivery}, attempt {attempt})"
 
@@ -112,6 +114,15 @@ def logs_signal(signal: Signal) -> Callable[[Callable[..., None]], Callable[...,
         return function
 
     return connect
+
+
+def log_without_signal(name: str, level: int, message: str, **named: Any) -> None:
+    """Write a line as `log_line()` would for a signal called `name`. Use it where sending one would slow every job down."""
+    token = _current_signal.set((name, named))
+    try:
+        _write_line(level, _PLACEHOLDER.sub("%", message), _PLACEHOLDER.findall(message), False, **named)
+    finally:
+        _current_signal.reset(token)
 
 
 def log_line(signal: Signal, level: int, message: str, *, exc_info: bool = False) -> None:
@@ -143,22 +154,24 @@ def with_traceback(traceback: str = "", exc_info: BaseException | None = None, *
     return {"exc_info": exc_info, "extra": {"pgbus_traceback": traceback}}
 
 
-def django_reaches_our_handlers(django_logger: logging.Logger = task_signals.logger) -> bool:
-    """Return whether an error that Django logs, by default about a task, reaches every destination of the pgbus logger."""
-    ours, djangos = _destinations(logging.getLogger("django_pgbus")), _destinations(django_logger)
-    return bool(ours) and ours <= djangos
+def django_reaches_our_handlers(
+    django_logger: logging.Logger = task_signals.logger, level: int = logging.ERROR
+) -> bool:
+    """Return whether a line that Django logs, by default about a task, reaches every destination of the pgbus logger."""
+    ours = _destinations(logging.getLogger("django_pgbus"), level)
+    return bool(ours) and ours <= _destinations(django_logger, level)
 
 
-def _destinations(logger: logging.Logger) -> set[int]:
-    """Return the id() of each output stream that receives this logger's errors, or of the handler if it has no stream."""
-    if not logger.isEnabledFor(logging.ERROR):
+def _destinations(logger: logging.Logger, level: int) -> set[int]:
+    """Return the id() of each stream that gets the logger's lines at `level`, or of the handler if it has no stream."""
+    if not logger.isEnabledFor(level):
         return set()
     if not (handlers := handlers_of(logger)):
-        return {id(sys.stderr)} if logging.lastResort else set()
+        return {id(sys.stderr)} if logging.lastResort and logging.lastResort.level <= level else set()
     return {
         id(getattr(handler, "stream", None) or handler)
         for handler in handlers
-        if handler.level <= logging.ERROR
+        if handler.level <= level
         and not isinstance(handler, logging.NullHandler)
         and (settings.DEBUG or not asks_for_debug(handler))
     }

@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from logging import DEBUG, ERROR, INFO, WARNING
 from typing import Any
 
-from django_pgbus import signals
+from django.db import DEFAULT_DB_ALIAS
+
+from django_pgbus import features, signals
 from django_pgbus.log import (
     attempts_run,
     django_reaches_our_handlers,
     error_label,
     job_label,
     log_line,
+    log_without_signal,
     logger,
     logs_signal,
     with_traceback,
 )
+from django_pgbus.tasks.compat import task_signals
 
 log_line(
     signals.task_superseded, WARNING, "%(delivery)s was superseded: its lease expired, so its result was not stored."
@@ -37,6 +42,23 @@ log_line(
     signals.wake_failed, ERROR, "Could not notify workers; they will find the jobs at their next poll.", exc_info=True
 )
 log_line(signals.queue_resumed, INFO, "Queue %(queue)s resumed by %(by)s.")
+
+
+def log_success(delivery: Any, seconds: float) -> None:
+    """Log a job's success, unless another line in the same log already reports it."""
+    if not _is_success_logged(delivery):
+        message = "%(delivery)s succeeded in %(seconds).3f s."
+        log_without_signal("job_succeeded", DEBUG, message, delivery=delivery, seconds=seconds)
+
+
+def _is_success_logged(delivery: Any) -> bool:
+    from django_pgbus.tasks.execution.runnable import kind_of
+
+    kind = kind_of(delivery.topic)
+    if kind != "task":
+        return kind == "handler"  # `event_processed` has a line, but a routed stream entry has none.
+    loggers = (find(delivery.task) for find in features.attributes("running", "success_logger"))
+    return django_reaches_our_handlers(next(filter(None, loggers), task_signals.logger), INFO)
 
 
 @logs_signal(signals.attempt_failed)
@@ -177,6 +199,24 @@ def _worker_started(
     )
 
 
+@logs_signal(signals.code_loaded)
+def _code_loaded(
+    *, tasks: Mapping[str, str], handlers: Mapping[str, str], schedules: Mapping[str, str], **kwargs: Any
+) -> None:
+    kinds = {"task": tasks, "handler": handlers, "schedule": schedules}
+    counts = [f"{len(found)} {kind}{'' if len(found) == 1 else 's'}" for kind, found in kinds.items()]
+    logger.info("Found %s, %s and %s.", *counts)
+    for kind, found in kinds.items():
+        for name, description in sorted(found.items()):
+            logger.debug("Found %s %s (%s).", kind, name, description)
+
+
+@logs_signal(signals.queue_unused)
+def _queue_unused(*, queue: str, nearest: str | None, **kwargs: Any) -> None:
+    hint = f" The nearest name in use is {nearest!r}." if nearest else ""
+    logger.warning("No known task, handler, schedule or job uses the queue %r.%s", queue, hint)
+
+
 @logs_signal(signals.process_ended)
 def _process_ended(
     *, name: str, pid: int, code: int, ending: str, held: int, restart: float | None, **kwargs: Any
@@ -219,5 +259,10 @@ def _migrations_unapplied(*, missing: Any, database: str, **kwargs: Any) -> None
 
 
 @logs_signal(signals.migrations_awaited)
-def _migrations_awaited(*, missing: Any, database: str, **kwargs: Any) -> None:
-    logger.warning("Waiting for migrations on database %s: %s.", database, ", ".join(map(str, missing)))
+def _migrations_awaited(*, database: str, **kwargs: Any) -> None:
+    logger.warning("Waiting for migrations of django-pgbus: run %s.", migrate_command(database))
+
+
+def migrate_command(database: str) -> str:
+    """Return the command that migrates the database with this alias, quoted for a message."""
+    return "`manage.py migrate`" if database == DEFAULT_DB_ALIAS else f"`manage.py migrate --database {database}`"

@@ -11,6 +11,7 @@ The worker: the long-running processes that `manage.py runworker` starts.
 - `isolation/` keeps one job's connections, threads and subprocesses from affecting the next job.
 - `reports.py` and `shared_memory.py` are the pipe and shared memory between a worker process and the supervisor.
 - `config.py` parses the configuration, and `shutdown.py` handles stop signals.
+- `inventory.py` reports the tasks, handlers and schedules at the start, and the queues that nothing uses.
 - `models.py`, `sql.py` and `stats.py` cover the tables of running workers and of leader election.
 
 A job that a shutdown interrupts is requeued once its process has exited, and no attempt is counted. After a crash, a

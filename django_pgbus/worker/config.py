@@ -170,6 +170,15 @@ class ProcessPlan:
             if pattern not in {ANY, f"{ANY}/{ANY}"} and not any(fnmatchcase(name, pattern) for name in names)
         ]
 
+    def unmatched_queues(self, queues: Collection[str]) -> list[str]:
+        """Return the served or excluded patterns that match none of these queues. `*` and `@*` are never returned."""
+        patterns = dict.fromkeys(one for group in self.queue_groups for one in (*group.queues, *group.excluded))
+        return [
+            pattern
+            for pattern in patterns
+            if pattern not in {ANY, ANY_EVENT_QUEUE} and not any(_matches(pattern, queue) for queue in queues)
+        ]
+
     def serves(self, queue: str) -> bool:
         """Return whether any queue group serves `queue`."""
         return any(group.serves(queue) for group in self.queue_groups)

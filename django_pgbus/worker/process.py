@@ -39,13 +39,14 @@ from django_pgbus.schedules.store import NOTIFICATION as SCHEDULES_CHANGED
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.loop import StreamLoop
 from django_pgbus.tasks.execution.executor import Executor, Outcome
+from django_pgbus.tasks.execution.reporting import call_safely
 from django_pgbus.tasks.execution.shortages import Shortage
 from django_pgbus.tasks.execution.stop_signal import StopSignal
 from django_pgbus.tasks.execution.timeouts import LeasedWork as Leased
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.task import process_paths
-from django_pgbus.worker import sql, stages
+from django_pgbus.worker import inventory, sql, stages
 from django_pgbus.worker.config import ProcessPlan, QueueGroupSpec
 from django_pgbus.worker.console import FLUSH_SECONDS, exit_now
 from django_pgbus.worker.loops.completer import Completer
@@ -224,6 +225,7 @@ class WorkerProcess:
         self._has_beaten = threading.Event()
         self._worker = worker
         self._rebinds = plan.declares
+        self._checks_queues = False
         self._worked_at = 0.0
         self._outage = Outage()
         self._threads: dict[Loop, threading.Thread] = {}
@@ -249,6 +251,9 @@ class WorkerProcess:
         )
         with kept_sessions.keeping(get_settings().IDLE_CONNECTION_TIMEOUT), self._throttle.listening():
             stages.enter("running", self._name)
+            if stages.is_first_process():
+                call_safely("list of tasks", inventory.announce_code)
+                self._checks_queues = True  # `_declare()` does it, because this thread has no connection.
             for loop in loops:
                 loop.outage = self._outage
                 self._threads[loop] = threading.Thread(target=loop.run, name=f"pgbus-{loop.part}", daemon=True)
@@ -474,6 +479,9 @@ class WorkerProcess:
         count = subscriptions.declare_at_start(rebinds=self._rebinds)
         self._rebinds = False
         self._reporter.declared()
+        if self._checks_queues:
+            self._checks_queues = False
+            call_safely("check of the queue names", inventory.report_unused_queues, self._plan)
         return count
 
     def _on_outcome(self, outcome: Outcome) -> None:

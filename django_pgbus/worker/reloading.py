@@ -12,6 +12,7 @@ the signal handlers, so the worker runs in another thread, without a supervisor 
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import signal
 import site
@@ -30,8 +31,11 @@ from django.utils import autoreload
 from django.utils.module_loading import import_string
 
 from django_pgbus import signals
+from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.postgres.statement import UNDEFINED_OBJECT
 from django_pgbus.worker import console
 from django_pgbus.worker.config import WorkerPlan
+from django_pgbus.worker.migration_wait import wait_for_migrations
 from django_pgbus.worker.shutdown import STOP_SIGNALS, ShutdownRequests, ShutdownStage, shutdown_requests
 from django_pgbus.worker.supervisor.child import MAIN
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
@@ -133,7 +137,8 @@ def _requeue(worker: uuid.UUID) -> None:
     try:
         Repair(ending=ExitReason.STOPPED, worker=worker, held=[]).make(repairs)
     except Error as error:  # No job is lost: the leases will expire.
-        signals.loop_failed.send_robust(sender=None, part="reloader", exception=error)
+        if sqlstate(error) not in UNDEFINED_OBJECT:  # Before `migrate`, there are no jobs to requeue.
+            signals.loop_failed.send_robust(sender=None, part="reloader", exception=error)
     finally:
         repairs.rest()
 
@@ -152,7 +157,11 @@ def _work_as_child(plan: WorkerPlan, worker: uuid.UUID) -> int:
     def serve() -> None:
         serving.append(threading.current_thread())
         threading.Thread(target=_stop_with, args=[parent], name="pgbus-orphan-watch", daemon=True).start()
-        import_string(MAIN)(plan.process, worker, None, None, plan.name)
+        shutdown = shutdown_requests()
+        with contextlib.suppress(Error):  # The worker's threads report it, and keep trying.
+            wait_for_migrations(shutdown, seconds=math.inf)
+        if shutdown.level == ShutdownStage.RUN:
+            import_string(MAIN)(plan.process, worker, None, None, plan.name)
 
     console.write_whole_lines()
     console.announce_start(plan)

@@ -11,6 +11,8 @@ from collections.abc import Iterator
 from django.core.exceptions import ImproperlyConfigured
 from django.db import DatabaseError, OperationalError
 
+from django_pgbus.conf import database
+from django_pgbus.log.core import migrate_command
 from django_pgbus.postgres.retrying import is_refusal
 from django_pgbus.worker import console, django_setup, reloading, stages, under_test
 from django_pgbus.worker.config import WorkerPlan
@@ -112,8 +114,8 @@ def _open_health(address: tuple[str, int], supervisor: Supervisor) -> HealthServ
 
 def _await_database(shutdown: ShutdownRequests) -> None:
     try:
-        if missing := wait_for_migrations(shutdown):
-            raise CannotStart(f"The database lacks {', '.join(missing)}. Run `manage.py migrate`.")
+        if wait_for_migrations(shutdown):
+            raise CannotStart(f"The database lacks migrations of django-pgbus: run {migrate_command(database())}.")
         if shutdown.level == ShutdownStage.RUN:
             _check_privileges()
     except OperationalError as error:

@@ -72,6 +72,11 @@ def enter(stage: str, name: str) -> None:
         enter(once, name)
 
 
+def is_first_process() -> bool:
+    """Return whether this process has loaded the project and was the first of its `runworker` to enter "running"."""
+    return Current.plan is not None and READY in Current.entered
+
+
 def _may_enter(stage: str) -> bool:
     if stage == STOPPED and not {READY, STOPPING} <= Current.entered:  # Another process may still be running jobs.
         return False

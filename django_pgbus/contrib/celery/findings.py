@@ -370,6 +370,14 @@ def _tasks(project: Project) -> Iterator[Finding]:
         )
 
 
+def named_queues(app: Any, tasks: Mapping[str, Any]) -> set[str]:
+    """Return Celery's names of the queues in the app's settings, routes and beat entries, and in the tasks' options."""
+    named = [*app.amqp.queues, *(options.get("queue") for _, options in _routes(app))]
+    named += [options.get("queue") for _, _, options in _beat_entries(app)]
+    named += [getattr(task, "queue", None) for task in tasks.values()]
+    return set(map(_name_of, named)) - {""}
+
+
 def _queues(project: Project) -> Iterator[Finding]:
     app, unusable = project.app, []
     arguments: dict[str, list[str]] = defaultdict(list)
@@ -392,10 +400,8 @@ def _queues(project: Project) -> Iterator[Finding]:
             hint="Remove the argument. Send with expires= to limit a wait. Failed tasks become dead letters.",
             names=names,
         )
-    named = [*app.amqp.queues, *(options.get("queue") for _, options in _routes(app))]
-    named += [getattr(task, "queue", None) for task in project.tasks.values()]
     encoded = []
-    for name in sorted(set(map(_name_of, named)) - {""}):
+    for name in sorted(named_queues(app, project.tasks)):
         try:
             if (stored := sending.queue_name(name)) != name:
                 encoded.append(f"{name} as {stored}")

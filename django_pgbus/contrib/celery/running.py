@@ -299,6 +299,11 @@ class Run:
         return RetryAs(getattr(value, "exc", None) or value if state == states.RETRY else value, job, delay)
 
 
+def success_logger(name: str) -> logging.Logger | None:
+    """Return the logger to which Celery reports the successes of this task, or None if it is not a Celery task."""
+    return trace.logger if get_settings().CELERY_APP and name in celery_app().tasks else None
+
+
 @cache
 def _tracer(task: Any, log_level: int) -> Any:
     """Build a task's tracer."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import time
 from collections import defaultdict, deque
 from collections.abc import Callable, MutableMapping, Sequence
@@ -13,6 +14,8 @@ from django_pgbus.insights.recording import RunOutcome
 from django_pgbus.joblogs.storing import LogWriter
 from django_pgbus.jobs import end, recover
 from django_pgbus.jobs.outcomes import EXPECTED, EXPIRED, Cancelled, DeadLettered, Rescheduled, StoredOutcome, Success
+from django_pgbus.log import logger
+from django_pgbus.log.core import log_success
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import DISK_FULL, sqlstate
@@ -225,6 +228,10 @@ class Completer(ConnectedLoop):
         # Update the statistics last. If the connection is lost above, the batch is written again and would be counted
         # twice.
         self._counter.count(batch, overrides)
+        if logger.isEnabledFor(logging.DEBUG):
+            for outcome in batch:
+                if isinstance(outcome, (Success, Committed)) and outcome.delivery not in overrides:
+                    reporting.call_safely(self.part, log_success, outcome.delivery, outcome.ran_for)
         deliveries = [outcome.delivery for outcome in batch]
         self._reporter.ended(self._held.drop(deliveries))
         self.done += len(batch)

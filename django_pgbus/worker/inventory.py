@@ -1,0 +1,89 @@
+"""Tell the operator what a starting worker has found in the project, and which of its queues nothing uses."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Collection
+from difflib import get_close_matches
+from typing import Final
+
+from django.db import DatabaseError
+
+from django_pgbus import features, signals
+from django_pgbus.conf import ANY_QUEUE
+from django_pgbus.events.handlers import handlers
+from django_pgbus.queues import stats
+from django_pgbus.schedules.registry import registry
+from django_pgbus.streams.consumers import consumers
+from django_pgbus.streams.consuming.routing import FALLBACK_QUEUE
+from django_pgbus.tasks.backend import PgbusBackend
+from django_pgbus.tasks.compat import task_backends
+from django_pgbus.tasks.lookup import task_at
+from django_pgbus.tasks.task import task_modules
+from django_pgbus.worker import sql
+from django_pgbus.worker.config import ProcessPlan
+
+MAX_ROWS: Final = 10_000  # read from each table to learn which queues are in use
+
+
+def announce_code() -> None:
+    """Send the `code_loaded` signal."""
+    tasks = {path: f"queue {queue}" for path, queue in _task_queues().items()}
+    for describe in features.attributes("inventory", "tasks"):
+        tasks |= describe()
+    of_events = {
+        one.stored_name: f"topics {', '.join(one.patterns) or 'none'}; queue {one.queue}" for one in handlers.values()
+    }
+    of_streams = {one.name: f"stream handler {one.path}" for one in consumers.values()}
+    schedules = {one.name: f"{one.timing}; task {one.target.path}" for one in registry.definitions()}
+    signals.code_loaded.send_robust(sender=None, tasks=tasks, handlers=of_events | of_streams, schedules=schedules)
+
+
+def report_unused_queues(plan: ProcessPlan) -> None:
+    """Send `queue_unused` for each name or prefix in `--queues` that neither the code nor the database knows."""
+    if not plan.unmatched_queues(()):  # It has only `*` and `@*`.
+        return
+    used = _queues_in_code()
+    if not plan.unmatched_queues(used):
+        return
+    try:
+        used.update(stats.names(MAX_ROWS))
+        used.update(row.queue for row in sql.AWAITED_QUEUES.rows(most=MAX_ROWS))
+    except DatabaseError:  # The warning could be wrong, and the worker's threads report an outage themselves.
+        return
+    for pattern in plan.unmatched_queues(used):
+        signals.queue_unused.send_robust(sender=None, queue=pattern, nearest=_nearest(pattern, used))
+
+
+def _task_queues() -> dict[str, str]:
+    """Return the queue of each of the project's imported tasks, by path."""
+    queues = {}
+    for path, module in list(task_modules.items()):
+        # A module whose import failed halfway has registered tasks too. Looking them up would run it again.
+        if module not in sys.modules or module.startswith("django_pgbus."):
+            continue
+        if (task := task_at(path)) is not None:
+            queues[path] = task.queue_name
+    return queues
+
+
+def _queues_in_code() -> set[str]:
+    """Return the queues that the code and the settings name."""
+    queues = set(_task_queues().values())
+    queues.update(one.queue for one in list(handlers.values()))
+    queues.update(one.target.queue for one in registry.definitions() if one.target.queue)
+    for consumer in list(consumers.values()):
+        if consumer.route_to is not None:
+            queues.add(consumer.route_to if isinstance(consumer.route_to, str) else FALLBACK_QUEUE)
+    for backend in task_backends.all():
+        if isinstance(backend, PgbusBackend):
+            queues.update(backend.queues)
+    for named in features.attributes("inventory", "queues"):
+        queues.update(named())
+    return queues
+
+
+def _nearest(pattern: str, queues: Collection[str]) -> str | None:
+    by_folded_name = {queue.casefold(): queue for queue in sorted(queues)}
+    matches = get_close_matches(pattern.removesuffix(ANY_QUEUE).casefold(), by_folded_name, n=1, cutoff=0)
+    return by_folded_name[matches[0]] if matches else None
