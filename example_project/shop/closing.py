@@ -24,7 +24,7 @@ from shop.closing_events import add_events
 from shop.closing_ledger import add_ledger
 from shop.gateway import Gateway
 from shop.importing import Imported
-from shop.jobs import PATH, open_jobs
+from shop.jobs import PATH, SHOP, open_jobs
 from shop.models import Cancellation, Customer, Order, Payment, Receipt
 from shop.orders import as_row
 from shop.table import Summary, describe_dead_letter
@@ -72,6 +72,9 @@ def close(
     of `orders.created` events that were published twice.
     """
     summary = Summary()
+    summary.add_key_figure(
+        "worker processes killed", killed, "Everything below held despite kill -9." if killed else ""
+    )
     dead = list(DeadLetter.objects.filter(task__startswith=PATH).order_by("id"))
     _add_rows(summary, path, imported, [letter for letter in dead if letter.task in ROW_TASKS])
     _add_batch(summary, imported, dead)
@@ -112,6 +115,9 @@ def _add_rows(summary: Summary, path: Path, imported: Imported, dead: list[DeadL
     summary.add("rows that became dead letters", len(dead))
     summary.add("rows still waiting", waiting)
     summary.add("rows lost", lost)
+    summary.add_key_figure("orders written", len(orders), "Each valid order was saved exactly once.")
+    summary.add_key_figure("rows lost", lost, "Every row of the file is accounted for.")
+    summary.add_key_figure("invalid rows", len(dead) + len(imported.refused), "They did not hold up the valid rows.")
 
     unexpected = [number for number, row in orders.items() if row not in asked.orders.get(number, ())]
     repeated = sum(asked.orders[number][row] - 1 for number, row in orders.items() if number not in unexpected)
@@ -145,6 +151,7 @@ def _add_batch(summary: Summary, imported: Imported, dead: list[DeadLetter]) -> 
 def _add_second_import(summary: Summary, again: Imported) -> None:
     summary.add("rows in the second import", again.read)
     summary.add("  of these refused", len(again.duplicates), "all were already enqueued")
+    summary.add_key_figure("rows refused on reimport", len(again.duplicates), "Unique jobs are not enqueued twice.")
     summary.require("rows that a second import enqueued", again.enqueued, 0)
 
 
@@ -180,6 +187,7 @@ def _add_payments(summary: Summary, gateway: Gateway, stuck: set[int]) -> None:
     free = Order.objects.count() - len(due)
     asked = gateway.asked.total()
     summary.add("payments", len(payments), f"and {free} free of charge" if free else "")
+    summary.add_key_figure("payments", len(payments), "Retries charged no order twice.")
     summary.add("gateway requests", asked)
     summary.add("  confirmed and recorded", len(payments))
     summary.add("  failed and retried", gateway.failed)
@@ -205,6 +213,8 @@ def _add_limits(summary: Summary) -> None:
     charges, calls = (runs.peak_concurrency(task) for task in ("charge_customer", "call_gateway"))
     summary.add("peak parallel charges per customer", charges)
     summary.add("peak parallel gateway calls", calls)
+    summary.add_key_figure("charges at once per customer", charges, "The concurrency limit of 1 held.")
+    summary.add_key_figure("gateway calls at once", calls, f"The limit of {MAX_GATEWAY_CALLS} held across all workers.")
     summary.require_at_most("charges of one customer at once", charges, 1)
     summary.require_at_most("gateway calls at once", calls, MAX_GATEWAY_CALLS)
 
@@ -215,6 +225,11 @@ def _add_jobs(summary: Summary, dead: list[DeadLetter], killed: int) -> None:
     summary.add("jobs done", Archived.objects.filter(task__startswith=PATH).count())
     summary.add("jobs that became dead letters", len(dead))
     summary.add("jobs still waiting", waiting, "including event deliveries")
+    summary.add_key_figure(
+        "dead letters",
+        DeadLetter.objects.filter(task__startswith=SHOP).count(),
+        "Failed jobs are kept, with their errors.",
+    )
     summary.require("jobs still waiting", waiting, 0)
 
 

@@ -64,6 +64,7 @@ def _add_copies(summary: Summary, repeated: int) -> None:
         "  that became dead letters", sum(number for (_, outcome), number in copies.items() if outcome == "dead")
     )
     summary.add("  lost", lost)
+    summary.add_key_figure("duplicate events skipped", sum(skipped.values()), "An idempotent handler counts each once.")
     summary.require("events", topics, Counter({CREATED: orders}) + Counter({PAID: payments}))
     summary.require("deliveries per handler", found, wanted)
     summary.require("copies skipped as duplicates", skipped, {"count_sales": repeated} if repeated else {})

@@ -37,4 +37,5 @@ def _add_entries(summary: Summary) -> None:
     gaps = ledger.head() - found.total()
     summary.add("ledger entries", found.total(), f"{gaps:,} more were rolled back" if gaps else "")
     summary.add("  total amount", worth)
+    summary.add_key_figure("ledger entries", found.total(), "A replay of the stream gave equal sums.")
     summary.require("orders in the ledger", found, Counter(Order.objects.values_list("pk", flat=True)))

@@ -50,7 +50,7 @@ def watched(home: Path) -> str:
     with (
         open(ours, encoding="utf-8") as terminal,
         subprocess.Popen(
-            **launch(home, "--serve", "--address", address),
+            **launch(home, "-v2", "--serve", "--address", address),
             stdin=theirs,
             stdout=theirs,
             stderr=theirs,
@@ -85,6 +85,19 @@ def table(printed: str) -> dict[str, str]:
     return {label.strip(): value for label, value in lines}
 
 
+def twelve_orders(folder: Path, *more_rows: str) -> str:
+    orders = folder / "orders.csv"
+    rows = [f"{number},{number % 3 + 1},2024-06-1{number % 2},2,9.50" for number in range(1, 13)]
+    orders.write_text("\n".join(["order_id,customer_id,placed_on,quantity,amount", *rows, *more_rows]))
+    return str(orders)
+
+
+def assert_ending_fits_one_screen(printed: str) -> None:
+    ending = printed[printed.index("\nSummary") :].splitlines()
+    assert len(ending) < 24  # The shell's prompt needs a line too.
+    assert max(map(len, ending)) <= 80
+
+
 def assert_adds_up(printed: str) -> None:
     closing = table(printed)
     assert closing["orders written"] == "400"
@@ -115,13 +128,28 @@ def assert_adds_up(printed: str) -> None:
 
 @pytest.mark.timeout(600)
 def test_the_demo_passes_its_checks(tmp_path: Path) -> None:
-    assert_adds_up(demo(tmp_path, seconds=590))
+    assert_adds_up(demo(tmp_path, "-v2", seconds=590))
+
+
+@pytest.mark.timeout(300)
+def test_the_ending_fits_one_screen_however_many_rows_are_invalid(tmp_path: Path) -> None:
+    invalid = [f"{number},1,never,2,9.50" for number in range(100, 130)]
+    printed = demo(tmp_path, "--file", twelve_orders(tmp_path, *invalid), seconds=280)
+
+    assert_ending_fits_one_screen(printed)
+    closing = table(printed)
+    assert closing["orders written"] == closing["payments"] == closing["ledger entries"] == "12"
+    assert closing["duplicate events skipped"] == "12"
+    assert closing["invalid rows"] == closing["dead letters"] == "30"
+    assert closing["rows refused on reimport"] == "42"
+    assert closing["rows lost"] == "0"
+    assert closing["worker processes killed"] == closing["charges at once per customer"] == "1"
 
 
 @pytest.mark.release
 @pytest.mark.timeout(900)
 def test_the_demo_passes_again_in_the_same_folder_while_serving_the_admin(tmp_path: Path) -> None:
-    assert_adds_up(demo(tmp_path, seconds=440))
+    assert_adds_up(demo(tmp_path, "-v2", seconds=440))
     assert_adds_up(watched(tmp_path))
 
 
@@ -136,7 +164,7 @@ def test_a_port_in_use_is_reported_before_the_shop_is_emptied(tmp_path: Path) ->
 @pytest.mark.release
 @pytest.mark.timeout(960)
 def test_the_demo_finishes_however_often_a_worker_is_killed(tmp_path: Path) -> None:
-    closing = table(demo(tmp_path, "--kill-every", "0.01", seconds=900))
+    closing = table(demo(tmp_path, "-v2", "--kill-every", "0.01", seconds=900))
     assert closing["orders written"] == closing["handled by totals"] == closing["handled by recount"] == "400"
     assert closing["rows lost"] == closing["lost"] == "0"
     assert closing["taken from stock"] == closing["total quantity"] == closing["quantity"]
@@ -149,7 +177,7 @@ def test_the_demo_finishes_however_often_a_worker_is_killed(tmp_path: Path) -> N
 @pytest.mark.timeout(1860)
 @pytest.mark.skipif(not REAL, reason="PGBUS_TEST_ORDERS does not name the file")
 def test_the_real_file_is_imported_with_a_kill_every_second(tmp_path: Path) -> None:
-    closing = table(demo(tmp_path, "--file", str(REAL), "--kill-every", "1", seconds=1800))
+    closing = table(demo(tmp_path, "-v2", "--file", str(REAL), "--kill-every", "1", seconds=1800))
     assert closing["orders written"] == "6,919"
     assert closing["customers"] == "2,357"
     assert closing["amount"] == "244,091.94"
@@ -169,12 +197,10 @@ def test_the_real_file_is_imported_with_a_kill_every_second(tmp_path: Path) -> N
 @pytest.mark.timeout(300)
 def test_the_shop_works_across_two_databases(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("PGBUS_DATABASES_UNDER_TEST", raising=False)  # The demo starts its own broker and databases.
-    orders = tmp_path / "orders.csv"
-    rows = [f"{number},{number % 3 + 1},2024-06-1{number % 2},2,9.50" for number in range(1, 13)]
-    orders.write_text("\n".join(["order_id,customer_id,placed_on,quantity,amount", *rows]))
 
-    printed = demo(tmp_path, "--two-databases", "--file", str(orders), seconds=280)
+    printed = demo(tmp_path, "--two-databases", "--file", twelve_orders(tmp_path), seconds=280)
 
+    assert_ending_fits_one_screen(printed)
     assert re.search(r"parcels +12 ", printed)
     assert re.search(r"ledger entries +12 ", printed)
     (port,) = re.findall(r"nats://127\.0\.0\.1:(\d+)", printed)

@@ -18,6 +18,7 @@ from shop import reports, streams
 from shop.closing import Summary, close
 from shop.demo import fresh, repeats, site
 from shop.demo.progress import Progress
+from shop.demo.stalls import STALL_TIMEOUT_SECONDS, StallDetector
 from shop.demo.workers import Workers
 from shop.gateway import Gateway
 from shop.importing import Imported, import_file
@@ -26,7 +27,6 @@ from shop.jobs import has_uploads, open_jobs, remaining_steps
 MIN_POLL_SECONDS = 0.1  # Shortest pause between progress queries. Slow queries lengthen it.
 # Longest pause between progress queries. It is short so that the demo kills workers at the planned time.
 MAX_POLL_SECONDS = 0.4
-STALL_TIMEOUT_SECONDS = 90  # The demo gives up after this long without progress.
 # By default the demo kills one worker process, once this fraction of the work is done.
 KILL_AT = 1 / 3
 # When the demo kills workers repeatedly, this fraction of the work must be done between two kills. Otherwise a slow machine
@@ -51,6 +51,7 @@ class Plan:
     chunk: int = 500
     serve: bool = False
     address: str = "127.0.0.1:8000"
+    verbosity: int = 1
 
 
 def run(plan: Plan, out: OutputWrapper) -> bool:
@@ -76,13 +77,11 @@ def run(plan: Plan, out: OutputWrapper) -> bool:
         summary = close(plan.file, imported, gateway, killed=workers.killed, again=again, repeated=repeated)
         summary.require("exit codes of the workers", stopped, [0] * len(stopped))
         summary.require("whether a worker was killed", workers.killed > 0, imported.enqueued > 0)
-        print_summary(summary, progress)
+        print_summary(plan, summary, progress)
         if server is not None:
             keep_serving(plan, server, workers, progress)
         else:
-            progress.print_line(
-                f"To watch in the admin, run the demo with --serve and open http://{plan.address}/admin/"
-            )
+            progress.print_line(f"To watch in the admin, add --serve and open http://{plan.address}/admin/")
     return not summary.problems
 
 
@@ -126,11 +125,12 @@ def watch(plan: Plan, workers: Workers, imported: Imported, progress: Progress) 
     total, to_come = remaining_steps(), -1
     groups = [streams.TOTALS]
     repeated: int | None = None
-    moved = killed = time.monotonic()
+    stalls = StallDetector("default")
+    killed = time.monotonic()
     share_at_kill = 0.0
     batch, report = Batch.get(imported.batch), None
     while to_come:
-        before, began = to_come, time.monotonic()
+        began = time.monotonic()
         to_come = remaining_steps() + streams.total_lag(groups)
         if repeated is None and (not to_come or repeats.has_enough_events()):
             deliveries = repeats.publish_again()
@@ -148,9 +148,8 @@ def watch(plan: Plan, workers: Workers, imported: Imported, progress: Progress) 
             total, to_come = total + entries, to_come + entries
         now = time.monotonic()
         time.sleep(min(max(MIN_POLL_SECONDS, 5 * (now - began)), MAX_POLL_SECONDS))
-        moved = now if to_come != before else moved
         progress.show(share, f"{workers.killed} killed")
-        if now - moved > STALL_TIMEOUT_SECONDS:
+        if stalls.is_stalled(to_come, now):
             progress.print_line(f"No progress for {STALL_TIMEOUT_SECONDS} s. Open jobs: {open_jobs()}")
             progress.print_line(f"The ledger's consumer groups are {streams.total_lag(groups):,} positions behind.")
             break
@@ -172,19 +171,11 @@ def _is_time_to_kill(plan: Plan, share: float, killed: int, since: float, done_s
     return since >= plan.kill_every and done_since >= BETWEEN_KILLS
 
 
-def print_summary(summary: Summary, progress: Progress) -> None:
+def print_summary(plan: Plan, summary: Summary, progress: Progress) -> None:
     """Print the summary and any failed checks."""
-    progress.print_line("\nSummary")
-    for entry in summary.entries:
-        progress.print_line(f"  {entry.label:<36}{entry.value:>12}  {entry.note}".rstrip())
-    if summary.reasons:
-        progress.print_line("\nDead letters (the sample contains invalid rows and email addresses on purpose)")
-        for reason in summary.reasons:
-            progress.print_line(f"  {reason}")
-    for problem in summary.problems:
-        progress.print_line(f"\nDOES NOT ADD UP: {problem}")
-    if not summary.problems:
-        progress.print_line("\nEverything adds up.")
+    progress.print_line("")
+    for line in summary.lines(full=plan.verbosity >= 2):
+        progress.print_line(line)
 
 
 def open_site(plan: Plan, stack: ExitStack, environment: dict[str, str], progress: Progress) -> subprocess.Popen[bytes]:
@@ -204,9 +195,7 @@ def keep_serving(plan: Plan, server: subprocess.Popen[bytes], workers: Workers, 
     """Keep the web server, the workers and the gateway running until Ctrl-C."""
     try:
         progress.print_line(f"\nUpload an order file and watch it arrive: http://{plan.address}/imports/")
-        progress.print_line(
-            f"The admin is still at http://{plan.address}/admin/   (Ctrl-C stops the site and the workers)"
-        )
+        progress.print_line(f"The admin is still at http://{plan.address}/admin/   (Ctrl-C stops the demo)")
         while server.poll() is None:
             for line in workers.restart_exited():
                 progress.print_line(line)

@@ -29,7 +29,8 @@ from shop import runs
 from shop.closing import expected
 from shop.demo.broker import Broker
 from shop.demo.progress import Progress
-from shop.demo.run import MIN_POLL_SECONDS, STALL_TIMEOUT_SECONDS, DemoError, Plan, logs, print_summary
+from shop.demo.run import MIN_POLL_SECONDS, DemoError, Plan, logs, print_summary
+from shop.demo.stalls import STALL_TIMEOUT_SECONDS, StallDetector
 from shop.demo.workers import MANAGE, Workers
 from shop.gateway import Gateway
 from shop.models import DayTotal, Order, Parcel, Receipt
@@ -90,7 +91,7 @@ def run(plan: Plan, out: OutputWrapper) -> bool:
         exit_codes = [code for one in workers for code in one.stop()]
         summary = compare(orders)
         summary.require("exit codes of the workers", exit_codes, [0, 0])
-    print_summary(summary, progress)
+    print_summary(plan, summary, progress)
     return not summary.problems
 
 
@@ -124,13 +125,12 @@ def start_worker(site: Site) -> Iterator[Workers]:
 
 
 def wait(count: Callable[[], int], workers: list[Workers], progress: Progress, *, show: bool = True) -> None:
-    """Wait until `count()`, the amount of remaining work, is zero or has stopped changing."""
+    """Wait until `count()`, the amount of remaining work, is zero or the workers have stalled."""
     total = left = count()
-    moved = time.monotonic()
-    while left and time.monotonic() - moved < STALL_TIMEOUT_SECONDS:
+    stalls = StallDetector(SHOP, WAREHOUSE)
+    while left and not stalls.is_stalled(left, time.monotonic()):
         time.sleep(2 * MIN_POLL_SECONDS)
-        before, left = left, count()
-        moved = moved if left == before else time.monotonic()
+        left = count()
         if show:
             progress.show(max(0.0, 1 - left / total))
         for one in workers:
@@ -162,6 +162,7 @@ def compare(orders: int) -> Summary:
     packed = sorted(Parcel.objects.using(WAREHOUSE).values_list("order_number", "quantity"))
     days = saved.values_list("placed_on").annotate(orders=Count("pk"), total=Sum("amount"))
     totals = warehouse_totals()
+    entries = sum(count for count, _amount in totals.values())
     receipts = Receipt.objects.using(SHOP).count()
     peak = runs.peak_concurrency("pack_order", using=WAREHOUSE)
     failed = DeadLetter.objects.using(WAREHOUSE).count() + EntryException.objects.using(SHOP).count()
@@ -170,9 +171,14 @@ def compare(orders: int) -> Summary:
     summary.add("Shop: orders", len(ordered))
     summary.add("Shop: receipts", receipts)
     summary.add("Warehouse: parcels", len(packed), "one remote job for each order")
-    summary.add("Warehouse: ledger entries", sum(count for count, _amount in totals.values()), "the relayed stream")
+    summary.add("Warehouse: ledger entries", entries, "the relayed stream")
     summary.add("Warehouse: jobs at once per customer", peak, "the limit is 1")
     summary.add("Failed between the databases", failed)
+    summary.add_key_figure("orders in the shop", len(ordered), "Each valid order was saved exactly once.")
+    summary.add_key_figure("warehouse parcels", len(packed), "Each remote job took effect once.")
+    summary.add_key_figure("warehouse ledger entries", entries, "The relayed stream matches the orders.")
+    summary.add_key_figure("jobs at once per customer", peak, "The warehouse's limit of 1 held.")
+    summary.add_key_figure("failed between the databases", failed, "The broker's outage cost no job.")
     summary.require("orders", len(ordered), orders)
     summary.require("receipts", receipts, orders)
     summary.require("parcels", packed, ordered)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import signal
 import sys
+from dataclasses import fields
 from pathlib import Path
 from typing import Any
 
@@ -24,7 +25,7 @@ class Command(BaseCommand):
 
     help = (
         "Empties the shop, imports a file of orders, runs workers and kills one of them with -9, "
-        "then prints a summary. Exits with status 1 if anything does not add up."
+        "then prints a summary (in full with -v 2). Exits with status 1 if anything does not add up."
     )
     requires_system_checks = []
 
@@ -55,7 +56,7 @@ class Command(BaseCommand):
             signal.SIGTERM, lambda *received: sys.exit(143)
         )  # Exit normally, so that the workers are stopped.
         signal.signal(signal.SIGINT, _interrupt_once)
-        plan = Plan(**{name: options[name] for name in ("file", "workers", "chunk", "kill_every", "serve", "address")})
+        plan = Plan(**{field.name: options[field.name] for field in fields(Plan)})
         if options["two_databases"] and (plan.serve or plan.kill_every or plan.workers != 2):
             raise CommandError("--two-databases cannot be combined with --serve, --kill-every or --workers.")
         try:
