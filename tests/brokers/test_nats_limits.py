@@ -12,6 +12,7 @@ from types import SimpleNamespace
 import pytest
 
 from django_pgbus.brokers.transports import BrokerUnavailable, jetstream, nats_connection
+from tests.brokers.nats_files import wait_until_consumers_are_saved
 from tests.brokers.test_nats_transport import retried
 from tests.brokers.test_transport_contract import Client, ids, until
 from tools.brokers.cluster import HOST, NatsCluster
@@ -91,6 +92,7 @@ def test_an_inbox_reads_within_limits_of_the_server_that_are_lowered(settings):
         broker.send(*"abcdefgh")
         assert ids(broker.poll(timeout=30)) == list("abcd")
         server.jetstream = "limits { max_ack_pending: 50, max_request_batch: 2 }"
+        wait_until_consumers_are_saved(server)
         server.restart(0)
         broker.configure(ACK_WAIT=60)  # The consumer is saved again.
         broker.send("i")

@@ -13,6 +13,7 @@ from django_pgbus.brokers.transports import Outgoing, close_transports, get_tran
 from django_pgbus.plugins.findings import Grade
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import inbox_settings, job
+from tests.brokers.nats_files import wait_until_consumers_are_saved
 from tests.brokers.test_inbox_loop import running, signals_logged
 from tests.sessions import until
 from tools.brokers.cluster import NatsCluster
@@ -46,6 +47,7 @@ def run_inbox(expected=""):
 def restart(server, change=lambda stream_folder: None):
     """Stop the server cleanly, so that only `change` decides what it loses."""
     close_transports()
+    wait_until_consumers_are_saved(server)
     server.processes[0].terminate()
     server.processes[0].wait()
     change(server.folder / "node0/jetstream/$G/streams/pgbus")
