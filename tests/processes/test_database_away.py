@@ -40,7 +40,7 @@ def lost(worker: RunWorker) -> list[str]:
     return [line.partition(" The ")[2].partition(" lost")[0] for line in lines]
 
 
-def test_an_outage_is_logged_once_and_work_resumes_within_two_seconds_of_its_end(server, runworker_there, holding):
+def test_an_outage_is_logged_once_and_work_resumes_after_it(server, runworker_there, holding):
     worker = runworker_there("--threads=2", pgbus={"VISIBILITY_TIMEOUT": 30}, keeps_buffer=True)
     (child,) = worker.ready()
     warm_up()
@@ -68,22 +68,22 @@ def test_an_outage_is_logged_once_and_work_resumes_within_two_seconds_of_its_end
 
 
 @pytest.mark.release
-def test_an_idle_worker_takes_the_next_job_within_two_seconds_of_the_databases_return(server, runworker_there):
-    worker = runworker_there("--processes=2", "--threads=2")
+def test_an_idle_worker_takes_the_next_job_after_an_outage_without_waiting_for_a_poll(server, runworker_there):
+    # No poll is due during the test. tests/worker/test_loop.py checks the longest wait before a reconnection.
+    worker = runworker_there("--processes=2", "--threads=2", "--interval=600")
     children = worker.ready(2)
     finished(tasks.note.enqueue("before"))
     server.stop()
-    time.sleep(3)
-    answered = server.start()
+    until(lambda: len(lost(worker)) >= 2)
+    time.sleep(3)  # The length of the outage: several reconnections fail.
+    server.start()
     job = tasks.note.enqueue("after")
     until(lambda: runs("after"))
-    took = time.monotonic() - answered
-    print(f"resumed {took:.2f} s after it answered")
-    assert took < 2 + 2, "Two seconds, and as many for a busy machine."
     until(lambda: is_archived(job.id))
     # It listens again: the next job does not wait for a poll. The heart, too, beats in both.
     beats = "SELECT count(*) FROM pgbus_workers WHERE beat_at > pg_postmaster_start_time()"
     until(lambda: value(beats) == 2)
+    finished(tasks.note.enqueue("heard"))
     assert worker.children() == children
     assert worker.stop() == 0
 

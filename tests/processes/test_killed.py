@@ -37,7 +37,8 @@ def reported(name: str) -> None:
 
 
 def test_jobs_of_a_killed_process_are_requeued_at_once_and_the_process_is_replaced(runworker):
-    worker = runworker("--threads=1", pgbus={"VISIBILITY_TIMEOUT": 60})
+    # The lease outlasts the test, so only the supervisor can requeue the jobs.
+    worker = runworker("--threads=1", pgbus={"VISIBILITY_TIMEOUT": 3600})
     (child,) = worker.ready()
     warm_up()
     with transaction.atomic():
@@ -46,14 +47,9 @@ def test_jobs_of_a_killed_process_are_requeued_at_once_and_the_process_is_replac
     reported("long")
     os.kill(child, signal.SIGSTOP)  # it might hand back what it buffers; behind a long job it does so soon
     ids = [int(result.id) for result in behind]
-    held = 1 + value("SELECT count(*) FROM pgbus_messages WHERE leased_until IS NOT NULL AND id = ANY(%s)", ids)
     lifecycle.pause_queue("default")  # The replacement must not claim the job before the test has read its row.
     os.kill(child, signal.SIGKILL)
-    began = time.monotonic()
-    until(lambda: row(long.id)["suspect"], 10)
-    took = time.monotonic() - began
-    print(f"{held} jobs held; back after {took:.3f} s")
-    assert took < 5, "The lease is a minute: nobody but the supervisor does that in time."
+    until(lambda: row(long.id)["suspect"])
 
     back = row(long.id)
     assert (back["attempts"], "WorkerLost" in (back["errors"] or "")) == (1, True)

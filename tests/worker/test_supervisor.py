@@ -324,12 +324,16 @@ def test_a_process_that_cannot_start_is_tried_again_ever_more_slowly():
 
 
 @pytest.mark.release
-def test_shutdown_requests_are_obeyed_during_the_restart_delay():
+def test_shutdown_requests_are_obeyed_during_the_restart_delay(monkeypatch):
+    # These waits outlast the test, so only the request can end them.
+    for name in ("FIRST_BACKOFF_SECONDS", "MAX_BACKOFF_SECONDS", "MAX_WAIT_SECONDS"):
+        monkeypatch.setattr(supervisor_module, name, 600.0)
     with running("cannot_start") as run:
-        eventually(lambda: len(run.ends) >= 3)
-        began = time.monotonic()
+        eventually(lambda: run.ends)
         assert run.stop() == 0
-    assert time.monotonic() - began < 1.0
+
+    (end,) = run.ends
+    assert end["restart"] >= 300
 
 
 def test_a_database_that_is_away_is_tried_again_until_it_is_back():
