@@ -94,7 +94,7 @@ if TYPE_CHECKING:
     )
     from django_pgbus.tasks.task import task
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
 
 __all__ = [
     "Batch",

@@ -1,4 +1,4 @@
-"""Celery jobs keep their guarantees when a worker of 0.3.0 takes over from a killed new one, and the reverse."""
+"""Celery jobs keep their guarantees when a worker of a release takes over from a killed new one, and the reverse."""
 
 import signal
 import subprocess
@@ -8,12 +8,12 @@ from contextlib import contextmanager
 import pytest
 
 from tests.compatibility.database import HERE, ROOT, connect, environment, run_program
-from tests.compatibility.test_mixed_workers import database, released  # noqa: F401
+from tests.compatibility.test_mixed_workers import PREVIOUS, database, released  # noqa: F401
 from tests.processes.harness import signal_if_there, until
 
 pytestmark = pytest.mark.processes
 
-RELEASE = "0.3.0"
+SETTINGS_OF = "0.3.0"  # the first release that runs Celery tasks
 TABLES = "CREATE TABLE app_holds (name text, source text); CREATE TABLE app_releases (pattern text)"
 ENDS = """
     SELECT task_id, state
@@ -24,14 +24,14 @@ BLOCKED = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() A
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("released", [RELEASE], indirect=True)
+@pytest.mark.parametrize("released", [PREVIOUS, pytest.param("0.3.0", marks=pytest.mark.release)], indirect=True)
 @pytest.mark.parametrize("killed", ["new", pytest.param("old", marks=pytest.mark.release)])
 def test_the_other_release_runs_only_what_a_killed_worker_had_not_started(killed, database, released):  # noqa: F811
     first, second = (ROOT, released) if killed == "new" else (released, ROOT)
 
     @contextmanager
     def command(source, *arguments):
-        variables = environment(database, RELEASE, source=source, lease=3)
+        variables = environment(database, SETTINGS_OF, source=source, lease=3)
         with subprocess.Popen(
             [sys.executable, "-m", "django", *arguments], env=variables, cwd=HERE / "project"
         ) as process:
@@ -53,7 +53,7 @@ def test_the_other_release_runs_only_what_a_killed_worker_had_not_started(killed
         connection.execute(TABLES)
         with command(ROOT, "migrate", "--verbosity=0") as migrate:
             assert migrate.wait(100) == 0
-        run_program("enqueue_celery", database, RELEASE, "claimed", "warm 1", "warm 2", source=first)
+        run_program("enqueue_celery", database, SETTINGS_OF, "claimed", "warm 1", "warm 2", source=first)
         # While its row is locked, a job can be claimed but its start cannot be recorded.
         blocker.execute("BEGIN; SELECT FROM pgbus_celery_ids WHERE task_id = 'claimed' FOR UPDATE")
         with worker(first) as supervisor:
@@ -61,7 +61,7 @@ def test_the_other_release_runs_only_what_a_killed_worker_had_not_started(killed
             until(lambda: have_begun("warm 1", "warm 2") and rows(BLOCKED), 60)
             connection.execute("INSERT INTO app_releases VALUES ('warm%')")
             until(lambda: len(rows(ENDS)) == 2)
-            run_program("enqueue_celery", database, RELEASE, "started", "late", "stored", source=first)
+            run_program("enqueue_celery", database, SETTINGS_OF, "started", "late", "stored", source=first)
             until(lambda: have_begun("started", "late"))
             supervisor.kill()
             for (pid,) in rows("SELECT pid FROM pgbus_workers"):

@@ -85,7 +85,7 @@ def most_at_once(runs):
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("released", [PREVIOUS], indirect=True)
+@pytest.mark.parametrize("released", [PREVIOUS, pytest.param("0.3.0", marks=pytest.mark.release)], indirect=True)
 def test_a_worker_of_the_previous_release_runs_through_the_upgrade_and_shares_work_with_a_new_one(database, released):
     def enqueue(source, line):
         """Only one worker serves each of the two queues, so slots, keys and turns must change sides."""
@@ -129,7 +129,7 @@ def test_a_worker_of_the_previous_release_runs_through_the_upgrade_and_shares_wo
 
 @pytest.mark.release
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("released", ["0.2.0", PREVIOUS], indirect=True)
+@pytest.mark.parametrize("released", ["0.2.0", "0.3.0", PREVIOUS], indirect=True)
 def test_parked_jobs_run_and_limits_hold_while_old_and_new_workers_run_together(database, released):
     def enqueue(source, queues):
         return run_program("enqueue_constrained", database, SETTINGS_OF, *queues, source=source)
