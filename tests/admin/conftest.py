@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from typing import Any
 
 import pytest
-from django.contrib.auth import get_user_model
 from django.contrib.auth.models import Permission
 from django.core.signals import request_finished, request_started
 from django.db import router
@@ -33,7 +32,26 @@ from django_pgbus.models import (
 )
 from django_pgbus.postgres import Statement
 from tests.admin import rows
-from tests.admin.stream_rows import a_dead, a_group, a_lease, a_stream
+from tests.admin.stream_rows import a_stream
+from tests.factories import (
+    ArchivedFactory,
+    BatchFactory,
+    BlockedExecutionFactory,
+    ConsumerGroupFactory,
+    DeadEntryFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    MessageFactory,
+    RangeLeaseFactory,
+    RunningMessageFactory,
+    ScheduleFactory,
+    SemaphoreFactory,
+    SlotFactory,
+    SubscriptionFactory,
+    UniquenessKeyFactory,
+    UserFactory,
+    WorkerFactory,
+)
 
 Login = Callable[..., Client]
 UP_SINCE = "pg_postmaster_start_time()"
@@ -112,34 +130,33 @@ def unlogged_refusals() -> Iterator[None]:
 
 @pytest.fixture
 def places() -> Places:
-    worker = rows.a_worker()
-    ready, delayed = rows.a_message(), rows.a_delayed()
-    rows.a_slot(ready.pk)
+    worker = WorkerFactory()
+    ready, delayed = MessageFactory(), DelayedFactory()
+    SlotFactory(message_id=ready.pk)
     stream = a_stream(entries=9)
-    group = a_group(stream, claimed=7)
-    a_lease(group, 5, 7)
+    group = ConsumerGroupFactory(stream=stream, cursor__claimed=7)
+    RangeLeaseFactory(group=group, low=5, high=7)
     return Places(
         ready,
-        rows.a_running(worker.id),
+        RunningMessageFactory(worker=worker.id),
         delayed,
-        rows.an_archived(),
-        rows.a_dead_letter(),
+        ArchivedFactory(),
+        DeadLetterFactory(),
         worker,
-        rows.a_parked(),
-        rows.a_limit(),
-        rows.a_lock(delayed.pk),
-        rows.a_batch(1),
-        rows.a_subscription(),
+        BlockedExecutionFactory(),
+        SemaphoreFactory(),
+        UniquenessKeyFactory(message_id=delayed.pk, key="order-17"),
+        BatchFactory(total=1),
+        SubscriptionFactory(),
         stream,
-        a_dead(group, 3),
-        Schedule.objects.create(
+        DeadEntryFactory(group=group, position=3),
+        ScheduleFactory(
             name="nightly",
             task=rows.TASK,
             payload=rows.payload(7),
             cron="30 2 * * *",
-            timezone="UTC",
-            next_slot=rows.now(),
-            due_at=rows.now(),
+            every=None,
+            late=0,
         ),
     )
 
@@ -149,7 +166,7 @@ def login() -> Login:
     """`login("view_message", ...)` returns the client of a staff member with these permissions."""
 
     def member(*codenames: str, **fields: Any) -> Client:
-        user = get_user_model().objects.create_user(**{"username": "anna", "is_staff": True, **fields})
+        user = UserFactory(**{"username": "anna", "is_staff": True, **fields})
         found = Permission.objects.filter(content_type__app_label="pgbus", codename__in=codenames)
         assert {permission.codename for permission in found} == set(codenames)
         user.user_permissions.set(found)

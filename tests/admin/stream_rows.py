@@ -1,9 +1,7 @@
-"""Factories that create streams, consumer groups and retry entries for the admin tests."""
+"""Create and change real streams without leaving them declared."""
 
 from __future__ import annotations
 
-import json
-import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta
@@ -12,11 +10,9 @@ from typing import Any
 from django.db import connection
 
 from django_pgbus import Stream
-from django_pgbus.models import ConsumerGroup, Cursor, EntryException, RangeLease, StreamLog
+from django_pgbus.models import StreamLog
 from django_pgbus.streams import logs
-from django_pgbus.streams.consuming.fence import FENCE_VERSION
 from django_pgbus.streams.stream import streams
-from tests.admin.rows import TRACEBACK, now
 
 HANDLER = "tests.admin.consumers.totals"
 GONE_CONSUMER = "shop.consumers.renamed_last_week"
@@ -73,48 +69,3 @@ def epoch(stream: StreamLog) -> str:
             [f"pgbus_stream_{stream.pk}_position"],
         )
         return str(cursor.fetchone()[0])
-
-
-def a_group(
-    stream: StreamLog, name: str = "totals", *, claimed: int = 0, committed: int | None = None, **fields: Any
-) -> ConsumerGroup:
-    """Return a group that has a cursor."""
-    of_cursor = {key: fields.pop(key) for key in ("fence", "epoch") if key in fields}
-    group = ConsumerGroup.objects.create(**{"stream": stream, "name": name, "handler": HANDLER, **fields})
-    place = {"claimed": claimed, "committed": claimed if committed is None else committed}
-    Cursor.objects.create(**{"group": group, "fence": FENCE_VERSION, "epoch": epoch(stream), **place, **of_cursor})
-    return group
-
-
-def a_lease(group: ConsumerGroup, low: int, high: int, worker: uuid.UUID | None = None, **fields: Any) -> RangeLease:
-    lease = {"token": uuid.uuid4(), "worker": worker or uuid.uuid4(), "until": now() + timedelta(seconds=30)}
-    return RangeLease.objects.create(**{"group": group, "low": low, "high": high, **lease, **fields})
-
-
-def a_failed(group: ConsumerGroup, position: int, **fields: Any) -> EntryException:
-    """Create a retry entry that has failed twice and is due in a minute."""
-    failed = {
-        "attempts": 2,
-        "due_at": now() + timedelta(minutes=1),
-        "exception": "shop.rows.BrokenRow",
-        "traceback": TRACEBACK,
-        "failed_at": now() - timedelta(seconds=20),
-    }
-    return EntryException.objects.create(**{"group": group, "position": position, **failed, **fields})
-
-
-def a_waiting(group: ConsumerGroup, position: int, key: str = "order-17") -> EntryException:
-    """Create a retry entry that is waiting for an earlier entry with the same key."""
-    return EntryException.objects.create(group=group, position=position, key=key)
-
-
-def a_dead(group: ConsumerGroup, position: int, payload: Any = None, **fields: Any) -> EntryException:
-    """Create a stream dead letter that includes a copy of its entry's payload."""
-    body = {"order_id": 1043, "cents": 1999} if payload is None else payload
-    died = {
-        "status": "dead",
-        "attempts": 4,
-        "payload": json.dumps(body),
-        "appended_at": now() - timedelta(hours=2),
-    }
-    return a_failed(group, position, **{**died, **fields})

@@ -17,11 +17,24 @@ from django_pgbus.admin.common import limits
 from django_pgbus.admin.jobs import all_jobs
 from django_pgbus.admin.jobs import tabs as job_tabs
 from django_pgbus.jobs import stats
-from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, QueueState
+from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
 from tests.admin.markup import outcomes
 from tests.admin.test_bounds import seed
+from tests.factories import (
+    ArchivedFactory,
+    BatchFactory,
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    LeasedSlotFactory,
+    MessageFactory,
+    QueueStateFactory,
+    RunningMessageFactory,
+    UniquenessKeyFactory,
+    WorkerFactory,
+)
 from tests.sessions import exceed_statement_timeout
 
 pytestmark = [pytest.mark.django_db, pytest.mark.ci]
@@ -66,29 +79,32 @@ def test_jobs_of_every_state_are_listed_newest_first(places: Places, admin_clien
 
 
 def test_each_job_shows_why_it_waits(admin_client: Client) -> None:
-    QueueState.objects.create(queue="paused", paused_at=rows.now(), paused_by="anna")
-    worker = rows.a_worker(queues="default,paused: 10")
+    QueueStateFactory(queue="paused", paused_at=rows.now(), paused_by="anna")
+    worker = WorkerFactory(queues="default,paused: 10")
     due = rows.now() + timedelta(hours=2)
     expected = {
-        rows.a_message().pk: ("ready", "The job is waiting for the next free worker."),
-        rows.a_message(queue="paused").pk: ("queue paused", "Queue paused is paused"),
-        rows.a_message(queue="unserved").pk: ("no worker", "No running worker serves queue unserved."),
-        rows.a_message(task=rows.GONE).pk: ("task not found", "The job's code cannot be imported"),
-        rows.a_running(worker.id).pk: ("running", "The job is running on worker shop-1."),
-        rows.a_delayed(due_at=due).pk: ("scheduled", "Waits until "),
-        rows.a_delayed(due_at=due, reason="retry", attempts=2, errors=[rows.error()]).pk: (
+        MessageFactory().pk: ("ready", "The job is waiting for the next free worker."),
+        MessageFactory(queue="paused").pk: ("queue paused", "Queue paused is paused"),
+        MessageFactory(queue="unserved").pk: ("no worker", "No running worker serves queue unserved."),
+        MessageFactory(task=rows.GONE).pk: ("task not found", "The job's code cannot be imported"),
+        RunningMessageFactory(worker=worker.id).pk: ("running", "The job is running on worker shop-1."),
+        DelayedFactory(due_at=due).pk: ("scheduled", "Waits until "),
+        DelayedFactory(due_at=due, reason="retry", attempts=2, errors=[rows.error()]).pk: (
             "retrying",
             "Attempt 3 of 5 at ",
         ),
-        rows.a_delayed(due_at=due, reason="snoozed").pk: ("snoozed", "The job asked to run later"),
-        rows.a_delayed(due_at=rows.now() - SECOND, task=rows.GONE).pk: (
+        DelayedFactory(due_at=due, reason="snoozed").pk: ("snoozed", "The job asked to run later"),
+        DelayedFactory(due_at=rows.now() - SECOND, task=rows.GONE).pk: (
             "task not found",
             "The job's code cannot be imported",
         ),
-        rows.a_parked("printer").pk: ("waiting for a slot", "Waiting for a concurrency slot of the key"),
-        rows.a_parked("order-17", waits_for="key").pk: ("waiting for its key", "Waiting for the uniqueness key"),
-        rows.a_parked("printer", due_at=due).pk: ("not due yet", "The job is parked until it is due"),
-        rows.a_dead_letter().pk: ("dead", "no attempts left, after 5 attempts"),
+        BlockedExecutionFactory(key="printer").pk: ("waiting for a slot", "Waiting for a concurrency slot of the key"),
+        BlockedExecutionFactory(key="order-17", waits_for="key").pk: (
+            "waiting for its key",
+            "Waiting for the uniqueness key",
+        ),
+        BlockedExecutionFactory(key="printer", due_at=due).pk: ("not due yet", "The job is parked until it is due"),
+        DeadLetterFactory().pk: ("dead", "no attempts left, after 5 attempts"),
     }
     listed = by_id(admin_client)
     for pk, (state, why) in expected.items():
@@ -104,7 +120,7 @@ def test_the_next_page_starts_below_the_last_id_of_the_previous_page(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(all_jobs, "PER_PAGE", 4)
-    makers = [rows.a_message, rows.a_delayed, rows.a_dead_letter, rows.a_parked]
+    makers = [MessageFactory, DelayedFactory, DeadLetterFactory, BlockedExecutionFactory]
     ids = [makers[number % 4]().pk for number in range(10)][::-1]
     seen, query = [], {}
     while True:
@@ -120,9 +136,9 @@ def test_a_job_enqueued_between_requests_does_not_shift_the_pages(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(all_jobs, "PER_PAGE", 2)
-    ids = [rows.a_message().pk for _ in range(4)][::-1]
+    ids = [MessageFactory().pk for _ in range(4)][::-1]
     older = page(admin_client).context["older_url"]
-    rows.a_message()
+    MessageFactory()
     assert found(admin_client, below=older.rpartition("=")[2]) == ids[2:]
 
 
@@ -133,7 +149,7 @@ def test_invalid_query_parameters_cause_no_server_error(below: str, places: Plac
 
 
 def test_tabs_link_to_each_state_and_show_its_count(places: Places, admin_client: Client) -> None:
-    rows.a_delayed(reason="retry")
+    DelayedFactory(reason="retry")
     tabs = {str(tab["label"]): tab for tab in page(admin_client).context["tabs"]}
     numbers = {label: tab["number"] for label, tab in tabs.items()}
     ones = dict.fromkeys(("Ready", "Running", "Retrying", "Parked", "Dead", "Finished"), "1")
@@ -148,8 +164,8 @@ def test_tabs_link_to_each_state_and_show_its_count(places: Places, admin_client
 
 
 def test_tabs_keep_the_search_and_the_search_keeps_the_tab(admin_client: Client) -> None:
-    wanted = rows.a_delayed(queue="mail")
-    rows.a_delayed(queue="other")
+    wanted = DelayedFactory(queue="mail")
+    DelayedFactory(queue="other")
     response = page(admin_client, queue="mail", state="dead")
     assert '<input type="hidden" name="state" value="dead">' in response.text
     assert '<select name="state"' not in response.text
@@ -164,7 +180,7 @@ def test_tabs_keep_the_search_and_the_search_keeps_the_tab(admin_client: Client)
 def test_only_jobs_that_the_user_may_view_are_listed(places: Places, login: Login) -> None:
     client = login("view_message", "view_deadletter")
     assert found(client) == sorted([places.ready.pk, places.running.pk, places.dead.pk], reverse=True)
-    assert found(client, q=rows.a_delayed(id=987_654_321).pk) == []  # A short id could match an argument or an error.
+    assert found(client, q=DelayedFactory(id=987_654_321).pk) == []  # A short id could match an argument or an error.
     assert '<select name="action"' not in page(client).content.decode()
     assert [str(tab["label"]) for tab in page(client).context["tabs"]] == ["All", "Ready", "Running", "Dead", "Errors"]
 
@@ -173,7 +189,14 @@ def test_only_jobs_that_the_user_may_view_are_listed(places: Places, login: Logi
 
 
 def test_a_search_by_id_finds_a_job_in_any_state(places: Places, admin_client: Client) -> None:
-    makers = (rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.a_dead_letter, rows.an_archived)
+    makers = (
+        MessageFactory,
+        RunningMessageFactory,
+        DelayedFactory,
+        BlockedExecutionFactory,
+        DeadLetterFactory,
+        ArchivedFactory,
+    )
     # A number is also searched for as text, so a short id could match the arguments or the error of another job.
     for job in [make(id=id) for id, make in enumerate(makers, 987_654_321)]:
         assert found(admin_client, q=f" {job.pk} ") == [job.pk]
@@ -184,19 +207,19 @@ def test_a_search_by_id_finds_a_job_in_any_state(places: Places, admin_client: C
 
 def test_part_of_a_task_finds_it_in_every_state(places: Places, admin_client: Client) -> None:
     charge = "tests.admin.tasks.charge"
-    makers = (rows.a_message, rows.a_delayed, rows.a_parked, rows.a_dead_letter)
+    makers = (MessageFactory, DelayedFactory, BlockedExecutionFactory, DeadLetterFactory)
     ids = sorted((make(task=charge).pk for make in makers), reverse=True)
     assert found(admin_client, q="CHARGE") == ids
     assert found(admin_client, q=charge) == ids
     assert found(admin_client, q="no%such_") == []
-    finished = rows.an_archived(task=charge)
+    finished = ArchivedFactory(task=charge)
     assert found(admin_client, q="charge") == [finished.pk, *ids]
 
 
 def test_a_key_search_finds_its_holders_and_its_parked_jobs(admin_client: Client) -> None:
-    holder, parked = rows.a_running(), [rows.a_parked("printer").pk for _ in range(2)]
-    rows.a_parked("other")
-    rows.a_beating_slot(holder.pk)
+    holder, parked = RunningMessageFactory(), [BlockedExecutionFactory(key="printer").pk for _ in range(2)]
+    BlockedExecutionFactory(key="other")
+    LeasedSlotFactory(message_id=holder.pk)
     listed = by_id(admin_client, q="printer")
     assert set(listed) == {holder.pk, *parked}
     assert [id for id, row in listed.items() if row["holds"]] == [holder.pk]
@@ -204,16 +227,16 @@ def test_a_key_search_finds_its_holders_and_its_parked_jobs(admin_client: Client
 
 
 def test_a_uniqueness_key_finds_its_holder(admin_client: Client) -> None:
-    job = rows.a_delayed()
-    rows.a_lock(job.pk)
+    job = DelayedFactory()
+    UniquenessKeyFactory(message_id=job.pk, key="order-17")
     assert found(admin_client, q="order-17") == [job.pk]
     assert notes(admin_client, q="order-17") == [f"Job {job.pk} holds this uniqueness key."]
-    rows.a_lock(rows.a_batch(1).pk, "of a batch", strategy="until_finished")
+    UniquenessKeyFactory(message_id=BatchFactory(total=1).pk, key="of a batch", strategy="until_finished")
     assert notes(admin_client, q="of a batch")[0].startswith("Batch ")
 
 
 def test_a_key_is_shown_only_to_users_who_may_view_locks(places: Places, login: Login) -> None:
-    rows.a_lock(places.ready.pk, "secret")
+    UniquenessKeyFactory(message_id=places.ready.pk, key="secret")
     client = login("view_message", "view_delayed")
     assert (found(client, q="secret"), notes(client, q="secret")) == ([], [])
     assert (found(client, q="printer"), notes(client, q="printer")) == ([], [])
@@ -250,9 +273,9 @@ def test_the_query_count_does_not_grow_with_the_rows(
         assert len(scans) <= 40
         return [one["sql"] for nth, one in enumerate(connection.queries) if nth not in scans]
 
-    rows.a_worker()
-    rows.a_message(payload=rows.payload(17))
-    rows.a_parked(payload=rows.payload(17))  # A page with a parked job also reads the stopped keys.
+    WorkerFactory()
+    MessageFactory(payload=rows.payload(17))
+    BlockedExecutionFactory(payload=rows.payload(17))  # A page with a parked job also reads the stopped keys.
     seed(10)
     few = asked()
     seed(500)
@@ -380,7 +403,7 @@ def steps(client: Client, job: Any) -> list[tuple[str, str]]:
 
 
 def test_the_job_page_lists_the_history_in_order(admin_client: Client) -> None:
-    worker = rows.a_worker()
+    worker = WorkerFactory()
     hour_ago = rows.now() - timedelta(hours=1)
     failed = [
         rows.error(
@@ -395,23 +418,28 @@ def test_the_job_page_lists_the_history_in_order(admin_client: Client) -> None:
     wait = ("Waiting for the next attempt", "")
     past = [("Enqueued", ""), ("Attempt 1 failed", said), wait, ("Attempt 2 failed", said), wait]
     history = {"enqueued_at": hour_ago, "errors": failed, "attempts": 2}
-    assert steps(admin_client, rows.a_delayed(reason="retry", **history)) == [
+    assert steps(admin_client, DelayedFactory(reason="retry", **history)) == [
         *past,
         ("Due", "for attempt 3 of 5"),
     ]
-    assert steps(admin_client, rows.a_running(worker.id, ready_at=rows.now() - timedelta(seconds=9), **history)) == [
+    assert steps(
+        admin_client, RunningMessageFactory(worker=worker.id, ready_at=rows.now() - timedelta(seconds=9), **history)
+    ) == [
         *past,
         ("Ready", "in queue default"),
         ("Claimed", "on shop-1"),
         ("Lease expires unless renewed", ""),
     ]
-    assert steps(admin_client, rows.a_parked("printer", **history)) == [*past, ("Parked", "waiting for key printer")]
-    assert steps(admin_client, rows.a_dead_letter(worker=worker.id, **history)) == [
+    assert steps(admin_client, BlockedExecutionFactory(key="printer", **history)) == [
+        *past,
+        ("Parked", "waiting for key printer"),
+    ]
+    assert steps(admin_client, DeadLetterFactory(worker=worker.id, **history)) == [
         *past[:-1],
         ("Last run started", "on shop-1"),
         ("Became a dead letter", "no attempts left"),
     ]
-    assert steps(admin_client, rows.an_archived(worker=worker.id, **history)) == [
+    assert steps(admin_client, ArchivedFactory(worker=worker.id, **history)) == [
         *past,
         ("Last run started", "on shop-1"),
         ("succeeded", ""),
@@ -420,7 +448,7 @@ def test_the_job_page_lists_the_history_in_order(admin_client: Client) -> None:
 
 @pytest.mark.parametrize("failed_at", ["", "x", None, 7, "2026-01-01T00:00:00", "0001-01-01T00:00:00+00:00"])
 def test_a_malformed_history_is_still_shown(failed_at: Any, admin_client: Client) -> None:
-    job = rows.a_delayed(errors=[rows.error(failed_at=failed_at), "x", None, {}])
+    job = DelayedFactory(errors=[rows.error(failed_at=failed_at), "x", None, {}])
     assert steps(admin_client, job)[-1][0] == "Due"
 
 
@@ -429,7 +457,7 @@ def test_the_job_page_shows_its_locks_and_the_jobs_that_block_it(places: Places,
         response = admin_client.get(reverse(f"admin:pgbus_{job._meta.model_name}_change", args=[job.pk]))
         return [(str(row["what"]), row["key"], row["holder"]) for row in response.context["pgbus_held"]]
 
-    waits = rows.a_parked("order-17", waits_for="key", semaphore=None)
+    waits = BlockedExecutionFactory(key="order-17", waits_for="key", semaphore=None)
     assert held(places.ready) == [("Concurrency slot 1", "printer", "")]
     assert held(places.delayed) == [("Uniqueness key", "order-17", "")]
     assert held(waits) == [("Uniqueness key", "order-17", str(places.delayed.pk))]

@@ -32,6 +32,19 @@ from tests.admin.test_locks import confirm, logged, unique_rows
 from tests.admin.test_markup import EVIL, SHORT, harmless
 from tests.admin.test_redrive_and_discard import decide, select, told
 from tests.batches.tasks import CALLBACKS
+from tests.factories import (
+    ArchivedFactory,
+    BatchCountFactory,
+    BatchFactory,
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    FinishedBatchFactory,
+    MessageFactory,
+    RunningMessageFactory,
+    UniquenessKeyFactory,
+    WorkerFactory,
+)
 from tests.jobs import noop
 from tests.limits.constrained import one
 from tests.queueing import claim, complete, dead_letter, fail, long_server_uptime  # noqa: F401
@@ -76,12 +89,12 @@ def states(client: Client) -> dict[int, str]:
 
 def a_member_everywhere(batch: Any) -> dict[str, Any]:
     return {
-        "ready": rows.a_message(batch_id=batch.pk),
-        "running": rows.a_running(batch_id=batch.pk),
-        "scheduled": rows.a_delayed(batch_id=batch.pk),
-        "waiting for a slot": rows.a_parked(batch_id=batch.pk),
-        "succeeded": rows.an_archived(batch_id=batch.pk),
-        "dead": rows.a_dead_letter(batch_id=batch.pk),
+        "ready": MessageFactory(batch_id=batch.pk),
+        "running": RunningMessageFactory(batch_id=batch.pk),
+        "scheduled": DelayedFactory(batch_id=batch.pk),
+        "waiting for a slot": BlockedExecutionFactory(batch_id=batch.pk),
+        "succeeded": ArchivedFactory(batch_id=batch.pk),
+        "dead": DeadLetterFactory(batch_id=batch.pk),
     }
 
 
@@ -90,9 +103,9 @@ def a_member_everywhere(batch: Any) -> dict[str, Any]:
 
 def test_each_batch_shows_its_progress(admin_client: Client) -> None:
     batches = {
-        "3 outstanding": rows.a_batch(10, 6, 1),
-        "about to finish": rows.a_batch(2, 2),
-        "finished": rows.a_finished_batch(4, 1),
+        "3 outstanding": BatchFactory(total=10, succeeded=6, failed=1),
+        "about to finish": BatchFactory(total=2, succeeded=2),
+        "finished": FinishedBatchFactory(total=4, failed=1),
     }
     assert states(admin_client) == {batch.pk: state for state, batch in batches.items()}
     text = admin_client.get(reverse("admin:pgbus_batch_changelist")).content.decode()
@@ -102,10 +115,10 @@ def test_each_batch_shows_its_progress(admin_client: Client) -> None:
 
 
 def test_progress_includes_counts_that_are_not_yet_folded(admin_client: Client) -> None:
-    batch = rows.a_batch(10, 6, 1)
-    rows.a_count(batch, added=5)
-    rows.a_count(batch, succeeded=2)
-    rows.a_count(batch, failed=1)
+    batch = BatchFactory(total=10, succeeded=6, failed=1)
+    BatchCountFactory(batch=batch, added=5)
+    BatchCountFactory(batch=batch, succeeded=2)
+    BatchCountFactory(batch=batch, failed=1)
     found = stats.progress_by_id([batch.pk])[batch.pk]
     assert (found.total, found.succeeded, found.failed) == (Count(15), Count(8), Count(2))
     assert (found.done, found.outstanding, found.percent) == (Count(10), Count(5), 66)
@@ -116,23 +129,23 @@ def test_reading_counts_stops_at_the_limit_and_shows_a_notice(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(stats, "MAX_COUNT_ROWS", 2)
-    batch = rows.a_batch()
+    batch = BatchFactory()
     for _ in range(5):
-        rows.a_count(batch, added=1)
+        BatchCountFactory(batch=batch, added=1)
     assert stats.progress_by_id([batch.pk])[batch.pk].total == Count(3, True)
     assert states(admin_client) == {batch.pk: "3+ outstanding"}
 
 
 def test_an_empty_batch_is_done(admin_client: Client) -> None:
-    batch = rows.a_finished_batch()
+    batch = FinishedBatchFactory()
     assert stats.progress_by_id([batch.pk])[batch.pk].percent == 100
     assert '<progress max="1" value="1"' in page(admin_client, batch)
     assert "The batch had no members." in page(admin_client, batch)
 
 
 def test_batches_are_listed_newest_first_and_finished_ones_by_their_end(admin_client: Client) -> None:
-    ended = [rows.a_finished_batch(finished_at=rows.now() - timedelta(minutes=ago)).pk for ago in (5, 1, 9)]
-    open = [rows.a_batch(1).pk for _ in range(2)]
+    ended = [FinishedBatchFactory(finished_at=rows.now() - timedelta(minutes=ago)).pk for ago in (5, 1, 9)]
+    open = [BatchFactory(total=1).pk for _ in range(2)]
     assert found(admin_client, MODEL) == sorted([*ended, *open], reverse=True)
     assert found(admin_client, MODEL, state="open") == open[::-1]
     assert found(admin_client, MODEL, state="finished") == [ended[1], ended[0], ended[2]]
@@ -142,15 +155,15 @@ def test_batches_are_listed_newest_first_and_finished_ones_by_their_end(admin_cl
 
 def test_the_finish_date_is_shown_if_it_differs_from_the_start_date(admin_client: Client) -> None:
     noon = rows.now().replace(hour=12, minute=0, second=0)
-    rows.a_finished_batch(created_at=noon - timedelta(days=1, hours=1), finished_at=noon - timedelta(days=1))
-    rows.a_finished_batch(created_at=noon - timedelta(days=1), finished_at=noon)
-    rows.a_batch(1)
+    FinishedBatchFactory(created_at=noon - timedelta(days=1, hours=1), finished_at=noon - timedelta(days=1))
+    FinishedBatchFactory(created_at=noon - timedelta(days=1), finished_at=noon)
+    BatchFactory(total=1)
     ended = [str(BatchAdmin(Row, site).ended(row)) for row in listed(admin_client, MODEL).result_list]
     assert (len(ended[1]) > 12, ended[2].count(":"), len(ended[2]), ended[0]) == (True, 2, 8, "-")
 
 
 def test_the_search_finds_a_batch_by_id(admin_client: Client) -> None:
-    batch, other = rows.a_batch(description="import"), rows.a_batch()
+    batch, other = BatchFactory(description="import"), BatchFactory()
     assert found(admin_client, MODEL, q=f" {batch.pk} ") == [batch.pk]
     assert found(admin_client, MODEL, q="import") == found(admin_client, MODEL, q="9" * 30) == []
     assert found(admin_client, MODEL, q=" ") == [other.pk, batch.pk]
@@ -162,7 +175,7 @@ def test_only_the_declared_filters_are_accepted(query: str, admin_client: Client
 
 
 def test_invalid_query_parameters_cause_no_server_error(admin_client: Client) -> None:
-    rows.a_batch(1)
+    BatchFactory(total=1)
     for query in ("state=%00", "q=%00", "p=-1", "o=9.x", "state="):
         response = admin_client.get(reverse("admin:pgbus_batch_changelist") + f"?{query}", follow=True)
         assert response.status_code == 200
@@ -172,7 +185,7 @@ def test_invalid_query_parameters_cause_no_server_error(admin_client: Client) ->
 
 
 def test_unindexed_columns_are_not_sortable_and_long_texts_are_not_fetched(admin_client: Client) -> None:
-    rows.a_batch(1)
+    BatchFactory(total=1)
     for index in range(7):
         listing = listed(admin_client, MODEL, o=str(index))
         assert set(listing.queryset.query.order_by) <= {"id", "-pk", "-id"}
@@ -183,9 +196,16 @@ def test_unindexed_columns_are_not_sortable_and_long_texts_are_not_fetched(admin
 
 
 def test_member_counts_by_state_link_to_the_job_lists(admin_client: Client) -> None:
-    batch = rows.a_batch(6, 1, 1)
+    batch = BatchFactory(total=6, succeeded=1, failed=1)
     members = a_member_everywhere(batch)
-    for make in (rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.an_archived, rows.a_dead_letter):
+    for make in (
+        MessageFactory,
+        RunningMessageFactory,
+        DelayedFactory,
+        BlockedExecutionFactory,
+        ArchivedFactory,
+        DeadLetterFactory,
+    ):
         make()
     names = ("ready", "running", "delayed", "parked", "succeeded", "failed")
     assert cards(admin_client, batch) == {"members": "6", **dict.fromkeys(names, "1")}
@@ -195,8 +215,8 @@ def test_member_counts_by_state_link_to_the_job_lists(admin_client: Client) -> N
 
 
 def test_the_first_members_are_listed_with_their_status(admin_client: Client) -> None:
-    rows.a_worker()
-    batch = rows.a_batch(6, 1, 1)
+    WorkerFactory()
+    batch = BatchFactory(total=6, succeeded=1, failed=1)
     members = a_member_everywhere(batch)
     failed, *others = member_rows(admin_client, batch)
     assert failed["anchor"] == f"job-{members.pop('dead').pk}"
@@ -210,23 +230,23 @@ def test_the_first_members_are_listed_with_their_status(admin_client: Client) ->
 
 
 def test_the_member_list_is_cut_at_the_limit_with_a_notice(admin_client: Client) -> None:
-    batch = rows.a_batch(110, 0, 55)
+    batch = BatchFactory(total=110, succeeded=0, failed=55)
     for _ in range(50):
-        rows.a_message(batch_id=batch.pk)
-        rows.a_dead_letter(batch_id=batch.pk)
+        MessageFactory(batch_id=batch.pk)
+        DeadLetterFactory(batch_id=batch.pk)
     assert len(member_rows(admin_client, batch)) == 100
-    first = rows.a_delayed(batch_id=batch.pk, id=1)
+    first = DelayedFactory(batch_id=batch.pk, id=1)
     *shown, more = member_rows(admin_client, batch)
     assert (len(shown), shown[50]["anchor"]) == (100, f"job-{first.pk}")
-    last = rows.a_parked(batch_id=batch.pk)
-    rows.a_message()
+    last = BlockedExecutionFactory(batch_id=batch.pk)
+    MessageFactory()
     assert listed_ids(admin_client, more["url"])[0] == last.pk
 
 
 def test_members_are_counted_to_the_limit(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stats, "MAX_COUNT", 2)
-    batch = rows.a_batch(14)
-    for make in (rows.a_message, rows.a_delayed, rows.a_parked, rows.a_dead_letter):
+    batch = BatchFactory(total=14)
+    for make in (MessageFactory, DelayedFactory, BlockedExecutionFactory, DeadLetterFactory):
         for _ in range(3):
             make(batch_id=batch.pk)
     places = stats.member_counts(batch.pk)
@@ -236,14 +256,14 @@ def test_members_are_counted_to_the_limit(admin_client: Client, monkeypatch: pyt
 
 
 def test_failed_members_that_no_longer_exist_are_reported(admin_client: Client) -> None:
-    batch = rows.a_finished_batch(9, 3)
-    rows.a_dead_letter(batch_id=batch.pk)
+    batch = FinishedBatchFactory(total=9, failed=3)
+    DeadLetterFactory(batch_id=batch.pk)
     text = page(admin_client, batch)
     assert "3 of 9 members failed." in text
     assert "2 failed members" in text
-    rows.a_dead_letter(batch_id=batch.pk)
+    DeadLetterFactory(batch_id=batch.pk)
     assert "1 failed member " in page(admin_client, batch)
-    rows.a_dead_letter(batch_id=batch.pk)
+    DeadLetterFactory(batch_id=batch.pk)
     assert "retried, cancelled or removed" not in page(admin_client, batch)
 
 
@@ -274,7 +294,7 @@ def test_failed_members_that_no_longer_exist_are_reported(admin_client: Client) 
 )
 def test_callbacks_show_their_status(batch: dict[str, Any], expected: list[str], admin_client: Client) -> None:
     ended = {"finished_at": rows.now()} if batch.pop("ended", False) else {}
-    shown = context(admin_client, rows.a_batch(**batch, **ended, callbacks=rows.callbacks(queue="mail", due_in=300)))
+    shown = context(admin_client, BatchFactory(**batch, **ended, callbacks=rows.callbacks(queue="mail", due_in=300)))
     assert [one["event"] for one in shown["callbacks"]] == ["on_finish", "on_success", "on_failure"]
     assert [one["when"] for one in shown["callbacks"]] == expected
     for callback in shown["callbacks"]:
@@ -285,14 +305,16 @@ def test_callbacks_show_their_status(batch: dict[str, Any], expected: list[str],
 def test_the_stored_data_of_a_batch_is_shown(admin_client: Client) -> None:
     text = page(
         admin_client,
-        rows.a_batch(1, description="Orders of 30 November", key="import-2026", properties='{"file": "orders.csv"}'),
+        BatchFactory(
+            total=1, description="Orders of 30 November", key="import-2026", properties='{"file": "orders.csv"}'
+        ),
     )
     assert "Orders of 30 November" in text
     assert '{ "file": "orders.csv" }' in text
     assert '<code class="pgbus-key">import-2026</code> <span class="pgbus-quiet">held until the batch finishes' in text
     assert reverse("admin:pgbus_semaphore_changelist", query={"q": "import-2026"}) in text
     assert "This batch has no callbacks." in text
-    assert "released when the batch finished" in page(admin_client, rows.a_finished_batch(key="import-2026"))
+    assert "released when the batch finished" in page(admin_client, FinishedBatchFactory(key="import-2026"))
 
 
 @pytest.mark.parametrize(
@@ -307,7 +329,7 @@ def test_the_stored_data_of_a_batch_is_shown(admin_client: Client) -> None:
     ],
 )
 def test_malformed_documents_cause_no_server_error(damaged: str, admin_client: Client) -> None:
-    assert page(admin_client, rows.a_batch(1, callbacks=damaged, properties=damaged))
+    assert page(admin_client, BatchFactory(total=1, callbacks=damaged, properties=damaged))
 
 
 def test_a_batch_that_was_opened_in_code_is_shown_as_it_is(admin_client: Client) -> None:
@@ -353,14 +375,14 @@ def queries(client: Client, *addresses: str) -> list[int]:
 
 @pytest.mark.ci
 def test_as_many_queries_for_two_hundred_batches_and_members_as_for_one(admin_client: Client) -> None:
-    batch = rows.a_batch(1, callbacks=rows.callbacks())
+    batch = BatchFactory(total=1, callbacks=rows.callbacks())
     members = a_member_everywhere(batch)
     listing = reverse("admin:pgbus_batch_changelist")
     job = reverse("admin:pgbus_message_change", args=[members["ready"].pk])
     one = queries(admin_client, listing, change(batch), job)
     for number in range(200):
-        rows.a_count(rows.a_batch(number), added=1)
-        rows.a_message(batch_id=batch.pk, task=f"shop.tasks.task{number}")
+        BatchCountFactory(batch=BatchFactory(total=number), added=1)
+        MessageFactory(batch_id=batch.pk, task=f"shop.tasks.task{number}")
         if number % 4 == 0:
             a_member_everywhere(batch)
     assert queries(admin_client, listing, change(batch), job) == one
@@ -369,7 +391,7 @@ def test_as_many_queries_for_two_hundred_batches_and_members_as_for_one(admin_cl
 
 def test_members_are_found_through_the_batch_index_in_large_tables() -> None:
     """A planner who believes that it is much of a table would walk through all of it to find that it has left."""
-    most, left = rows.a_batch(3_000), rows.a_batch(3_000)
+    most, left = BatchFactory(total=3_000), BatchFactory(total=3_000)
     work = "queue, priority, task, backend, payload, batch_id"
     member = "'q', 0, 't', 'default', '{}'::json, batch_id"
     many = f"FROM generate_series(1, 3000), unnest(ARRAY[{most.pk}, {left.pk}]) AS batch_id"
@@ -412,11 +434,16 @@ def test_markup_stays_text(admin_client: Client) -> None:
         "properties": json.dumps({SHORT: EVIL}),
         "callbacks": json.dumps({EVIL: {"task": EVIL, "queue": EVIL}}),
     }
-    batch = rows.a_batch(6, 1, 1, **fields)
-    rows.a_finished_batch(**fields)
+    batch = BatchFactory(total=6, succeeded=1, failed=1, **fields)
+    FinishedBatchFactory(**fields)
     work = {"batch_id": batch.pk, "task": EVIL, "queue": EVIL, "errors": [rows.error(traceback=EVIL, exception=EVIL)]}
-    jobs = [rows.a_message(**work), rows.a_delayed(**work), rows.a_parked(EVIL, **work), rows.a_dead_letter(**work)]
-    rows.a_lock(batch.pk, EVIL, strategy="until_finished", queue="")
+    jobs = [
+        MessageFactory(**work),
+        DelayedFactory(**work),
+        BlockedExecutionFactory(key=EVIL, **work),
+        DeadLetterFactory(**work),
+    ]
+    UniquenessKeyFactory(message_id=batch.pk, key=EVIL, strategy="until_finished", queue="")
     escaped = "&lt;script&gt;alert(1)&lt;/script&gt;"
     for path in (
         reverse("admin:pgbus_batch_changelist"),
@@ -434,7 +461,7 @@ def test_markup_stays_text(admin_client: Client) -> None:
 
 
 def test_jobs_are_linked_for_those_who_may_see_them(login: Login) -> None:
-    batch = rows.a_batch(6, 1, 1, key="orders")
+    batch = BatchFactory(total=6, succeeded=1, failed=1, key="orders")
     a_member_everywhere(batch)
     text = page(login("view_batch", username="only"), batch)
     for model in ("message", "delayed", "blockedexecution", "archived", "deadletter", "semaphore"):
@@ -449,7 +476,7 @@ def test_jobs_are_linked_for_those_who_may_see_them(login: Login) -> None:
 
 
 def test_a_job_says_which_batch_it_belongs_to(login: Login, admin_client: Client) -> None:
-    batch = rows.a_batch(6, 1, 1, description="Orders of 30 November")
+    batch = BatchFactory(total=6, succeeded=1, failed=1, description="Orders of 30 November")
     for job in a_member_everywhere(batch).values():
         view = reverse(f"admin:pgbus_{job._meta.model_name}_change", args=[job.pk])
         text = admin_client.get(view).content.decode()
@@ -462,12 +489,12 @@ def test_a_job_says_which_batch_it_belongs_to(login: Login, admin_client: Client
         assert "Orders of 30 November" not in text
     assert (
         "<dt>Batch</dt>"
-        not in admin_client.get(reverse("admin:pgbus_message_change", args=[rows.a_message().pk])).content.decode()
+        not in admin_client.get(reverse("admin:pgbus_message_change", args=[MessageFactory().pk])).content.decode()
     )
 
 
 def test_a_job_outlives_its_batch(admin_client: Client) -> None:
-    job = rows.a_dead_letter(batch_id=4711)
+    job = DeadLetterFactory(batch_id=4711)
     text = admin_client.get(reverse("admin:pgbus_deadletter_change", args=[job.pk])).content.decode()
     assert '4711 <span class="pgbus-quiet">finished and since deleted</span>' in text
 
@@ -483,9 +510,9 @@ def test_an_invalid_batch_id_causes_no_server_error(query: str, admin_client: Cl
 
 
 def test_a_redrive_warns_that_the_batch_does_not_count_the_member_again(admin_client: Client) -> None:
-    batch = rows.a_finished_batch(9, 3)
-    letters = [rows.a_dead_letter(batch_id=batch.pk) for _ in range(3)]
-    other = rows.a_dead_letter()
+    batch = FinishedBatchFactory(total=9, failed=3)
+    letters = [DeadLetterFactory(batch_id=batch.pk) for _ in range(3)]
+    other = DeadLetterFactory()
     asked = select(admin_client, "deadletter", "redrive", letters, index=0).content.decode()
     assert str(RETRY.warning) in asked
     assert outcomes(decide(admin_client, letters[0], "redrive")) == [("success", 1), ("info", 1)]
@@ -495,7 +522,7 @@ def test_a_redrive_warns_that_the_batch_does_not_count_the_member_again(admin_cl
     ]
     assert not DeadLetter.objects.exists()
     assert LogEntry.objects.count() == 4
-    assert told(decide(admin_client, rows.a_dead_letter(), "redrive")) == ["1 job was queued for a retry."]
+    assert told(decide(admin_client, DeadLetterFactory(), "redrive")) == ["1 job was queued for a retry."]
     assert Row.objects.get(pk=batch.pk).failed == 3
 
 
@@ -520,8 +547,10 @@ def test_the_key_of_a_batch_is_held_by_the_batch(admin_client: Client, login: Lo
 
 
 def test_the_key_of_a_missing_batch_shows_a_notice(admin_client: Client) -> None:
-    for batch in (rows.a_finished_batch(), None):
-        rows.a_lock(batch.pk if batch else 4711, f"key {batch}", strategy="until_finished", queue="")
+    for batch in (FinishedBatchFactory(), None):
+        UniquenessKeyFactory(
+            message_id=batch.pk if batch else 4711, key=f"key {batch}", strategy="until_finished", queue=""
+        )
     for row in unique_rows(admin_client).values():
         assert str(row["place"]).startswith("no longer exists")
         assert row["holder"].startswith("batch ")

@@ -14,8 +14,8 @@ from django.urls import reverse
 
 from django_pgbus.admin.common import limits
 from django_pgbus.models import Archived, Batch, BlockedExecution, DeadLetter, Delayed, Message, StreamLog
-from tests.admin import rows
-from tests.admin.stream_rows import a_group, a_stream
+from tests.admin.stream_rows import a_stream
+from tests.factories import ConsumerGroupFactory, WorkerFactory
 from tests.sessions import exceed_statement_timeout
 from tools.scale import measure
 from tools.scale.pages import Page
@@ -116,7 +116,7 @@ def seed(number: int) -> None:
         for statement in SEED:
             cursor.execute(statement, [number])
         stream = StreamLog.objects.filter(name="ledger").first() or a_stream()
-        group = stream.groups.first() or a_group(stream, claimed=5)
+        group = stream.groups.first() or ConsumerGroupFactory(stream=stream, cursor__claimed=5)
         for statement in OF_A_STREAM:
             cursor.execute(statement.format(id=stream.pk, group=group.pk), [number])
         cursor.execute(
@@ -161,7 +161,7 @@ def asked(client: Client, *, job_lists: bool = True) -> dict[str, list[str]]:
 
 @pytest.mark.release
 def test_twenty_thousand_rows_take_as_many_queries_as_ten(admin_client: Client) -> None:
-    rows.a_worker()
+    WorkerFactory()
     StreamLog.objects.all().delete()
     seed(10)
     few = {address: len(sent) for address, sent in asked(admin_client).items() if not JOB_LIST.search(address)}
@@ -182,7 +182,7 @@ def test_twenty_thousand_rows_take_as_many_queries_as_ten(admin_client: Client) 
 
 @pytest.mark.usefixtures("short_lists")
 def test_every_count_query_has_a_limit(admin_client: Client) -> None:
-    rows.a_worker()
+    WorkerFactory()
     StreamLog.objects.all().delete()
     seed(60)
     for address, sent in asked(admin_client).items():

@@ -12,6 +12,7 @@ from django.urls import reverse
 from django_pgbus.admin.common import formatting
 from django_pgbus.models import Message
 from tests.admin import rows
+from tests.factories import ArchivedFactory, DeadLetterFactory, DelayedFactory, MessageFactory, RunningMessageFactory
 
 pytestmark = [pytest.mark.django_db]
 
@@ -27,20 +28,22 @@ def page(client: Client, job: Any) -> str:
 
 def raw(payload: str, **fields: Any) -> Message:
     """Return a job whose payload was written past us."""
-    job = rows.a_message(**fields)
+    job = MessageFactory(**fields)
     with connection.cursor() as cursor:
         cursor.execute("UPDATE pgbus_messages SET payload = %s::json WHERE id = %s", [payload, job.pk])
     return job
 
 
 def test_lists_show_no_arguments(admin_client: Client) -> None:
-    for make in (rows.a_message, rows.a_delayed, rows.an_archived, rows.a_dead_letter):
+    for make in (MessageFactory, DelayedFactory, ArchivedFactory, DeadLetterFactory):
         job = make(task=CHARGE, payload=rows.payload(1, token=SECRET))
         text = admin_client.get(reverse(f"admin:pgbus_{job._meta.model_name}_changelist"), follow=True).content.decode()
         assert SECRET not in text
 
 
-@pytest.mark.parametrize("make", [rows.a_message, rows.a_running, rows.a_delayed, rows.an_archived, rows.a_dead_letter])
+@pytest.mark.parametrize(
+    "make", [MessageFactory, RunningMessageFactory, DelayedFactory, ArchivedFactory, DeadLetterFactory]
+)
 def test_a_removed_task_shows_its_path_and_hides_its_arguments(make: Any, admin_client: Client) -> None:
     job = make(task=rows.GONE, payload=rows.payload(SECRET))
     listed = admin_client.get(reverse(f"admin:pgbus_{job._meta.model_name}_changelist"), follow=True)
@@ -55,7 +58,7 @@ def test_a_removed_task_shows_its_path_and_hides_its_arguments(make: Any, admin_
     ["", "x", "no.such.module", "tests.admin.tasks", "tests.admin.tasks.json", "a b.c", "tests.admin.exits.on_import"],
 )
 def test_no_task_path_can_break_a_page(path: str, admin_client: Client) -> None:
-    assert "cannot be imported here" in page(admin_client, rows.a_message(task=path))
+    assert "cannot be imported here" in page(admin_client, MessageFactory(task=path))
 
 
 @pytest.mark.parametrize(
@@ -95,7 +98,7 @@ def test_any_payload_can_be_displayed(payload: str, admin_client: Client) -> Non
     ],
 )
 def test_any_error_history_can_be_displayed(errors: Any, admin_client: Client) -> None:
-    job = rows.a_dead_letter(errors=errors)
+    job = DeadLetterFactory(errors=errors)
     page(admin_client, job)
     assert admin_client.get(reverse("admin:pgbus_deadletter_changelist"), follow=True).status_code == 200
 

@@ -19,6 +19,7 @@ from django_pgbus.reporting.errors import error_groups
 from django_pgbus.reporting.search import JobFilter
 from django_pgbus.tasks.masking import MASK
 from tests.admin import rows
+from tests.factories import DeadLetterFactory, DelayedFactory, RunCountFactory
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals"), pytest.mark.ci]
 
@@ -34,11 +35,11 @@ def failure(*frames, message="order 1", **changes):
 
 
 def dead(*frames, message="order 1", **fields):
-    return rows.a_dead_letter(errors=failure(*frames, message=message), **fields)
+    return DeadLetterFactory(errors=failure(*frames, message=message), **fields)
 
 
 def retrying(**changes):
-    return rows.a_delayed(reason="retry", attempts=1, errors=failure(**changes))
+    return DelayedFactory(reason="retry", attempts=1, errors=failure(**changes))
 
 
 def ago(**delta):
@@ -68,9 +69,9 @@ def test_jobs_are_grouped_by_state_task_exception_and_line():
     new = dead(("/releases/2/shop/a.py", 1), message="order 42")
     dead(("/srv/shop/a.py", 2))
     dead(task=CHARGE)
-    rows.a_dead_letter(errors=failure(exception="builtins.KeyError"))
+    DeadLetterFactory(errors=failure(exception="builtins.KeyError"))
     retrying()
-    rows.a_delayed(errors=failure(), reason="snoozed")
+    DelayedFactory(errors=failure(), reason="snoozed")
     found = error_groups(JobFilter())
     assert (found.complete, found.dead, found.retrying, found.total) == (True, 5, 1, 5)
     group = found.groups[0]
@@ -96,8 +97,8 @@ def test_the_failing_line_is_the_innermost_frame_of_the_project(paths, expected)
 def test_malformed_errors_are_grouped_too(admin_client):
     odd = [None, [], {}, "text", [7], [{"exception": [], "traceback": 1, "failed_at": "2030-02-31T00:00:00+00:00"}]]
     for stored in [*odd, failure((rows.MARKUP, 1), message=rows.MARKUP, exception=rows.MARKUP, failed_at="12:00:00")]:
-        rows.a_dead_letter(errors=stored)
-        rows.a_delayed(reason="retry", errors=stored)
+        DeadLetterFactory(errors=stored)
+        DelayedFactory(reason="retry", errors=stored)
     found = error_groups(JobFilter())
     assert (found.dead, found.retrying) == (7, 7)
     assert "<script>alert" not in admin_client.get(URL).text + admin_client.get(button(admin_client, "retry")).text
@@ -146,7 +147,7 @@ def test_continued_scans_count_each_job_once(queue, expected, seconds):
     at = ago(minutes=1)
     for number in range(7):
         dead(died_at=at - timedelta(seconds=seconds[number]), queue="mail" if number in {0, 6} else "default")
-        retrying() if number < 3 else rows.a_delayed()
+        retrying() if number < 3 else DelayedFactory()
     found = error_groups(JobFilter(queue=queue))
     assert not found.complete
     assert found.covered_to <= at
@@ -231,7 +232,7 @@ def test_smaller_groups_are_on_the_next_page(admin_client, monkeypatch):
 
 def test_other_pages_link_to_the_groups(admin_client):
     dead()
-    rows.a_run_count(failed=1)
+    RunCountFactory(failed=1)
 
     def links(url):
         return set(map(unescape, re.findall(f'href="({URL}[^"]*)"', admin_client.get(url).text)))

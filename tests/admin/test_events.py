@@ -21,7 +21,7 @@ from django_pgbus.admin.events import UNBIND
 from django_pgbus.admin.jobs.labels import SKIP_REASONS
 from django_pgbus.events import stats, stats_sql
 from django_pgbus.jobs import recover
-from django_pgbus.models import Archived, Message, QueueState, Subscription
+from django_pgbus.models import Archived, Message, Subscription
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.stats import Count
 from django_pgbus.releases.needs import Need
@@ -36,6 +36,19 @@ from tests.admin.test_markup import EVIL, SHORT, harmless
 from tests.admin.test_redrive_and_discard import decide, told
 from tests.events import sample_handlers
 from tests.events.sample_handlers import ONCE
+from tests.factories import (
+    ArchivedFactory,
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    EventCountFactory,
+    MessageFactory,
+    ProcessedEventFactory,
+    QueueStateFactory,
+    RunningMessageFactory,
+    SubscriptionFactory,
+    WorkerFactory,
+)
 from tests.queueing import complete
 from tools.scale.measure import visit
 from tools.scale.pages import Page
@@ -88,11 +101,11 @@ def a_copy_everywhere(**fields: Any) -> dict[str, Any]:
     """Return one event's copy in each place."""
     event = rows.event(event_id=uuid.uuid4(), **fields)
     return {
-        "ready": rows.a_message(**event),
-        "running": rows.a_running(**event),
-        "delayed": rows.a_delayed(**event),
-        "dead": rows.a_dead_letter(**event),
-        "done": rows.an_archived(**event, result=None),
+        "ready": MessageFactory(**event),
+        "running": RunningMessageFactory(**event),
+        "delayed": DelayedFactory(**event),
+        "dead": DeadLetterFactory(**event),
+        "done": ArchivedFactory(**event, result=None),
     }
 
 
@@ -100,19 +113,19 @@ def a_copy_everywhere(**fields: Any) -> dict[str, Any]:
 
 
 def test_each_pending_copy_says_why_it_waits(admin_client: Client) -> None:
-    worker = rows.a_worker(queues="@events: 5")
-    QueueState.objects.create(queue="@paused", paused_at=rows.now(), paused_by="anna")
+    worker = WorkerFactory(queues="@events: 5")
+    QueueStateFactory(queue="@paused", paused_at=rows.now(), paused_by="anna")
     soon = rows.now() + timedelta(minutes=5)
     waits = {
-        rows.a_message(**rows.event()).pk: "ready",
-        rows.a_running(worker.id, **rows.event()).pk: "running",
-        rows.a_running(leased_until=rows.now() - timedelta(seconds=1), **rows.event()).pk: "worker unresponsive",
-        rows.a_message(**rows.event(queue="@paused")).pk: "queue paused",
-        rows.a_message(**rows.event(queue="@nobody")).pk: "no worker",
-        rows.a_delayed(due_at=soon, **rows.event()).pk: "scheduled",
-        rows.a_delayed(due_at=soon, reason="retry", attempts=2, **rows.event()).pk: "retrying",
-        rows.a_delayed(due_at=soon, reason="owned", **rows.event()).pk: "waiting for an earlier delivery",
-        rows.a_delayed(due_at=rows.now() - timedelta(seconds=1), **rows.event()).pk: "due",
+        MessageFactory(**rows.event()).pk: "ready",
+        RunningMessageFactory(worker=worker.id, **rows.event()).pk: "running",
+        RunningMessageFactory(leased_until=rows.now() - timedelta(seconds=1), **rows.event()).pk: "worker unresponsive",
+        MessageFactory(**rows.event(queue="@paused")).pk: "queue paused",
+        MessageFactory(**rows.event(queue="@nobody")).pk: "no worker",
+        DelayedFactory(due_at=soon, **rows.event()).pk: "scheduled",
+        DelayedFactory(due_at=soon, reason="retry", attempts=2, **rows.event()).pk: "retrying",
+        DelayedFactory(due_at=soon, reason="owned", **rows.event()).pk: "waiting for an earlier delivery",
+        DelayedFactory(due_at=rows.now() - timedelta(seconds=1), **rows.event()).pk: "due",
     }
     pending = shown(admin_client)["pending"]["rows"]
     assert {int(row["job"]): str(row["standing"].state) for row in pending} == waits
@@ -124,14 +137,14 @@ def test_each_pending_copy_says_why_it_waits(admin_client: Client) -> None:
 
 def test_an_unknown_handler_shows_no_attempt_limit(admin_client: Client) -> None:
     soon = rows.now() + timedelta(minutes=5)
-    rows.a_delayed(due_at=soon, reason="retry", attempts=2, **rows.event(task=rows.GONE_HANDLER))
+    DelayedFactory(due_at=soon, reason="retry", attempts=2, **rows.event(task=rows.GONE_HANDLER))
     (row,) = shown(admin_client)["pending"]["rows"]
     assert row["due"].startswith("attempt 3, due")
     assert not row["importable"]
 
 
 def test_jobs_of_tasks_are_not_listed_as_events(admin_client: Client) -> None:
-    for make in (rows.a_message, rows.a_running, rows.a_delayed, rows.a_dead_letter, rows.an_archived):
+    for make in (MessageFactory, RunningMessageFactory, DelayedFactory, DeadLetterFactory, ArchivedFactory):
         make()
     context = shown(admin_client)
     assert [context[name]["rows"] for name in ("pending", "dead", "processed")] == [[], [], []]
@@ -141,8 +154,8 @@ def test_jobs_of_tasks_are_not_listed_as_events(admin_client: Client) -> None:
 def test_the_cards_show_counts_and_link_to_the_lists(admin_client: Client) -> None:
     for _ in range(2):
         made = a_copy_everywhere()
-    rows.a_message()
-    rows.an_event_count(rows.HANDLER, 3, "skipped", reason="owned")
+    MessageFactory()
+    EventCountFactory(name=rows.HANDLER, amount=3, status="skipped", reason="owned")
     cards = {str(card["label"]): card for card in shown(admin_client)["cards"]}
     assert {label: card["number"] for label, card in cards.items()} == {
         "ready": "2",
@@ -170,7 +183,7 @@ def test_capped_counts_are_marked_as_capped(monkeypatch: pytest.MonkeyPatch) -> 
 
 
 def test_the_page_shows_the_first_rows_and_links_to_the_full_lists(admin_client: Client) -> None:
-    made = [rows.a_message(**rows.event(event_id=uuid.UUID(int=nth))).pk for nth in range(20)]
+    made = [MessageFactory(**rows.event(event_id=uuid.UUID(int=nth))).pk for nth in range(20)]
     pending = shown(admin_client)["pending"]
     assert jobs(pending) == made[:15], "what was published first stands first"
     assert pending["most"] == "15"
@@ -180,8 +193,8 @@ def test_the_page_shows_the_first_rows_and_links_to_the_full_lists(admin_client:
 
 def test_processed_and_dead_copies_are_listed_newest_event_first(admin_client: Client) -> None:
     ids = [uuid.UUID(int=nth) for nth in range(3)]
-    done = [rows.an_archived(**rows.event(event_id=id)).pk for id in ids]
-    dead = [rows.a_dead_letter(**rows.event(event_id=id)).pk for id in ids]
+    done = [ArchivedFactory(**rows.event(event_id=id)).pk for id in ids]
+    dead = [DeadLetterFactory(**rows.event(event_id=id)).pk for id in ids]
     context = shown(admin_client)
     assert jobs(context["processed"]) == done[::-1]
     assert jobs(context["dead"]) == dead[::-1]
@@ -198,7 +211,7 @@ def test_processed_and_dead_copies_are_listed_newest_event_first(admin_client: C
     ],
 )
 def test_a_skipped_copy_shows_the_reason(note: str, why: str, admin_client: Client) -> None:
-    job = rows.an_archived(outcome="skipped", note=note, **rows.event())
+    job = ArchivedFactory(outcome="skipped", note=note, **rows.event())
     assert states(admin_client, "archived") == {job.pk: "skipped"}
     assert found(admin_client, "archived", outcome="skipped") == [job.pk]
     assert why in page(admin_client, job)
@@ -206,8 +219,8 @@ def test_a_skipped_copy_shows_the_reason(note: str, why: str, admin_client: Clie
 
 
 def test_a_copy_that_waits_for_a_claim_is_found_among_the_delayed_jobs(admin_client: Client) -> None:
-    job = rows.a_delayed(reason="owned", **rows.event())
-    rows.a_delayed()
+    job = DelayedFactory(reason="owned", **rows.event())
+    DelayedFactory()
     assert found(admin_client, "delayed", reason="owned") == [job.pk]
     assert states(admin_client, "delayed", reason="owned") == {job.pk: "waiting for an earlier delivery"}
     assert str(job_status.DELAYS["owned"][1]) in page(admin_client, job)
@@ -219,7 +232,7 @@ def test_a_copy_that_waits_for_a_claim_is_found_among_the_delayed_jobs(admin_cli
 def test_one_event_is_shown_wherever_its_copies_are(admin_client: Client) -> None:
     made = a_copy_everywhere()
     a_copy_everywhere()
-    rows.a_claim(made["running"])
+    ProcessedEventFactory(holder=made["running"])
     context = shown(admin_client, q=made["ready"].event_id)
     assert jobs(context["copies"]) == [job.pk for job in made.values()]
     assert [row["job"] for row in context["claims"]["rows"]] == [str(made["running"].pk)]
@@ -241,8 +254,8 @@ def test_a_copy_links_to_its_event_and_to_the_other_copies(which: str, admin_cli
 
 def test_copies_are_found_among_the_jobs_by_event_topic_and_handler(admin_client: Client) -> None:
     made = a_copy_everywhere(topic="orders.created")
-    rows.a_message()
-    rows.a_message(**rows.event(topic="payments.failed", task=RECEIPT))
+    MessageFactory()
+    MessageFactory(**rows.event(topic="payments.failed", task=RECEIPT))
     event, both = made["ready"].event_id, [made["running"].pk, made["ready"].pk]
     assert found(admin_client, "message", q=str(event)) == both
     assert found(admin_client, "message", q=f" {event.hex} ") == both
@@ -257,11 +270,11 @@ def test_copies_are_found_among_the_jobs_by_event_topic_and_handler(admin_client
 def test_the_search_covers_topics_handlers_and_patterns(admin_client: Client) -> None:
     made = a_copy_everywhere(topic="orders.created")
     a_copy_everywhere(topic="payments.failed", task=RECEIPT)
-    rows.a_claim(made["running"])
-    rows.a_subscription("orders.#")
-    rows.a_subscription("payments.*", RECEIPT)
-    rows.an_event_count("orders.lost")
-    rows.an_event_count("payments.lost")
+    ProcessedEventFactory(holder=made["running"])
+    SubscriptionFactory(pattern="orders.#")
+    SubscriptionFactory(pattern="payments.*", handler=RECEIPT)
+    EventCountFactory(name="orders.lost")
+    EventCountFactory(name="payments.lost")
     for search, patterns, lost in (
         ("Orders", ["orders.#"], ["orders.lost"]),
         ("orders.created", ["orders.#"], []),
@@ -286,10 +299,10 @@ def test_the_search_covers_topics_handlers_and_patterns(admin_client: Client) ->
 
 def test_claims_show_whether_their_holder_sends_heartbeats(admin_client: Client) -> None:
     late = rows.now() - timedelta(seconds=20)
-    rows.a_claim(rows.a_running(**rows.event()))
-    rows.a_claim(rows.a_delayed(delivery=1, **rows.event()), leased_until=late)
-    rows.a_claim(rows.a_running(**rows.event()), leased_until=late)  # its message was renewed
-    rows.a_claim(rows.an_archived(**rows.event()), leased_until=None, completed_at=late)
+    ProcessedEventFactory(holder=RunningMessageFactory(**rows.event()))
+    ProcessedEventFactory(holder=DelayedFactory(delivery=1, **rows.event()), leased_until=late)
+    ProcessedEventFactory(holder=RunningMessageFactory(**rows.event()), leased_until=late)  # its message was renewed
+    ProcessedEventFactory(holder=ArchivedFactory(**rows.event()), leased_until=None, completed_at=late)
     context = shown(admin_client)["claims"]
     told = [row["state"].split()[0].rstrip(",") for row in context["rows"]]
     assert told == ["running", "unresponsive", "running", "completed"]
@@ -305,7 +318,7 @@ def test_no_claim_is_unresponsive_for_one_lease_after_a_server_restart(
     for name in ("COUNTERS", "CLAIMS"):
         now = getattr(stats_sql, name).sql.replace(UP_SINCE, "statement_timestamp()")
         monkeypatch.setattr(stats_sql, name, Statement(sql=now))
-    rows.a_claim(rows.a_delayed(**rows.event()), leased_until=rows.now() - timedelta(seconds=20))
+    ProcessedEventFactory(holder=DelayedFactory(**rows.event()), leased_until=rows.now() - timedelta(seconds=20))
     assert stats.counters().silent == Count(0)
     assert not stats.claims()[0].silent
     (row,) = shown(admin_client)["claims"]["rows"]
@@ -347,30 +360,30 @@ def test_a_redelivered_copy_waits_until_the_lease_of_the_existing_claim_ends(adm
 
 
 def test_subscriptions_say_whether_a_living_worker_drains_their_queue(admin_client: Client) -> None:
-    rows.a_worker(queues="*: 10; @events: 2")
-    rows.a_worker(queues="@silent", beat_at=rows.now() - timedelta(minutes=5))
-    QueueState.objects.create(queue="@paused", paused_at=rows.now(), paused_by="anna")
+    WorkerFactory(queues="*: 10; @events: 2")
+    WorkerFactory(queues="@silent", beat_at=rows.now() - timedelta(minutes=5))
+    QueueStateFactory(queue="@paused", paused_at=rows.now(), paused_by="anna")
     for name in ("@events", "@paused", "@silent"):
-        rows.a_subscription(f"orders.{name[1:]}", queue=name)
+        SubscriptionFactory(pattern=f"orders.{name[1:]}", queue=name)
     found = {row["queue"]: row["serving"]["state"] for row in shown(admin_client)["subscriptions"]["rows"]}
     assert found == {"@events": "served", "@paused": "paused", "@silent": "no worker"}
 
 
 def test_the_index_names_queues_with_handlers_that_nobody_serves(admin_client: Client) -> None:
-    rows.a_subscription("orders.paid", queue="@mail")
-    rows.a_subscription("orders.#", queue="@events")
+    SubscriptionFactory(pattern="orders.paid", queue="@mail")
+    SubscriptionFactory(pattern="orders.#", queue="@events")
     index = reverse("admin:app_list", args=["pgbus"])
     warning = "Handlers are subscribed, and no running worker serves their queue: @mail."
     assert warning not in admin_client.get(index).content.decode(), "that no worker runs is said already"
-    rows.a_worker(queues="@events: 5")
+    WorkerFactory(queues="@events: 5")
     assert warning in admin_client.get(index).content.decode()
-    rows.a_worker(queues="*, @*: 5")
+    WorkerFactory(queues="*, @*: 5")
     assert warning not in admin_client.get(index).content.decode()
 
 
 def test_unbinding_is_confirmed_carried_out_and_logged(admin_client: Client) -> None:
-    rows.a_subscription("orders.*")
-    rows.a_subscription("orders.#")
+    SubscriptionFactory(pattern="orders.*")
+    SubscriptionFactory(pattern="orders.#")
     url = shown(admin_client)["subscriptions"]["rows"][0]["unbind_url"]
     asked = ask(admin_client, url)
     told_before = unescape(asked.content.decode())
@@ -397,10 +410,10 @@ def test_an_invalid_handler_is_reported_as_not_subscribed(admin_client: Client) 
 
 def test_unhandled_topics_are_summed(admin_client: Client) -> None:
     late = rows.now() - timedelta(hours=1)
-    rows.an_event_count("orders.lost", 3, last_at=late)
-    rows.an_event_count("orders.lost", 4)
-    rows.an_event_count("payments.lost", 1, last_at=late)
-    rows.a_subscription("payments.*", RECEIPT)
+    EventCountFactory(name="orders.lost", amount=3, last_at=late)
+    EventCountFactory(name="orders.lost", amount=4)
+    EventCountFactory(name="payments.lost", amount=1, last_at=late)
+    SubscriptionFactory(pattern="payments.*", handler=RECEIPT)
     found = shown(admin_client)["unhandled"]["rows"]
     assert [(row["topic"], row["number"], row["handled"]) for row in found] == [
         ("orders.lost", "7", False),
@@ -410,8 +423,8 @@ def test_unhandled_topics_are_summed(admin_client: Client) -> None:
 
 def test_skipped_deliveries_are_summed_by_reason(admin_client: Client) -> None:
     for handler in (rows.HANDLER, RECEIPT):
-        rows.an_event_count(handler, 2, "skipped", reason="completed")
-    rows.an_event_count(rows.HANDLER, 5, "skipped", reason="owned")
+        EventCountFactory(name=handler, amount=2, status="skipped", reason="completed")
+    EventCountFactory(name=rows.HANDLER, amount=5, status="skipped", reason="owned")
     found = shown(admin_client)["skipped"]
     assert [(str(row["reason"]), row["number"]) for row in found] == [("already handled", "4"), ("being handled", "5")]
     assert "skipped" not in [card["label"] for card in shown(admin_client)["cards"] if not card["url"]]
@@ -430,7 +443,9 @@ def test_without_any_event_the_page_says_so(admin_client: Client) -> None:
 # --- what a copy carries ------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("make", [rows.a_message, rows.a_running, rows.a_delayed, rows.an_archived, rows.a_dead_letter])
+@pytest.mark.parametrize(
+    "make", [MessageFactory, RunningMessageFactory, DelayedFactory, ArchivedFactory, DeadLetterFactory]
+)
 def test_a_copy_is_shown_as_an_event_with_sensitive_keys_masked(make: Any, admin_client: Client) -> None:
     body = {"order_id": 1043, "token": SECRET, "lines": [{"token": [SECRET], "sku": "LP-17"}]}
     error = rows.error(traceback=f"ValueError: bad token {SECRET!r}")
@@ -446,7 +461,7 @@ def test_a_copy_is_shown_as_an_event_with_sensitive_keys_masked(make: Any, admin
 @pytest.mark.parametrize("task", [rows.GONE_HANDLER, rows.TASK, "", "tests.admin.exits.on_import"])
 def test_every_value_is_masked_for_a_missing_handler(task: str, admin_client: Client) -> None:
     headers = {"correlation_id": "abc-1", "tenant": SECRET}
-    job = rows.a_message(**rows.event({"token": SECRET, "lines": [SECRET, {"cents": 1999}]}, headers, task=task))
+    job = MessageFactory(**rows.event({"token": SECRET, "lines": [SECRET, {"cents": 1999}]}, headers, task=task))
     said = page(admin_client, job)
     assert "cannot be imported here" in said
     assert "its values are hidden" in said
@@ -461,7 +476,7 @@ def test_every_value_is_masked_for_a_missing_handler(task: str, admin_client: Cl
     ["[1, 2]", '"text"', "{}", "null", '{"payload": 1}', "[" * 900 + "]" * 900, '{"args": ["a"], "kwargs": {}}'],
 )
 def test_rows_written_by_hand_break_no_page(stored: str, task: str, admin_client: Client) -> None:
-    said = page(admin_client, rows.a_message(**{**rows.event(task=task), "payload": stored}))
+    said = page(admin_client, MessageFactory(**{**rows.event(task=task), "payload": stored}))
     if task != rows.HANDLER:
         assert MASK in said
 
@@ -471,10 +486,10 @@ def test_an_incomplete_event_is_shown_as_an_event_in_every_state(lacking: str, a
     event = uuid.uuid4()
     made = [
         make(**{**rows.event(event_id=event, constraints=constraints), lacking: None})
-        for make in (rows.a_message, rows.a_running, rows.a_delayed, rows.a_dead_letter)
+        for make in (MessageFactory, RunningMessageFactory, DelayedFactory, DeadLetterFactory)
         for constraints in ('{"idempotent": true}', None)
     ]
-    made.append(rows.an_archived(**{**rows.event(event_id=event), lacking: None}))
+    made.append(ArchivedFactory(**{**rows.event(event_id=event), lacking: None}))
     listed = len(made) if lacking == "topic" else 0
     for query in ({}, {"q": rows.HANDLER}, {"q": "orders"}, {"q": str(event)}):
         context = shown(admin_client, **query)
@@ -496,8 +511,8 @@ def test_an_incomplete_event_is_shown_as_an_event_in_every_state(lacking: str, a
 
 
 def test_the_page_shows_whether_a_handler_is_idempotent(admin_client: Client) -> None:
-    assert "duplicates are skipped" not in page(admin_client, rows.a_message(**rows.event()))
-    once = rows.a_message(**rows.event(constraints='{"idempotent": true}'))
+    assert "duplicates are skipped" not in page(admin_client, MessageFactory(**rows.event()))
+    once = MessageFactory(**rows.event(constraints='{"idempotent": true}'))
     assert "duplicates are skipped" in page(admin_client, once)
 
 
@@ -505,7 +520,7 @@ def test_the_page_shows_whether_a_handler_is_idempotent(admin_client: Client) ->
 
 
 def test_a_dead_event_is_redriven_with_its_id_kept(admin_client: Client) -> None:
-    letter = rows.a_dead_letter(**rows.event())
+    letter = DeadLetterFactory(**rows.event())
     (row,) = shown(admin_client)["dead"]["rows"]
     assert [str(one["label"]) for one in row["decisions"]] == ["Retry", "Cancel"]
     response = admin_client.post(row["decisions"][0]["url"], {"post": "yes"}, follow=True)
@@ -515,10 +530,10 @@ def test_a_dead_event_is_redriven_with_its_id_kept(admin_client: Client) -> None
     assert logged() == [("deadletter", str(letter.pk), "Retried.")]
 
 
-@pytest.mark.parametrize("make", [rows.a_message, rows.a_delayed, rows.a_dead_letter])
+@pytest.mark.parametrize("make", [MessageFactory, DelayedFactory, DeadLetterFactory])
 def test_discarding_a_copy_leaves_the_other_copies(make: Any, admin_client: Client) -> None:
     job = make(**rows.event())
-    other = rows.a_message(**rows.event(event_id=job.event_id, task=RECEIPT))
+    other = MessageFactory(**rows.event(event_id=job.event_id, task=RECEIPT))
     decide(admin_client, job, "discard")
     archived = Archived.objects.get(pk=job.pk)
     assert (archived.outcome, archived.event_id) == ("discarded", job.event_id)
@@ -528,7 +543,7 @@ def test_discarding_a_copy_leaves_the_other_copies(make: Any, admin_client: Clie
 
 def test_the_page_offers_only_the_actions_that_the_user_may_take(login: Login) -> None:
     a_copy_everywhere()
-    rows.a_subscription()
+    SubscriptionFactory()
     address = reverse(PAGE)
     reader = login("view_subscription", "view_processedevent", *COPIES)
     said = reader.get(address).content.decode()
@@ -543,7 +558,7 @@ def test_the_page_offers_only_the_actions_that_the_user_may_take(login: Login) -
 
 
 def test_a_copy_that_waits_for_newer_code_is_listed_for_those_who_may_view_parked_jobs(login: Login) -> None:
-    job = rows.a_parked(Need("handler", rows.HANDLER).key("@events"), waits_for="feature", **rows.event())
+    job = BlockedExecutionFactory(key=Need("handler", rows.HANDLER).key("@events"), waits_for="feature", **rows.event())
     address = reverse("admin:pgbus_blockedexecution_change", args=[job.pk])
     reader = login("view_subscription", *COPIES)
     operator = login("view_subscription", *COPIES, "view_blockedexecution", username="operator")
@@ -554,7 +569,7 @@ def test_a_copy_that_waits_for_newer_code_is_listed_for_those_who_may_view_parke
 
 def test_each_section_requires_its_own_permission(login: Login) -> None:
     made = a_copy_everywhere()
-    rows.a_claim(made["running"])
+    ProcessedEventFactory(holder=made["running"])
     event = made["ready"].event_id
     nothing = login("view_subscription", username="nothing")
     context = shown(nothing)
@@ -587,13 +602,13 @@ def test_untrusted_text_is_escaped(admin_client: Client) -> None:
     error = rows.error(exception=f"shop.{EVIL}", traceback=EVIL, worker=EVIL)
     fields = {"task": EVIL, "topic": EVIL[:255], "queue": EVIL, "errors": [error]}
     made = a_copy_everywhere(payload={SHORT: EVIL}, headers={SHORT: EVIL}, **fields)
-    known = rows.an_archived(outcome="skipped", note=EVIL, **rows.event({SHORT: EVIL}, {SHORT: EVIL}))
-    rows.a_claim(made["running"])
-    rows.a_subscription("#", EVIL, queue=EVIL)
+    known = ArchivedFactory(outcome="skipped", note=EVIL, **rows.event({SHORT: EVIL}, {SHORT: EVIL}))
+    ProcessedEventFactory(holder=made["running"])
+    SubscriptionFactory(pattern="#", handler=EVIL, queue=EVIL)
     Subscription.objects.update(pattern=EVIL)
-    Subscription.objects.create(pattern=EVIL, handler=SHORT, queue=SHORT, regex="^x$")
-    rows.an_event_count(EVIL)
-    rows.an_event_count(EVIL, 1, "skipped", reason="owned")
+    SubscriptionFactory(pattern=EVIL, handler=SHORT, queue=SHORT, prefix="", suffix="", regex="^x$")
+    EventCountFactory(name=EVIL)
+    EventCountFactory(name=EVIL, amount=1, status="skipped", reason="owned")
     for query in ({}, {"q": EVIL}, {"q": made["ready"].event_id}):
         harmless(admin_client, reverse(PAGE, query=query))
     for job in (*made.values(), known):
@@ -669,7 +684,7 @@ def test_an_event_search_among_many_other_jobs_uses_its_index() -> None:
             "INSERT INTO pgbus_archive (queue, task, payload, outcome)"
             " SELECT 'default', 'a.b', '{}', 'succeeded' FROM generate_series(1, 20000)"
         )
-        rows.an_archived(**rows.event())
+        ArchivedFactory(**rows.event())
         cursor.execute("ANALYZE pgbus_archive")
         cursor.execute(
             "EXPLAIN " + stats.stats_sql.PROCESSED.sql, {"text": "x", "reach": stats.MAX_SEARCHED_ROWS, "most": 15}
@@ -688,9 +703,9 @@ def test_the_command_lists_removes_and_declares(capsys: pytest.CaptureFixture[st
         return capsys.readouterr().out
 
     assert called() == "No handler is subscribed.\n"
-    rows.a_subscription("orders.#")
-    rows.a_subscription("orders.*", queue="@other")
-    rows.a_subscription("orders.#", handler=rows.GONE_HANDLER)
+    SubscriptionFactory(pattern="orders.#")
+    SubscriptionFactory(pattern="orders.*", queue="@other")
+    SubscriptionFactory(pattern="orders.#", handler=rows.GONE_HANDLER)
     _, gone, first, second = called().splitlines()
     assert gone.split()[:3] == ["orders.#", rows.GONE_HANDLER, "@events"]
     assert gone.endswith("not in this code")

@@ -14,7 +14,6 @@ from urllib.parse import urlencode
 
 import pytest
 from django.contrib.admin.utils import quote
-from django.contrib.auth import get_user_model
 from django.db import connection
 from django.db.models import F
 from django.test import Client
@@ -22,6 +21,7 @@ from django.test import Client
 from django_pgbus.models import StreamLog
 from tests.admin.markup import ESCAPED, harmless
 from tests.admin.rows import now
+from tests.factories import SuperuserFactory
 from tools.scale import pages
 from tools.scale.pages import Examples, Page, every_page
 from tools.scale.seed import seed
@@ -156,7 +156,7 @@ def client(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> C
     planted = plant()
     assert {"pgbus_messages.task", "pgbus_streams.name", "pgbus_workers.host", "pgbus_archive.note"} <= {*planted}
     monkeypatch.setattr(pages, "Examples", EvilExamples)
-    ann = get_user_model().objects.create_superuser(ANN)
+    ann = SuperuserFactory(username=ANN)
     client = Client()
     client.force_login(ann)
     return client

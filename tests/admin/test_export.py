@@ -16,6 +16,7 @@ from django_pgbus.reporting import export, search
 from django_pgbus.reporting.filters import JobFilter
 from tests.admin import rows
 from tests.cli.terminal import pgbus
+from tests.factories import DeadLetterFactory, MessageFactory
 
 pytestmark = pytest.mark.django_db
 
@@ -40,8 +41,8 @@ def small_batches(monkeypatch):
 
 
 def test_on_call_export_the_failed_jobs(small_batches):
-    rows.a_message()
-    dead = [rows.a_dead_letter().pk for _ in range(21)]  # more than the default --limit
+    MessageFactory()
+    dead = [DeadLetterFactory().pk for _ in range(21)]  # more than the default --limit
     lines = parsed(pgbus("jobs", "--state", "dead", "--csv").out)
     assert ids(lines) == dead[::-1]
     assert lines[0]["exception"] == "shop.rows.BrokenRow"
@@ -57,7 +58,7 @@ def test_options_that_csv_would_ignore_are_refused(option):
 def test_secrets_formulas_and_control_characters_are_made_harmless():
     messages = ["=1+1", "+1", "-1", "@SUM(A1)", 'a;=1, "b"', "red\x1b[31m\u202e", "bad token hunter2-secret"]
     for message in reversed(messages):
-        rows.a_dead_letter(
+        DeadLetterFactory(
             task="tests.admin.tasks.charge",
             queue=" =q\r\n",
             priority=-1,
@@ -74,7 +75,7 @@ def test_secrets_formulas_and_control_characters_are_made_harmless():
 
 @pytest.mark.ci
 def test_the_download_has_the_jobs_of_the_list(places, admin_client):
-    other = rows.a_dead_letter(queue="mail")
+    other = DeadLetterFactory(queue="mail")
     assert ids(download(admin_client, state="dead")) == [other.pk, places.dead.pk]
     assert ids(download(admin_client, "deadletter", queue="mail")) == [other.pk]
     assert ids(download(admin_client, state="finished")) == [places.archived.pk]
@@ -95,7 +96,7 @@ def test_a_user_lists_and_downloads_only_the_tables_that_they_may_view(places, l
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.parametrize("server", ["wsgi", "asgi"])
 def test_a_download_reads_one_batch_at_a_time_outside_a_transaction(server, admin_client, small_batches):
-    dead = [rows.a_dead_letter().pk for _ in range(5)]
+    dead = [DeadLetterFactory().pk for _ in range(5)]
     url = reverse("admin:pgbus_message_changelist", query={"state": "dead", "export": "csv"})
     if server == "asgi":
         client = AsyncClient()
@@ -123,7 +124,7 @@ def test_a_failure_midway_ends_the_file_with_a_notice_and_is_raised(small_batche
         raise OperationalError
 
     for _ in range(3):
-        rows.a_dead_letter()
+        DeadLetterFactory()
     chunks = export.csv_chunks(JobFilter())
     assert len(parsed(next(chunks) + next(chunks))) == 2
     monkeypatch.setattr(export, "listed_contents", lost)

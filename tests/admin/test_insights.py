@@ -17,6 +17,7 @@ from django.utils.safestring import mark_safe
 from tests.admin import rows
 from tests.admin.conftest import Login
 from tests.admin.test_markup import EVIL, harmless
+from tests.factories import RunCountFactory
 
 pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 CHARGE = "tests.admin.tasks.charge"
@@ -47,9 +48,9 @@ def test_the_page_explains_itself_before_any_job_has_run(admin_client: Client) -
 
 
 def test_the_totals_cover_all_tasks(admin_client: Client) -> None:
-    rows.a_run_count(2, seconds=0.04, waited=0.2, succeeded=80, failed=15, dead=5)
-    rows.a_run_count(2, snoozed=20, succeeded=0)
-    rows.a_run_count(90, succeeded=9999)
+    RunCountFactory(minutes_ago=2, seconds=0.04, waited=0.2, succeeded=80, failed=15, dead=5)
+    RunCountFactory(minutes_ago=2, snoozed=20, succeeded=0)
+    RunCountFactory(minutes_ago=90, succeeded=9999)
     found = {plain(card["label"]): card for card in shown(admin_client)["cards"]}
     assert (found["runs"]["number"], found["runs"]["note"]) == ("120", "2 per minute")
     assert plain(found["failed"]["number"]) == "16.7%"
@@ -61,9 +62,9 @@ def test_the_totals_cover_all_tasks(admin_client: Client) -> None:
 
 
 def test_tasks_and_queues_have_a_row_each(admin_client: Client) -> None:
-    rows.a_run_count(2, seconds=4.0, queue="imports", succeeded=9, dead=1)
-    rows.a_run_count(3, seconds=0.02, queue="default", task=CHARGE, succeeded=100)
-    rows.a_run_count(3, queue="@events", task=rows.HANDLER, event=True, succeeded=3)
+    RunCountFactory(minutes_ago=2, seconds=4.0, queue="imports", succeeded=9, dead=1)
+    RunCountFactory(minutes_ago=3, seconds=0.02, queue="default", task=CHARGE, succeeded=100)
+    RunCountFactory(minutes_ago=3, queue="@events", task=rows.HANDLER, event=True, succeeded=3)
     context = shown(admin_client)
     tasks, queues = by_name(context["tasks"]), by_name(context["queues"])
     assert list(tasks) == [rows.TASK, CHARGE, rows.HANDLER], "the one that took most time first"
@@ -80,10 +81,10 @@ def test_tasks_and_queues_have_a_row_each(admin_client: Client) -> None:
     [("run_seconds", "busy"), ("number", "many"), ("failures", "failing"), ("slowest", "slow"), ("nonsense", "busy")],
 )
 def test_tasks_are_sorted_in_the_chosen_order(order: str, first: str, admin_client: Client) -> None:
-    rows.a_run_count(task="slow", seconds=50.0, succeeded=1)
-    rows.a_run_count(task="busy", seconds=2.0, succeeded=90)
-    rows.a_run_count(task="many", seconds=0.004, succeeded=500)
-    rows.a_run_count(task="failing", seconds=0.004, succeeded=1, failed=8)
+    RunCountFactory(task="slow", seconds=50.0, succeeded=1)
+    RunCountFactory(task="busy", seconds=2.0, succeeded=90)
+    RunCountFactory(task="many", seconds=0.004, succeeded=500)
+    RunCountFactory(task="failing", seconds=0.004, succeeded=1, failed=8)
     context = shown(admin_client, order=order)
     assert context["tasks"]["rows"][0]["name"] == first
     text = admin_client.get(address(order=order)).content.decode()
@@ -95,9 +96,9 @@ def test_tasks_are_sorted_in_the_chosen_order(order: str, first: str, admin_clie
     [("1h", "10", 60), ("24h", "20", 144), ("7d", "30", 168), ("8d", "10", 60), ("", "10", 60)],
 )
 def test_links_select_the_time_span(window: str, number: str, points: int, admin_client: Client) -> None:
-    rows.a_run_count(5)
-    rows.a_run_count(5 * 60, resolution="ten_minutes")
-    rows.a_run_count(5 * 24 * 60, resolution="hour")
+    RunCountFactory(minutes_ago=5)
+    RunCountFactory(minutes_ago=5 * 60, resolution="ten_minutes")
+    RunCountFactory(minutes_ago=5 * 24 * 60, resolution="hour")
     context = shown(admin_client, window=window, queue="default")
     assert context["cards"][0]["number"] == number
     assert [len(chart["rows"]) for chart in context["charts"]] == [points] * 3
@@ -108,9 +109,9 @@ def test_links_select_the_time_span(window: str, number: str, points: int, admin
 
 
 def test_the_page_can_be_filtered_to_one_task_or_queue(admin_client: Client) -> None:
-    rows.a_run_count(queue="imports", succeeded=1)
-    rows.a_run_count(queue="mail", succeeded=2)
-    rows.a_run_count(queue="mail", task=CHARGE, succeeded=4)
+    RunCountFactory(queue="imports", succeeded=1)
+    RunCountFactory(queue="mail", succeeded=2)
+    RunCountFactory(queue="mail", task=CHARGE, succeeded=4)
 
     def found(**query: str) -> tuple[str, set[str], set[str], int]:
         context = shown(admin_client, **query)
@@ -128,7 +129,7 @@ def test_the_page_can_be_filtered_to_one_task_or_queue(admin_client: Client) -> 
 
 
 def test_a_row_links_to_its_filtered_page_and_back(admin_client: Client) -> None:
-    rows.a_run_count(queue="a & b", task="shop.tasks.one")
+    RunCountFactory(queue="a & b", task="shop.tasks.one")
     (task,) = shown(admin_client, order="number")["tasks"]["rows"]
     context = admin_client.get(address() + task["url"]).context
     assert (context["task"], context["order"]) == ("shop.tasks.one", "number")
@@ -139,7 +140,7 @@ def test_a_row_links_to_its_filtered_page_and_back(admin_client: Client) -> None
 
 
 def test_every_chart_has_its_numbers_beside_it(admin_client: Client) -> None:
-    rows.a_run_count(succeeded=7, failed=2, dead=1)
+    RunCountFactory(succeeded=7, failed=2, dead=1)
     text = admin_client.get(address()).content.decode()
     assert text.count("<figure") == text.count("Show as a table") == 3
     assert text.count('aria-hidden="true"') >= 3
@@ -149,13 +150,13 @@ def test_every_chart_has_its_numbers_beside_it(admin_client: Client) -> None:
 
 
 def test_invalid_parameters_are_ignored(admin_client: Client) -> None:
-    rows.a_run_count()
+    RunCountFactory()
     for query in ({"task": "a\x00b"}, {"queue": "x" * 5000}, {"window": "\x00"}, {"order": "1; DROP"}):
         assert admin_client.get(address(**query)).status_code == 200
 
 
 def test_numbers_are_localized(admin_client: Client) -> None:
-    rows.a_run_count(succeeded=1_234, failed=100, seconds=2.5)
+    RunCountFactory(succeeded=1_234, failed=100, seconds=2.5)
     with override_settings(USE_THOUSAND_SEPARATOR=True), translation.override("de"):
         text = admin_client.get(address()).content.decode()
     assert "1.334" in text
@@ -179,15 +180,15 @@ def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client) -> No
 
     few = asked()
     for number in range(200):
-        rows.a_run_count(number, queue=f"q{number % 60}", task=f"shop.tasks.t{number}")
+        RunCountFactory(minutes_ago=number, queue=f"q{number % 60}", task=f"shop.tasks.t{number}")
     assert asked() == few <= 12
     context = shown(admin_client, window="7d")
     assert (context["tasks"]["most"], context["queues"]["most"]) == ("50", "50")
 
 
 def test_untrusted_text_is_escaped(admin_client: Client) -> None:
-    rows.a_run_count(queue=EVIL, task=EVIL)
-    rows.a_run_count(queue=mark_safe("<i>"), task=mark_safe("<b>.<b>"))
+    RunCountFactory(queue=EVIL, task=EVIL)
+    RunCountFactory(queue=mark_safe("<i>"), task=mark_safe("<b>.<b>"))
     assert harmless(admin_client, address()).count("&lt;script&gt;alert(1)&lt;/script&gt;") >= 2
     assert "&lt;script&gt;alert(1)" in harmless(admin_client, address(task=EVIL, queue=EVIL))
     text = harmless(admin_client, address(task="<b>.<b>"))

@@ -7,12 +7,12 @@ from django.urls import reverse
 from django.utils.html import strip_tags
 
 from django_pgbus import task, workflows
-from django_pgbus.models import StoredLog
 from django_pgbus.observability.mcp.payloads import REDACTED
 from django_pgbus.observability.mcp.tools.jobs import pgbus_job
 from django_pgbus.testing import run_enqueued
-from tests.admin import rows, tasks
+from tests.admin import tasks
 from tests.cli.terminal import document, pgbus
+from tests.factories import ArchivedFactory, DeadLetterFactory, RunningMessageFactory, StoredLogFactory
 
 pytestmark = pytest.mark.django_db
 
@@ -34,11 +34,6 @@ def use_token(token):
     pass
 
 
-def a_log(id, head, attempt=1, cut=0, tail=""):
-    times = {"updated_at": rows.now(), "check_at": rows.now()}
-    StoredLog.objects.create(job_id=id, delivery=attempt, attempt=attempt, head=head, cut=cut, tail=tail, **times)
-
-
 def page(client, id):
     return client.get(reverse("admin:pgbus_archived_change", args=[id]), follow=True).text
 
@@ -54,9 +49,9 @@ def everywhere(admin_client, settings):
 
 
 def test_the_latest_attempt_comes_first_with_its_start_gap_and_end(everywhere):
-    id = rows.a_dead_letter().id
-    a_log(id, "x" * 30_000 + "first-try")
-    a_log(id, "the-start", attempt=2, cut=12_345, tail="x" * 20_000 + "the-end")
+    id = DeadLetterFactory().id
+    StoredLogFactory(job_id=id, head="x" * 30_000 + "first-try")
+    StoredLogFactory(job_id=id, head="the-start", attempt=2, cut=12_345, tail="x" * 20_000 + "the-end")
     for text in everywhere(id):
         assert text.index("the-start") < text.index("12,345") < text.index("the-end") < text.index("first-try")
     assert [(log["attempt"], log["cut"]) for log in document("show", id)["logs"]] == [(2, 12_345), (1, 0)]
@@ -74,14 +69,14 @@ SECRETS = {
 def test_a_secret_that_the_worker_did_not_know_is_masked(kind, everywhere):
     id = int(SECRETS[kind]())
     run_enqueued()
-    a_log(id, f"signing-with {SECRET}")
+    StoredLogFactory(job_id=id, head=f"signing-with {SECRET}")
     for text in everywhere(id):
         assert ("signing-with" in text, SECRET in text) == (True, False)
 
 
 def test_text_stays_text(admin_client):
-    id = rows.a_running().id
-    a_log(id, "<b>bold</b>\x1b[2J\x9b\r\u202e\nResult  forged")
+    id = RunningMessageFactory().id
+    StoredLogFactory(job_id=id, head="<b>bold</b>\x1b[2J\x9b\r\u202e\nResult  forged")
     html, printed = page(admin_client, id), pgbus("show", id).out
     assert "&lt;b&gt;bold" in html
     assert "\n  Result  forged" in printed
@@ -91,7 +86,7 @@ def test_text_stays_text(admin_client):
 @pytest.mark.parametrize("use_tz", [True, False])
 def test_people_see_local_times_and_programs_get_utc(admin_client, settings, use_tz):
     stored = "2026-01-02 03:04:05.678Z INFO shop: one\n2026-13-45 03:04:05.678Z no date"
-    a_log(id := rows.an_archived().id, stored)
+    StoredLogFactory(job_id=(id := ArchivedFactory().id), head=stored)
     settings.TIME_ZONE, settings.USE_TZ = "America/New_York", use_tz
     for text in page(admin_client, id), pgbus("show", id).out:
         assert "2026-01-01 22:04:05.678 INFO" in text
@@ -99,12 +94,12 @@ def test_people_see_local_times_and_programs_get_utc(admin_client, settings, use
 
 
 def test_a_jobs_page_names_its_task_once(admin_client):
-    job = rows.an_archived()
+    job = ArchivedFactory()
     assert strip_tags(page(admin_client, job.id).partition("</head>")[2]).count(job.task) == 1
 
 
 def test_a_log_needs_its_own_permission(login):
-    a_log(id := rows.an_archived().id, "the-line")
+    StoredLogFactory(job_id=(id := ArchivedFactory().id), head="the-line")
     assert "the-line" not in page(login("view_archived"), id)
     assert "the-line" in page(login("view_archived", "view_job_log", username="reader"), id)
 
@@ -112,5 +107,5 @@ def test_a_log_needs_its_own_permission(login):
 @pytest.mark.parametrize("allowed", [False, True])
 def test_mcp_needs_both_the_setting_and_the_request(settings, allowed):
     settings.PGBUS = {"MCP_PAYLOADS": allowed}
-    a_log(id := rows.an_archived().id, "the-line")
+    StoredLogFactory(job_id=(id := ArchivedFactory().id), head="the-line")
     assert [log.text for log in pgbus_job(id, include_payload=not allowed).logs] == [REDACTED]

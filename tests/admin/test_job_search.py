@@ -15,6 +15,15 @@ from django_pgbus.admin.jobs import all_jobs, selection
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from tests.admin import rows
 from tests.admin.markup import listed_ids
+from tests.factories import (
+    ArchivedFactory,
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    MessageFactory,
+    RunningMessageFactory,
+    WorkerFactory,
+)
 
 pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 
@@ -40,9 +49,16 @@ def confirm(client, path, page):
 
 
 def test_search_finds_arguments_in_every_state(admin_client):
-    makers = (rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.a_dead_letter, rows.an_archived)
+    makers = (
+        MessageFactory,
+        RunningMessageFactory,
+        DelayedFactory,
+        BlockedExecutionFactory,
+        DeadLetterFactory,
+        ArchivedFactory,
+    )
     jobs = [make(payload=rows.payload("order-abc")) for make in makers]
-    rows.a_message(payload=rows.payload("other"))
+    MessageFactory(payload=rows.payload("other"))
     assert ids(admin_client.get(url(q="order-abc"))) == [job.pk for job in reversed(jobs)]
     assert ids(admin_client.get(url(q="order-abc", state="finished"))) == [jobs[-1].pk]
     assert ids(admin_client.get(url(state=["dead", "parked"]))) == [jobs[4].pk, jobs[3].pk]
@@ -55,9 +71,9 @@ def test_search_finds_arguments_in_every_state(admin_client):
 
 
 def test_filters_are_exact(admin_client):
-    worker = rows.a_worker()
+    worker = WorkerFactory()
     same = {"task": CHARGE, "queue": "mail", "worker": worker.id, "errors": [rows.error(exception="a.Timeout")]}
-    wanted = rows.a_dead_letter(**same)
+    wanted = DeadLetterFactory(**same)
     for change in (
         {"task": f"{CHARGE}_reminder"},
         {"queue": "mail2"},
@@ -65,7 +81,7 @@ def test_filters_are_exact(admin_client):
         {"errors": [rows.error(exception="a.TimeoutError")]},
         {"died_at": rows.now() - 2 * HOUR},
     ):
-        rows.a_dead_letter(**same | change)
+        DeadLetterFactory(**same | change)
     for who in (worker.id, "shop-1"):
         response = admin_client.get(url(task=CHARGE, queue="mail", worker=who, exception="Timeout", since="1h"))
         assert ids(response) == [wanted.pk]
@@ -74,17 +90,17 @@ def test_filters_are_exact(admin_client):
 
 def test_a_time_without_an_offset_is_in_the_time_zone_of_the_admin(admin_client, settings):
     settings.TIME_ZONE = "Asia/Tokyo"
-    job = rows.a_dead_letter()
+    job = DeadLetterFactory()
     since, until = (f"{timezone.localtime(rows.now() + shift):%Y-%m-%d %H:%M}" for shift in (-HOUR, HOUR))
     assert ids(admin_client.get(url(since=since, until=until))) == [job.pk]
 
 
 def test_the_links_in_a_row_filter_the_combined_list(admin_client):
-    job = rows.a_dead_letter(task=CHARGE, queue="mail", errors=[rows.error(exception="a.Timeout")])
+    job = DeadLetterFactory(task=CHARGE, queue="mail", errors=[rows.error(exception="a.Timeout")])
     text = admin_client.get(reverse("admin:pgbus_deadletter_changelist"), follow=True).content.decode()
     links = re.findall(r'class="pgbus-filter-link" href="([^"]+)"', text)
-    rows.a_dead_letter(worker=None)
-    rows.a_message(task=CHARGE, queue="mail")
+    DeadLetterFactory(worker=None)
+    MessageFactory(task=CHARGE, queue="mail")
     assert len(links) >= 3
     for link in links:
         assert ids(admin_client.get(html.unescape(link))) == [job.pk]
@@ -103,14 +119,14 @@ def test_the_links_in_a_row_filter_the_combined_list(admin_client):
     ],
 )
 def test_an_invalid_search_is_explained(query, admin_client):
-    rows.a_dead_letter()
+    DeadLetterFactory()
     response = admin_client.get(url(**query))
     assert response.context["problem"]
     assert ids(response) == response.context["matching_actions"] == []
 
 
 def test_a_search_that_is_cut_short_can_be_continued(admin_client, monkeypatch):
-    jobs = [rows.a_message(task=CHARGE).pk for _ in range(3)]
+    jobs = [MessageFactory(task=CHARGE).pk for _ in range(3)]
     find = all_jobs.find
     monkeypatch.setattr(all_jobs, "find", lambda wanted, **options: find(wanted, **options | {"limit": 2}))
     first = admin_client.get(url(task=CHARGE))
@@ -122,7 +138,7 @@ def test_a_search_that_is_cut_short_can_be_continued(admin_client, monkeypatch):
 
 
 def test_search_and_actions_cover_only_permitted_tables(login):
-    ready, dead = rows.a_message(), rows.a_dead_letter()
+    ready, dead = MessageFactory(), DeadLetterFactory()
     client = login("view_message", "discard_job", "discard_dead_letter", "redrive_dead_letter")
     path = url(task=ready.task)
     assert ids(client.get(path)) == [ready.pk]
@@ -133,15 +149,15 @@ def test_search_and_actions_cover_only_permitted_tables(login):
 
 
 def test_an_action_affects_the_jobs_that_matched_when_it_was_confirmed(admin_client):
-    wanted = {rows.a_dead_letter(task=CHARGE).pk for _ in range(2)}
-    rows.a_dead_letter(task=CHARGE, died_at=rows.now() - 2 * HOUR)
-    rows.a_dead_letter(task=f"{CHARGE}_reminder")
-    rows.a_delayed(task=CHARGE)
+    wanted = {DeadLetterFactory(task=CHARGE).pk for _ in range(2)}
+    DeadLetterFactory(task=CHARGE, died_at=rows.now() - 2 * HOUR)
+    DeadLetterFactory(task=f"{CHARGE}_reminder")
+    DelayedFactory(task=CHARGE)
     path = url(task=CHARGE, since="1h")
     page = ask(admin_client, path, "redrive")
     assert dict(page.context["hidden"])["total"] == 2
     assert not Message.objects.exists()
-    rows.a_dead_letter(task=CHARGE, died_at=rows.now())
+    DeadLetterFactory(task=CHARGE, died_at=rows.now())
     assert confirm(admin_client, path, page).status_code == 302
     assert set(Message.objects.values_list("pk", flat=True)) == wanted
     assert LogEntry.objects.count() == 2
@@ -149,9 +165,9 @@ def test_an_action_affects_the_jobs_that_matched_when_it_was_confirmed(admin_cli
 
 def test_a_large_action_runs_over_several_requests(admin_client, monkeypatch):
     monkeypatch.setattr(selection, "MAX_COUNT", 2)
-    for make in (rows.a_message, rows.a_delayed, rows.a_parked, rows.a_dead_letter, rows.a_delayed):
+    for make in (MessageFactory, DelayedFactory, BlockedExecutionFactory, DeadLetterFactory, DelayedFactory):
         make(queue="mail")
-    kept = rows.a_delayed()
+    kept = DelayedFactory()
     path = url(queue="mail", task="")
     page, done = ask(admin_client, path, "discard"), []
     for _ in range(3):
@@ -162,16 +178,16 @@ def test_a_large_action_runs_over_several_requests(admin_client, monkeypatch):
 
 
 def test_an_action_on_all_matches_is_refused_without_a_search(admin_client):
-    job = rows.a_dead_letter()
+    job = DeadLetterFactory()
     assert ask(admin_client, url(), "discard").status_code == 302
     admin_client.post(url(), {"action": "discard", "select_across": 1, "post": "yes"})
     assert DeadLetter.objects.get().pk == job.pk
 
 
 def test_an_action_processes_no_more_jobs_than_were_confirmed(admin_client):
-    rows.a_dead_letter()
+    DeadLetterFactory()
     page = ask(admin_client, url(state="dead"), "discard")
-    rows.a_dead_letter(died_at=rows.now() - HOUR)  # Its transaction committed late.
+    DeadLetterFactory(died_at=rows.now() - HOUR)  # Its transaction committed late.
     confirm(admin_client, url(state="dead"), page)
     assert DeadLetter.objects.count() == 1
 
@@ -180,13 +196,13 @@ def test_delayed_jobs_are_sorted_by_due_time_across_queues_and_pages(admin_clien
     monkeypatch.setattr("django_pgbus.admin.jobs.all_jobs.PER_PAGE", 2)
     now = rows.now()
     plan = (("b", 3), ("a", 5), ("c", 1), ("a", 2), ("b", 4))
-    jobs = {hours: rows.a_delayed(queue=queue, due_at=now + hours * HOUR).pk for queue, hours in plan}
+    jobs = {hours: DelayedFactory(queue=queue, due_at=now + hours * HOUR).pk for queue, hours in plan}
 
     def listed(pages, **query):
         return [id for p in range(pages) for id in listed_ids(admin_client, url(state="delayed", p=p + 1, **query))]
 
     assert listed(3) == [jobs[hours] for hours in (1, 2, 3, 4, 5)]
-    rows.a_delayed(queue="a", due_at=now + 9 * HOUR)
+    DelayedFactory(queue="a", due_at=now + 9 * HOUR)
     assert listed(1, queue="a") == [jobs[2], jobs[5]]
     Delayed.objects.update(due_at=now)
     assert len(set(listed(3))) == 6
@@ -196,7 +212,7 @@ def test_select_all_does_not_present_the_paging_limit_as_the_count(admin_client,
     monkeypatch.setattr("django_pgbus.admin.jobs.all_jobs.MAX_COUNT", 4)
     monkeypatch.setattr("django_pgbus.admin.jobs.all_jobs.PER_PAGE", 2)
     for _ in range(5):
-        rows.a_delayed()
+        DelayedFactory()
     last = admin_client.get(url(state="delayed", queue="default", p=2)).context
     assert last["matching"].startswith("5 ")
     assert (len(last["rows"]), last["older_url"]) == (2, "")

@@ -14,12 +14,22 @@ from django.urls import reverse
 from django.utils.html import strip_tags
 
 from django_pgbus.admin.common import limits
-from django_pgbus.models import QueueState
 from django_pgbus.reporting import job_status
-from django_pgbus.workflows.models import StoredStep
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
 from tests.cli import terminal
+from tests.factories import (
+    ArchivedFactory,
+    BatchFactory,
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    MessageFactory,
+    QueueStateFactory,
+    RunningMessageFactory,
+    StoredStepFactory,
+    WorkerFactory,
+)
 
 pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 
@@ -43,11 +53,11 @@ def states(client: Client, model: str, **query: Any) -> dict[int, str]:
 
 
 def test_jobs_are_listed_newest_first(admin_client: Client) -> None:
-    jobs = [rows.a_message().pk for _ in range(3)]
+    jobs = [MessageFactory().pk for _ in range(3)]
     assert found(admin_client, "message") == jobs[::-1]
     for make, model, field in (
-        (rows.an_archived, "archived", "finished_at"),
-        (rows.a_dead_letter, "deadletter", "died_at"),
+        (ArchivedFactory, "archived", "finished_at"),
+        (DeadLetterFactory, "deadletter", "died_at"),
     ):
         ended = [make(**{field: rows.now() - timedelta(minutes=ago)}).pk for ago in (2, 1, 3)]
         assert found(admin_client, model) == [ended[1], ended[0], ended[2]]
@@ -61,10 +71,10 @@ def test_running_and_ready_jobs_are_distinguished(places: Places, admin_client: 
 
 def test_the_queue_filter_offers_the_known_queues(places: Places, admin_client: Client) -> None:
     mail = {
-        "message": rows.a_message(queue="mail"),
-        "delayed": rows.a_delayed(queue="mail"),
-        "archived": rows.an_archived(queue="mail"),
-        "deadletter": rows.a_dead_letter(queue="mail"),
+        "message": MessageFactory(queue="mail"),
+        "delayed": DelayedFactory(queue="mail"),
+        "archived": ArchivedFactory(queue="mail"),
+        "deadletter": DeadLetterFactory(queue="mail"),
     }
     for model, job in mail.items():
         assert found(admin_client, model, queue="mail") == [job.pk]
@@ -76,9 +86,9 @@ def test_the_queue_filter_offers_the_known_queues(places: Places, admin_client: 
 @pytest.mark.parametrize(
     ("model", "field", "make"),
     [
-        ("delayed", "reason", rows.a_delayed),
-        ("archived", "outcome", rows.an_archived),
-        ("deadletter", "reason", rows.a_dead_letter),
+        ("delayed", "reason", DelayedFactory),
+        ("archived", "outcome", ArchivedFactory),
+        ("deadletter", "reason", DeadLetterFactory),
     ],
 )
 def test_each_filter_choice_selects_its_rows(model: str, field: str, make: Any, admin_client: Client) -> None:
@@ -95,15 +105,15 @@ def test_filters_select_the_same_jobs_with_and_without_their_index(
     most: int, admin_client: Client, monkeypatch
 ) -> None:
     monkeypatch.setattr("django_pgbus.reporting.scan.MAX_LINKED_ROWS", most)
-    makers = (rows.a_message, rows.a_delayed, rows.a_parked, rows.a_dead_letter, rows.an_archived)
+    makers = (MessageFactory, DelayedFactory, BlockedExecutionFactory, DeadLetterFactory, ArchivedFactory)
     event = uuid.uuid4()
     members = [make(batch_id=7).pk for make in makers]
     copies = [make(event_id=event, topic="orders.paid").pk for make in makers]
-    other_copy = rows.a_message(event_id=uuid.uuid4(), topic="orders.paid", batch_id=8).pk
+    other_copy = MessageFactory(event_id=uuid.uuid4(), topic="orders.paid", batch_id=8).pk
     workflows = [make().pk for make in makers]
     for id in workflows:
         step = {"kind": "step", "number": 1, "state": "done", "atomic": False, "delivery": 1}
-        StoredStep.objects.create(job_id=id, name="first", started_at=rows.now(), **step)
+        StoredStepFactory(job_id=id, name="first", started_at=rows.now(), **step)
     assert found(admin_client, "message", state="all", batch=7) == members[::-1]
     assert found(admin_client, "message", batch=7) == members[:1]  # the URL of the former list of this table
     assert found(admin_client, "message", state="all", event=event) == copies[::-1]
@@ -117,7 +127,7 @@ def test_filters_select_the_same_jobs_with_and_without_their_index(
 
 
 def test_names_in_another_case_lead_to_the_jobs(admin_client: Client) -> None:
-    job = rows.a_dead_letter(queue="mail")
+    job = DeadLetterFactory(queue="mail")
     assert found(admin_client, "message", state="Dead", queue=" MAIL", exception="brokenrow") == [job.pk]
 
 
@@ -131,7 +141,7 @@ def test_only_a_user_who_may_cancel_gets_the_link_on_running_jobs(places: Places
 
 
 def test_the_search_matches_an_id_or_part_of_a_task_path(places: Places, admin_client: Client) -> None:
-    charge = rows.a_message(id=987_654_321, task="tests.admin.tasks.charge")  # A short id could match an argument.
+    charge = MessageFactory(id=987_654_321, task="tests.admin.tasks.charge")  # A short id could match an argument.
     assert found(admin_client, "message", q=str(charge.pk)) == [charge.pk]
     assert found(admin_client, "message", q=" CHARGE ") == [charge.pk]
     assert found(admin_client, "message", q="99999999999999999999") == []
@@ -167,38 +177,40 @@ def test_invalid_query_parameters_cause_no_server_error(query: str, places: Plac
 
 
 def test_a_queued_job_shows_its_status(admin_client: Client) -> None:
-    QueueState.objects.create(queue="paused", paused_at=rows.now(), paused_by="anna")
-    worker = rows.a_worker(queues="default,paused: 10")
+    QueueStateFactory(queue="paused", paused_at=rows.now(), paused_by="anna")
+    worker = WorkerFactory(queues="default,paused: 10")
     jobs = {
-        "ready": rows.a_message(),
-        "queue paused": rows.a_message(queue="paused"),
-        "no worker": rows.a_message(queue="unserved"),
-        "running": rows.a_running(worker.id),
-        "discarding": rows.a_running(worker.id, discard_requested=True),
-        "worker unresponsive": rows.a_running(uuid.uuid4(), leased_until=rows.now() - timedelta(seconds=1)),
+        "ready": MessageFactory(),
+        "queue paused": MessageFactory(queue="paused"),
+        "no worker": MessageFactory(queue="unserved"),
+        "running": RunningMessageFactory(worker=worker.id),
+        "discarding": RunningMessageFactory(worker=worker.id, discard_requested=True),
+        "worker unresponsive": RunningMessageFactory(
+            worker=uuid.uuid4(), leased_until=rows.now() - timedelta(seconds=1)
+        ),
     }
     assert states(admin_client, "message") == {job.pk: state for state, job in jobs.items()}
 
 
 def test_the_job_page_shows_how_to_start_a_worker_for_its_queue(admin_client: Client) -> None:
-    page = reverse("admin:pgbus_message_change", args=[rows.a_message(queue="it's urgent").pk])
+    page = reverse("admin:pgbus_message_change", args=[MessageFactory(queue="it's urgent").pk])
     assert "Start one: <code>manage.py runworker</code>" in admin_client.get(page).content.decode()
-    rows.a_worker(queues="mail: 4")
+    WorkerFactory(queues="mail: 4")
     text = html.unescape(admin_client.get(page).content.decode())
     assert f"""Start one: <code>manage.py runworker --queues {shlex.quote("it's urgent")}</code>""" in text
-    rows.a_worker()
+    WorkerFactory()
     assert "Start one:" not in admin_client.get(page).content.decode()
 
 
 def test_a_job_of_an_unresponsive_worker_reruns_only_if_its_queue_is_served(admin_client: Client) -> None:
-    job = rows.a_running(uuid.uuid4(), leased_until=rows.now() - timedelta(seconds=1))
+    job = RunningMessageFactory(worker=uuid.uuid4(), leased_until=rows.now() - timedelta(seconds=1))
     page = reverse("admin:pgbus_message_change", args=[job.pk])
     text = admin_client.get(page).content.decode()
     assert "Lease expired" in text
     assert "unless renewed" not in text
     assert job_status.LEASE_EXPIRED_UNSERVED % {"worker": job.worker, "queue": "default"} in text
     assert "Start one: <code>manage.py runworker</code>" in text
-    rows.a_worker()
+    WorkerFactory()
     text = admin_client.get(page).content.decode()
     assert job_status.LEASE_EXPIRED % {"worker": job.worker} in text
     type(job).objects.update(discard_requested=True)
@@ -207,13 +219,13 @@ def test_a_job_of_an_unresponsive_worker_reruns_only_if_its_queue_is_served(admi
 
 def test_the_job_page_shows_why_it_waits_and_what_runs_first(admin_client: Client) -> None:
     for _ in range(3):
-        rows.a_message()
-    urgent = rows.a_message(priority=5)
-    last = rows.a_message()
+        MessageFactory()
+    urgent = MessageFactory(priority=5)
+    last = MessageFactory()
     text = admin_client.get(reverse("admin:pgbus_message_change", args=[last.pk])).content.decode()
     assert "No worker is running." in text
     assert "4 jobs" in text
-    rows.a_worker()
+    WorkerFactory()
     text = admin_client.get(reverse("admin:pgbus_message_change", args=[urgent.pk])).content.decode()
     assert "next in its queue" in text
     assert str(job_status.WAITING_FOR_WORKER) in text
@@ -221,19 +233,19 @@ def test_the_job_page_shows_why_it_waits_and_what_runs_first(admin_client: Clien
 
 def test_a_delayed_job_shows_what_it_waits_for(admin_client: Client) -> None:
     jobs = {
-        "scheduled": rows.a_delayed(),
-        "retrying": rows.a_delayed(reason="retry"),
-        "snoozed": rows.a_delayed(reason="snoozed"),
-        "debounced": rows.a_delayed(reason="debounced"),
-        "overdue": rows.a_delayed(due_at=rows.now() - timedelta(minutes=1)),
+        "scheduled": DelayedFactory(),
+        "retrying": DelayedFactory(reason="retry"),
+        "snoozed": DelayedFactory(reason="snoozed"),
+        "debounced": DelayedFactory(reason="debounced"),
+        "overdue": DelayedFactory(due_at=rows.now() - timedelta(minutes=1)),
     }
     assert states(admin_client, "delayed") == {job.pk: state for state, job in jobs.items()}
-    rows.a_worker()
+    WorkerFactory()
     assert states(admin_client, "delayed")[jobs["overdue"].pk] == "due"
 
 
 def test_a_dead_letter_shows_its_last_error(admin_client: Client) -> None:
-    rows.a_dead_letter()
+    DeadLetterFactory()
     text = admin_client.get(reverse("admin:pgbus_deadletter_changelist"), follow=True).content.decode()
     assert "BrokenRow: line 1043: placed_on &#x27;1997-02-30&#x27; is not a date" in strip_tags(text)
     assert "5 attempts" in text
@@ -244,7 +256,7 @@ def test_beyond_the_limit_counts_are_estimated_and_paging_stops(
 ) -> None:
     monkeypatch.setattr(limits, "MAX_COUNT", 120)
     for number in range(130):
-        rows.a_batch(number)
+        BatchFactory(total=number)
     listing = admin_client.get(reverse("admin:pgbus_batch_changelist")).context["cl"]
     assert listing.result_count == 120
     # What the planner believes, if autovacuum has just counted what another test left for a moment.

@@ -13,13 +13,13 @@ from django.urls import reverse
 
 from django_pgbus.actions.keys import DISCARD_LOCK
 from django_pgbus.jobs import recover
-from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot, UniquenessKey
+from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
 from django_pgbus.postgres.keys import shown as shown_name
 from django_pgbus.postgres.keys import stored
-from tests.admin import rows
 from tests.admin.conftest import Login
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.admin.markup import listed_ids
+from tests.factories import BlockedExecutionFactory, UniquenessKeyFactory
 from tests.limits.constrained import alone, claim_and_pick_up, enqueue, keys, one, parked, run, slots, two, unique
 from tests.queueing import complete, expire_leases, long_server_uptime, snooze, state  # noqa: F401
 from tests.sessions import sessions
@@ -117,7 +117,7 @@ def test_leases_show_their_status(admin_client: Client) -> None:
     expire_leases(delivery.id)
     assert leases(admin_client) == ["unresponsive"]
     Slot.objects.all().delete()
-    rows.a_parked("a")
+    BlockedExecutionFactory(key="a")
     assert leases(admin_client) == ["no holder"]
 
 
@@ -181,7 +181,7 @@ def test_the_query_count_does_not_grow_with_the_keys(admin_client: Client) -> No
     for number in (1, 1000):
         for key in range(number):
             prefix = f"{number} {key}"
-            UniquenessKey.objects.create(key=prefix, message_id=key + 1, strategy="until_executed", queue="default")
+            UniquenessKeyFactory(key=prefix, message_id=key + 1)
         with connection.cursor() as cursor:
             cursor.execute(
                 "INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration)"

@@ -13,9 +13,22 @@ from django.urls import reverse
 from django.utils.safestring import mark_safe
 
 from django_pgbus.jobs.outcomes import NewJob
-from django_pgbus.models import QueueState
 from tests.admin import rows
 from tests.admin.markup import EVIL, harmless
+from tests.factories import (
+    ArchivedFactory,
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    LeasedSlotFactory,
+    MessageFactory,
+    QueueStateFactory,
+    RunningMessageFactory,
+    SemaphoreFactory,
+    SlotFactory,
+    UniquenessKeyFactory,
+    WorkerFactory,
+)
 from tests.queueing import insert
 
 pytestmark = [pytest.mark.django_db, pytest.mark.ci]
@@ -28,17 +41,17 @@ def evil() -> dict[str, Any]:
     error = rows.error(exception=f"shop.{EVIL}", traceback=f"Traceback\n{EVIL}", worker=EVIL)
     work = {"queue": EVIL, "task": EVIL, "payload": rows.payload(EVIL, **{SHORT: EVIL}), "errors": [error]}
     bound = rows.constraints(unique=EVIL, limit=EVIL, to=2).replace('"name": ""', f'"name": {json.dumps(SHORT)}')
-    worker = rows.a_worker(name=EVIL, host=EVIL, version=SHORT, queues=EVIL)
-    QueueState.objects.create(queue=EVIL, paused_at=rows.now(), paused_by=EVIL)
+    worker = WorkerFactory(name=EVIL, host=EVIL, version=SHORT, queues=EVIL)
+    QueueStateFactory(queue=EVIL, paused_at=rows.now(), paused_by=EVIL)
     return {
-        "ready": rows.a_message(**work),
-        "importable": rows.a_message(**{**work, "task": rows.TASK}),
-        "running": rows.a_running(worker.id, **work),
-        "delayed": rows.a_delayed(**work),
-        "archived": rows.an_archived(**{**work, "task": rows.TASK}, result=json.dumps(EVIL), note=EVIL),
-        "dead": rows.a_dead_letter(**work),
-        "parked": rows.a_parked(EVIL, **{**work, "constraints": bound}),
-        "for its key": rows.a_parked(EVIL, **work, waits_for="key"),
+        "ready": MessageFactory(**work),
+        "importable": MessageFactory(**{**work, "task": rows.TASK}),
+        "running": RunningMessageFactory(worker=worker.id, **work),
+        "delayed": DelayedFactory(**work),
+        "archived": ArchivedFactory(**{**work, "task": rows.TASK}, result=json.dumps(EVIL), note=EVIL),
+        "dead": DeadLetterFactory(**work),
+        "parked": BlockedExecutionFactory(key=EVIL, **{**work, "constraints": bound}),
+        "for its key": BlockedExecutionFactory(key=EVIL, **work, waits_for="key"),
         "worker": worker,
     }
 
@@ -78,8 +91,8 @@ def test_markup_is_escaped_in_confirmations_and_their_messages(evil: dict[str, A
 
 def test_markup_is_escaped_on_the_combined_job_list_and_its_actions(evil: dict[str, Any], admin_client: Client) -> None:
     """The key holds a slot here, too: it is found, named, linked and told of."""
-    rows.a_slot(evil["delayed"].pk, EVIL)
-    rows.a_lock(evil["ready"].pk, EVIL)
+    SlotFactory(message_id=evil["delayed"].pk, key=EVIL)
+    UniquenessKeyFactory(message_id=evil["ready"].pk, key=EVIL)
     path = reverse("admin:pgbus_message_changelist")
     for query in ("", f"?{urlencode({'q': EVIL})}", f"?q={evil['archived'].pk}"):
         assert "&lt;script&gt;alert(1)&lt;/script&gt;" in harmless(admin_client, path + query)
@@ -97,7 +110,7 @@ def test_markup_is_escaped_on_the_progress_page(
 ) -> None:
     monkeypatch.setattr("django_pgbus.admin.jobs.selection.MAX_COUNT", 1)
     for _ in range(3):
-        rows.a_dead_letter(task=EVIL, queue=EVIL)
+        DeadLetterFactory(task=EVIL, queue=EVIL)
     path = reverse("admin:pgbus_deadletter_changelist", query={"queue": EVIL})
     data = {"action": "discard", "_selected_action": 0, "select_across": 1, "post": "yes", "seen": EVIL}
     numbers = {"total": 4, "done": 0, "left": 0, "after": 0, "about": EVIL}
@@ -106,13 +119,15 @@ def test_markup_is_escaped_on_the_progress_page(
 
 
 def test_markup_is_escaped_on_the_locks_page_and_its_actions(evil: dict[str, Any], admin_client: Client) -> None:
-    rows.a_limit(EVIL, 2)
-    rows.a_limit("sha256:0", name=EVIL)
-    rows.a_slot(evil["delayed"].pk, EVIL)
-    rows.a_beating_slot(evil["running"].pk, EVIL, 2)
-    rows.a_slot(evil["ready"].pk, "sha256:0")
-    rows.a_lock(evil["ready"].pk, EVIL, queue=EVIL)
-    rows.a_lock(evil["running"].pk, "sha256:0", name=EVIL, strategy="while_executing", queue=EVIL)
+    SemaphoreFactory(key=EVIL, capacity=2)
+    SemaphoreFactory(key="sha256:0", name=EVIL)
+    SlotFactory(message_id=evil["delayed"].pk, key=EVIL)
+    LeasedSlotFactory(message_id=evil["running"].pk, key=EVIL, ordinal=2)
+    SlotFactory(message_id=evil["ready"].pk, key="sha256:0")
+    UniquenessKeyFactory(message_id=evil["ready"].pk, key=EVIL, queue=EVIL)
+    UniquenessKeyFactory(
+        message_id=evil["running"].pk, key="sha256:0", name=EVIL, strategy="while_executing", queue=EVIL
+    )
     page = reverse("admin:pgbus_semaphore_changelist")
     for path in (page, f"{page}?{urlencode({'q': EVIL})}"):
         assert "&lt;script&gt;alert(1)&lt;/script&gt;" in harmless(admin_client, path)
@@ -126,8 +141,8 @@ def test_markup_is_escaped_on_the_locks_page_and_its_actions(evil: dict[str, Any
 
 
 def test_markup_is_escaped_in_the_message_of_a_refused_redrive(evil: dict[str, Any], admin_client: Client) -> None:
-    rows.a_lock(evil["ready"].pk, EVIL)
-    letter = rows.a_dead_letter(constraints=rows.constraints(unique=EVIL))
+    UniquenessKeyFactory(message_id=evil["ready"].pk, key=EVIL)
+    letter = DeadLetterFactory(constraints=rows.constraints(unique=EVIL))
     path = reverse("admin:pgbus_deadletter_redrive", args=[letter.pk])
     response = admin_client.post(path, {"post": "yes"}, follow=True)
     assert "holds its uniqueness key" in response.content.decode()

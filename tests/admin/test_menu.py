@@ -18,8 +18,8 @@ from django_pgbus.admin.common import menu
 from django_pgbus.events.models import EventCount, Subscription
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.streams.models import StreamLog
-from tests.admin import rows
 from tests.admin.conftest import Login
+from tests.factories import BatchFactory
 
 pytestmark = [pytest.mark.django_db, pytest.mark.ci, pytest.mark.urls(__name__)]
 
@@ -66,7 +66,7 @@ def test_the_menu_has_a_fixed_order_without_unused_features(admin_client: Client
 
 
 def test_a_row_or_a_declaration_lists_a_feature(admin_client: Client) -> None:
-    rows.a_batch()
+    BatchFactory()
     menu.handlers["shop.handler"] = None
 
     assert entries(admin_client) == [*ALWAYS[:-1], "Batches", "Events", "Insights"]

@@ -21,6 +21,7 @@ from django_pgbus.queues.stats import Count
 from django_pgbus.tasks.masking import MASK
 from tests.admin import rows
 from tests.admin.markup import listed_ids
+from tests.factories import DeadLetterFactory, DelayedFactory, MessageFactory
 from tests.observability.mcp.asking import ask
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals"), pytest.mark.ci]
@@ -95,7 +96,7 @@ def test_only_its_reference_finds_a_key_with_a_secret(lookups, kind, places):
 
 def test_bulk_confirmations_show_the_search_and_masked_arguments(admin_client):
     charge = "tests.admin.tasks.charge"
-    job = rows.a_dead_letter(task=charge, queue="mail", payload=rows.payload(order_id=42, token=CARD), errors=failed())
+    job = DeadLetterFactory(task=charge, queue="mail", payload=rows.payload(order_id=42, token=CARD), errors=failed())
     everything = {"action": "discard", "select_across": 1, "_selected_action": job.pk}
     group = admin_client.get(f"{BASE}error/", {"queue": "mail"}).context["rows"][0]["buttons"][0]["url"]
     pages = [
@@ -115,8 +116,8 @@ def test_bulk_confirmations_show_the_search_and_masked_arguments(admin_client):
 
 
 def test_the_errors_page_and_its_actions_filter_by_exception(admin_client):
-    wanted = rows.a_dead_letter(errors=failed("builtins.KeyError"))
-    rows.a_dead_letter(errors=failed())
+    wanted = DeadLetterFactory(errors=failed("builtins.KeyError"))
+    DeadLetterFactory(errors=failed())
     page = admin_client.get(f"{BASE}error/", {"exception": "KeyError", "task": wanted.task})
     assert [row["sample"] for row in page.context["rows"]] == [str(wanted.pk)]
     assert 'name="exception" value="KeyError"' in text_of(page)
@@ -127,7 +128,7 @@ def test_the_errors_page_and_its_actions_filter_by_exception(admin_client):
 
 @pytest.mark.parametrize("name", ["q", "state", "worker", "error_group"])
 def test_the_errors_page_refuses_the_job_filters_that_it_lacks(admin_client, name):
-    rows.a_dead_letter(errors=failed())
+    DeadLetterFactory(errors=failed())
     action = admin_client.get(f"{BASE}error/").context["rows"][0]["buttons"][0]["url"]
     page = admin_client.get(f"{BASE}error/", {name: "dead"})
     assert "rows" not in page.context
@@ -139,14 +140,14 @@ def test_the_errors_page_refuses_the_job_filters_that_it_lacks(admin_client, nam
 def test_one_action_retries_all_failures_of_a_task(admin_client, monkeypatch, in_parts):
     if in_parts:
         monkeypatch.setattr("django_pgbus.admin.jobs.selection.MAX_COUNT", 1)
-    wanted = [rows.a_dead_letter(task=NOOP, errors=failed(name)) for name in ("a.One", "a.Two", "a.Three")]
-    wanted.append(rows.a_delayed(task=NOOP, reason="retry", errors=failed()))
-    rows.a_dead_letter(task=NOOP, errors=failed(), died_at=rows.now() - timedelta(hours=2))
-    rows.a_dead_letter(errors=failed())
-    rows.a_delayed(task=NOOP, enqueued_at=rows.now())
+    wanted = [DeadLetterFactory(task=NOOP, errors=failed(name)) for name in ("a.One", "a.Two", "a.Three")]
+    wanted.append(DelayedFactory(task=NOOP, reason="retry", errors=failed()))
+    DeadLetterFactory(task=NOOP, errors=failed(), died_at=rows.now() - timedelta(hours=2))
+    DeadLetterFactory(errors=failed())
+    DelayedFactory(task=NOOP, enqueued_at=rows.now())
     url = admin_client.get(f"{BASE}error/", {"task": NOOP, "since": "1h"}).context["retry_all"]["url"]
     page = admin_client.get(url)
-    rows.a_dead_letter(task=NOOP, errors=failed(), died_at=rows.now() + timedelta(seconds=1))
+    DeadLetterFactory(task=NOOP, errors=failed(), died_at=rows.now() + timedelta(seconds=1))
     while (page := submit(admin_client, url, page)).status_code == 200 and not page.context["progress"].over:
         pass
     assert {job.pk for job in Message.objects.all()} == {job.pk for job in wanted}
@@ -158,8 +159,8 @@ def test_retrying_all_failures_needs_the_permission_for_each_state(client, djang
     names = ("view_deadletter", "view_delayed", "redrive_dead_letter")
     user.user_permissions.set(Permission.objects.filter(codename__in=names))
     client.force_login(user)
-    dead = rows.a_dead_letter(task=NOOP, errors=failed())
-    rows.a_delayed(task=NOOP, reason="retry", errors=failed())
+    dead = DeadLetterFactory(task=NOOP, errors=failed())
+    DelayedFactory(task=NOOP, reason="retry", errors=failed())
     url = client.get(f"{BASE}error/", {"task": NOOP}).context["retry_all"]["url"]
     assert client.post(url.replace("all=dead", "all=dead,retrying"), {"post": "yes"}).status_code == 403
     assert client.post(f"{BASE}error/retry/?all=dead", {"post": "yes"}).status_code == 400
@@ -168,7 +169,7 @@ def test_retrying_all_failures_needs_the_permission_for_each_state(client, djang
 
 
 def test_the_errors_page_names_actions_as_the_lists_do(admin_client):
-    rows.a_dead_letter(errors=failed())
+    DeadLetterFactory(errors=failed())
     (group,) = admin_client.get(f"{BASE}error/").context["rows"]
     listed = admin_client.get(group["sample_url"]).context["pgbus_buttons"]
     assert {str(one["label"]) for one in group["buttons"]} <= {str(one["label"]) for one in listed}
@@ -177,7 +178,7 @@ def test_the_errors_page_names_actions_as_the_lists_do(admin_client):
 def test_control_characters_are_escaped_on_a_jobs_page(admin_client):
     hostile = "a\x1b[31m\u202eb\x9b"
     errors = failed(traceback=f"Traceback\n\tValueError: {hostile}", worker=hostile)
-    job = rows.a_dead_letter(task=NOOP, payload=rows.payload(hostile), errors=errors)
+    job = DeadLetterFactory(task=NOOP, payload=rows.payload(hostile), errors=errors)
     for path in (f"deadletter/{job.pk}/change/", "deadletter/", "message/", "error/"):
         text = text_of(admin_client.get(BASE + path, follow=True))
         assert not {"\x1b", "\u202e", "\x9b"} & set(text), path
@@ -193,7 +194,7 @@ def test_a_short_task_name_gets_a_hint(admin_client, model):
 
 
 def test_a_mixed_discard_has_one_warning(admin_client):
-    jobs = [rows.a_message().pk, rows.a_dead_letter().pk]
+    jobs = [MessageFactory().pk, DeadLetterFactory().pk]
     for data in ({"select_across": 1}, {"_selected_action": jobs}):
         page = admin_client.post(f"{BASE}message/?since=1h", {"action": "discard", **data})
         assert str(page.context["warning"]) == str(CANCEL.warning)
@@ -201,12 +202,12 @@ def test_a_mixed_discard_has_one_warning(admin_client):
 
 def test_a_large_purge_says_once_that_later_jobs_stay(admin_client, monkeypatch):
     monkeypatch.setattr("django_pgbus.admin.queues.TRANSACTIONS_PER_REQUEST", 0)
-    rows.a_message(queue="mail")
+    MessageFactory(queue="mail")
     assert text_of(admin_client.get(f"{BASE}queuestate/mail/purge/")).count("from now on") == 1
 
 
 def test_a_limit_of_one_is_described_in_the_singular(admin_client):
-    job = rows.a_message(constraints=rows.constraints(limit="k", to=1))
+    job = MessageFactory(constraints=rows.constraints(limit="k", to=1))
     assert "most 1 job " in text_of(admin_client.get(f"{BASE}message/{job.pk}/change/"))
 
 

@@ -18,14 +18,28 @@ from django.utils.safestring import mark_safe
 
 from django_pgbus.admin import overview as overview_page
 from django_pgbus.admin.common import formatting
-from django_pgbus.models import Election, QueueState, StreamLog
+from django_pgbus.models import StreamLog
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.reporting import health
 from django_pgbus.reporting.health import OpenTransaction
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
-from tests.admin.stream_rows import a_dead, a_group, a_stream
+from tests.admin.stream_rows import a_stream
 from tests.admin.test_markup import EVIL, harmless
+from tests.factories import (
+    BlockedExecutionFactory,
+    ConsumerGroupFactory,
+    DeadEntryFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    ElectionFactory,
+    MessageFactory,
+    QueueStateFactory,
+    RunCountFactory,
+    RunningMessageFactory,
+    SubscriptionFactory,
+    WorkerFactory,
+)
 from tests.sessions import exceed_statement_timeout, sessions
 
 pytestmark = [pytest.mark.django_db, pytest.mark.ci]
@@ -86,16 +100,16 @@ def listed(model: str, query: str = "") -> str:
 
 
 def test_the_cards_show_counts_and_link_to_the_lists(admin_client: Client) -> None:
-    rows.a_message(ready_at=rows.now() - timedelta(minutes=7))
-    rows.a_message(queue="paused", ready_at=rows.now() - timedelta(hours=7))
-    QueueState.objects.create(queue="paused", paused_at=rows.now())
-    worker = rows.a_worker(capacity=10, running=3)
-    rows.a_running(worker.id)
-    rows.a_delayed()
-    rows.a_delayed(reason="retry")
-    rows.a_parked(parked_at=rows.now() - timedelta(hours=2))
-    rows.a_dead_letter()
-    rows.a_dead_letter(died_at=rows.now() - timedelta(hours=2))
+    MessageFactory(ready_at=rows.now() - timedelta(minutes=7))
+    MessageFactory(queue="paused", ready_at=rows.now() - timedelta(hours=7))
+    QueueStateFactory(queue="paused", paused_at=rows.now())
+    worker = WorkerFactory(capacity=10, running=3)
+    RunningMessageFactory(worker=worker.id)
+    DelayedFactory()
+    DelayedFactory(reason="retry")
+    BlockedExecutionFactory(parked_at=rows.now() - timedelta(hours=2))
+    DeadLetterFactory()
+    DeadLetterFactory(died_at=rows.now() - timedelta(hours=2))
     found = cards(admin_client)
     assert plain(found.pop("oldest ready")["number"]).startswith("7 min ")
     assert {label: card["number"] for label, card in found.items()} == {
@@ -120,10 +134,10 @@ def test_the_cards_show_counts_and_link_to_the_lists(admin_client: Client) -> No
 
 
 def test_rates_cover_the_last_minutes_and_the_last_hour(admin_client: Client) -> None:
-    rows.a_run_count(1, succeeded=30, failed=10)
-    rows.a_run_count(3, succeeded=8, dead=2)
-    rows.a_run_count(40, succeeded=140, dead=10)
-    rows.a_run_count(120, succeeded=9999, dead=9999)
+    RunCountFactory(minutes_ago=1, succeeded=30, failed=10)
+    RunCountFactory(minutes_ago=3, succeeded=8, dead=2)
+    RunCountFactory(minutes_ago=40, succeeded=140, dead=10)
+    RunCountFactory(minutes_ago=120, succeeded=9999, dead=9999)
     response = shown(admin_client)
     found = {card["label"]: card for card in response.context["cards"]}
     assert found["finished per minute"]["number"] == "0", "nothing ran in the last minute"
@@ -141,12 +155,12 @@ def test_rates_cover_the_last_minutes_and_the_last_hour(admin_client: Client) ->
 
 
 def test_queues_show_their_workers(admin_client: Client) -> None:
-    rows.a_worker(queues="imports, reports: 5")
-    rows.a_message(queue="imports", ready_at=rows.now() - timedelta(minutes=3))
-    rows.a_message(queue="mail")
-    rows.a_message(queue="reports")
-    QueueState.objects.create(queue="reports", paused_at=rows.now(), paused_by="anna")
-    rows.a_run_count(queue="imports", succeeded=60, resolution="raw", bucket=rows.now())
+    WorkerFactory(queues="imports, reports: 5")
+    MessageFactory(queue="imports", ready_at=rows.now() - timedelta(minutes=3))
+    MessageFactory(queue="mail")
+    MessageFactory(queue="reports")
+    QueueStateFactory(queue="reports", paused_at=rows.now(), paused_by="anna")
+    RunCountFactory(queue="imports", succeeded=60, resolution="raw", bucket=rows.now())
     found = table(admin_client, "queues")
     assert {name: (row["state"], row["ready"], row["workers"]) for name, row in found.items()} == {
         "imports": ("working", "1", "1"),
@@ -165,22 +179,22 @@ def test_among_many_queues_those_that_need_attention_are_shown(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("django_pgbus.admin.overview.MAX_ROWS", 3)
-    rows.a_worker(queues="a*, b*: 5")
-    rows.a_message(queue="a1")
-    rows.a_message(queue="a2", ready_at=rows.now() - timedelta(minutes=3))
-    rows.a_message(queue="z-nobody")
-    rows.a_message(queue="b-paused")
-    QueueState.objects.create(queue="b-paused", paused_at=rows.now())
+    WorkerFactory(queues="a*, b*: 5")
+    MessageFactory(queue="a1")
+    MessageFactory(queue="a2", ready_at=rows.now() - timedelta(minutes=3))
+    MessageFactory(queue="z-nobody")
+    MessageFactory(queue="b-paused")
+    QueueStateFactory(queue="b-paused", paused_at=rows.now())
     response = shown(admin_client)
     assert [row["name"] for row in response.context["queues"]["rows"]] == ["a2", "b-paused", "z-nobody"]
     assert response.context["queues"]["most"] == "3"
 
 
 def test_unhealthy_workers_are_listed_first(admin_client: Client) -> None:
-    rows.a_worker(name="a")
-    rows.a_worker(name="b", state="draining")
-    rows.a_worker(name="c", listening=False)
-    rows.a_worker(name="d", beat_at=rows.now() - timedelta(minutes=2))
+    WorkerFactory(name="a")
+    WorkerFactory(name="b", state="draining")
+    WorkerFactory(name="c", listening=False)
+    WorkerFactory(name="d", beat_at=rows.now() - timedelta(minutes=2))
     found = table(admin_client, "workers")
     assert [(name, str(row["state"])) for name, row in found.items()] == [
         ("d", "unresponsive"),
@@ -193,10 +207,10 @@ def test_unhealthy_workers_are_listed_first(admin_client: Client) -> None:
 def test_streams_show_their_lag(admin_client: Client) -> None:
     StreamLog.objects.all().delete()
     stream = a_stream(entries=10)
-    a_dead(a_group(stream, "audit", claimed=10), 3)
-    a_group(stream, "mail", claimed=4)
+    DeadEntryFactory(group=ConsumerGroupFactory(stream=stream, name="audit", cursor__claimed=10), position=3)
+    ConsumerGroupFactory(stream=stream, name="mail", cursor__claimed=4)
     other = a_stream("orders", entries=2)
-    a_group(other, "totals", claimed=2)
+    ConsumerGroupFactory(stream=other, name="totals", cursor__claimed=2)
     found = table(admin_client, "streams")
     assert (found["ledger"]["behind"], found["ledger"]["groups"], found["ledger"]["lag"]) == ("1", "2", "6")
     assert (found["ledger"]["of"], found["ledger"]["dead"]) == ("mail", "1")
@@ -236,11 +250,11 @@ def test_sections_that_the_user_may_not_view_run_no_query(
 
 
 def test_warnings_omit_pages_that_the_user_may_not_view(login: Login) -> None:
-    rows.a_dead_letter()
-    rows.a_worker(queues="imports: 5")
-    rows.a_worker(name="gone", queues="mail: 1", beat_at=rows.now() - timedelta(minutes=2))
-    rows.a_message(queue="mail")
-    rows.a_message(queue="imports", task=rows.GONE)
+    DeadLetterFactory()
+    WorkerFactory(queues="imports: 5")
+    WorkerFactory(name="gone", queues="mail: 1", beat_at=rows.now() - timedelta(minutes=2))
+    MessageFactory(queue="mail")
+    MessageFactory(queue="imports", task=rows.GONE)
     (text,) = warned(login("view_queuestate", username="queues"))
     assert "queue mail" in text
     assert "gone" not in text
@@ -271,15 +285,15 @@ def test_on_call_see_that_all_is_well(admin_client: Client, monkeypatch: pytest.
     monkeypatch.setattr(health, "tables", list)  # other tests leave dead rows
     monkeypatch.setattr(health, "long_transactions", lambda seconds: [])  # and other processes have transactions
     StreamLog.objects.all().delete()
-    worker = rows.a_worker(queues="*, @*: 5")
-    Election.objects.create(office="dispatcher", worker=worker.id, until=rows.now() + timedelta(minutes=1))
+    worker = WorkerFactory(queues="*, @*: 5")
+    ElectionFactory(worker=worker.id)
     assert warned(admin_client) == {}
     assert "Nothing needs attention." in shown(admin_client).content.decode()
 
 
 def test_without_a_worker_the_page_shows_when_the_last_was_seen(admin_client: Client) -> None:
     assert alerts(admin_client, "no_workers")
-    gone = rows.a_worker(beat_at=rows.now() - timedelta(minutes=5))
+    gone = WorkerFactory(beat_at=rows.now() - timedelta(minutes=5))
     (none,), (silent,) = alerts(admin_client, "no_workers"), alerts(admin_client, "unresponsive_workers")
     assert gone.name in silent["text"]
     assert "5 min" in silent["text"]
@@ -287,10 +301,10 @@ def test_without_a_worker_the_page_shows_when_the_last_was_seen(admin_client: Cl
 
 
 def test_a_queue_without_a_worker_is_named_with_the_last_that_served_it(admin_client: Client) -> None:
-    rows.a_worker(queues="imports: 5")
-    rows.a_worker(name="mailer", queues="mail: 5", beat_at=rows.now() - timedelta(minutes=5))
-    rows.a_message(queue="mail", ready_at=rows.now() - timedelta(minutes=4))
-    rows.a_message(queue="imports")
+    WorkerFactory(queues="imports: 5")
+    WorkerFactory(name="mailer", queues="mail: 5", beat_at=rows.now() - timedelta(minutes=5))
+    MessageFactory(queue="mail", ready_at=rows.now() - timedelta(minutes=4))
+    MessageFactory(queue="imports")
     (alert,) = alerts(admin_client, "unserved_queue")
     for value in ("queue mail", "1 ready job", "4 min", "by mailer"):
         assert value in alert["text"]
@@ -298,9 +312,9 @@ def test_a_queue_without_a_worker_is_named_with_the_last_that_served_it(admin_cl
 
 @pytest.mark.usefixtures("places")
 def test_other_warnings_link_to_the_page_that_fixes_them(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    rows.a_worker(queues="*, @*: 5", listening=False)
-    QueueState.objects.create(queue="reports", paused_at=rows.now())
-    rows.a_message(queue="reports", task=rows.GONE)
+    WorkerFactory(queues="*, @*: 5", listening=False)
+    QueueStateFactory(queue="reports", paused_at=rows.now())
+    MessageFactory(queue="reports", task=rows.GONE)
     messages = TableStats(name="pgbus_messages", live=100, dead=120_000, size=1 << 20, vacuumed=900.0)
     levels = TableStats(name="pgbus_levels", live=1, dead=0, size=1 << 13, vacuumed=None)
     session = OpenTransaction(
@@ -330,7 +344,7 @@ def test_other_warnings_link_to_the_page_that_fixes_them(admin_client: Client, m
 
 @pytest.mark.django_db(transaction=True)
 def test_code_that_exits_on_import_breaks_neither_page_nor_server(admin_client: Client) -> None:
-    rows.a_message(task="tests.admin.exits.on_import")
+    MessageFactory(task="tests.admin.exits.on_import")
     (alert,) = alerts(admin_client, "unknown_task")
     assert "tests.admin.exits.on_import" in alert["text"]
 
@@ -354,9 +368,9 @@ def test_the_advice_for_a_prepared_transaction_uses_its_name() -> None:
 
 
 def test_warnings_of_each_kind_are_limited(admin_client: Client) -> None:
-    rows.a_worker(queues="imports: 5")
+    WorkerFactory(queues="imports: 5")
     for number in range(9):
-        rows.a_message(queue=f"q{number}")
+        MessageFactory(queue=f"q{number}")
     assert len(alerts(admin_client, "unserved_queue")) == 4
 
 
@@ -455,33 +469,33 @@ def asked(client: Client) -> int:
 @pytest.mark.ci
 def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client, login: Login) -> None:
     StreamLog.objects.all().delete()
-    a_group(a_stream("first"), "totals")
+    ConsumerGroupFactory(stream=a_stream("first"), name="totals")
     few = asked(admin_client)
     for number in range(30):
-        rows.a_worker(name=f"w{number}")
-        rows.a_message(queue=f"q{number}")
-        rows.a_delayed(queue=f"q{number}")
-        rows.a_dead_letter(queue=f"q{number}")
-        rows.a_run_count(number, queue=f"q{number}", task=f"shop.tasks.t{number}")
+        WorkerFactory(name=f"w{number}")
+        MessageFactory(queue=f"q{number}")
+        DelayedFactory(queue=f"q{number}")
+        DeadLetterFactory(queue=f"q{number}")
+        RunCountFactory(minutes_ago=number, queue=f"q{number}", task=f"shop.tasks.t{number}")
         stream = a_stream(f"s{number}", entries=2)
         for name in ("one", "two"):
-            a_group(stream, name, claimed=1)
+            ConsumerGroupFactory(stream=stream, name=name, cursor__claimed=1)
     assert asked(admin_client) == few <= 26
     assert asked(login(*SEEN)) <= 27
 
 
 def test_untrusted_text_is_escaped(admin_client: Client) -> None:
-    rows.a_worker(name=EVIL, host=EVIL, queues=EVIL, streams=EVIL)
-    rows.a_worker(name=EVIL, queues="<i>: 5", beat_at=rows.now() - timedelta(minutes=2))
-    QueueState.objects.create(queue=EVIL, paused_at=rows.now(), paused_by=EVIL)
-    rows.a_message(queue=EVIL, task=EVIL)
-    rows.a_message(queue=mark_safe("<i>"), task=mark_safe(EVIL))
-    rows.a_subscription("orders.evil", queue=EVIL)
-    rows.a_run_count(queue=EVIL, task=EVIL)
+    WorkerFactory(name=EVIL, host=EVIL, queues=EVIL, streams=EVIL)
+    WorkerFactory(name=EVIL, queues="<i>: 5", beat_at=rows.now() - timedelta(minutes=2))
+    QueueStateFactory(queue=EVIL, paused_at=rows.now(), paused_by=EVIL)
+    MessageFactory(queue=EVIL, task=EVIL)
+    MessageFactory(queue=mark_safe("<i>"), task=mark_safe(EVIL))
+    SubscriptionFactory(pattern="orders.evil", queue=EVIL)
+    RunCountFactory(queue=EVIL, task=EVIL)
     stream = a_stream("ledger", entries=3)
     StreamLog.objects.filter(pk=stream.pk).update(name=EVIL)
-    a_group(stream, EVIL, claimed=1, paused_at=rows.now())
-    a_group(stream, f"{EVIL}2", claimed=99)
+    ConsumerGroupFactory(stream=stream, name=EVIL, cursor__claimed=1, paused_at=rows.now())
+    ConsumerGroupFactory(stream=stream, name=f"{EVIL}2", cursor__claimed=99)
     text = harmless(admin_client, address())
     assert text.count("&lt;script&gt;alert(1)&lt;/script&gt;") > 8
     assert "&lt;i&gt;" in text

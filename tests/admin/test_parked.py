@@ -13,12 +13,23 @@ from django.test import Client
 from django.urls import reverse
 
 from django_pgbus.jobs.constraints import texts_for
-from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Message, QueueState
+from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Message
 from tests.admin import rows
 from tests.admin.conftest import Places
 from tests.admin.markup import outcomes
 from tests.admin.test_lists import found, listed, states
 from tests.admin.test_redrive_and_discard import decide, select, told
+from tests.factories import (
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    LeasedSlotFactory,
+    MessageFactory,
+    QueueStateFactory,
+    RunningMessageFactory,
+    SemaphoreFactory,
+    SlotFactory,
+    WorkerFactory,
+)
 from tests.limits.constrained import enqueue, one, one_or_error, run, unique
 from tests.queueing import dead_letter, state
 
@@ -33,23 +44,27 @@ def page(client: Client, job: Any) -> str:
 
 
 def test_the_longest_waiting_job_is_listed_first(admin_client: Client) -> None:
-    ids = [rows.a_parked(parked_at=rows.now() - timedelta(minutes=ago)).pk for ago in (2, 9, 5)]
+    ids = [BlockedExecutionFactory(parked_at=rows.now() - timedelta(minutes=ago)).pk for ago in (2, 9, 5)]
     assert found(admin_client, MODEL) == [ids[1], ids[2], ids[0]]
 
 
 def test_jobs_of_one_key_are_listed_in_promotion_order(admin_client: Client) -> None:
-    later = rows.a_parked(priority=9, due_at=rows.now() + timedelta(hours=1)).pk
-    old, urgent, young = rows.a_parked().pk, rows.a_parked(priority=5).pk, rows.a_parked().pk
-    rows.a_parked("other")
-    rows.a_parked("printer", waits_for="key")
+    later = BlockedExecutionFactory(priority=9, due_at=rows.now() + timedelta(hours=1)).pk
+    old, urgent, young = (
+        BlockedExecutionFactory().pk,
+        BlockedExecutionFactory(priority=5).pk,
+        BlockedExecutionFactory().pk,
+    )
+    BlockedExecutionFactory(key="other")
+    BlockedExecutionFactory(key="printer", waits_for="key")
     assert found(admin_client, MODEL, key="printer", waits_for="semaphore") == [urgent, old, young, later]
 
 
 def test_a_key_and_a_queue_narrow_the_list(admin_client: Client) -> None:
-    slot = rows.a_parked("a").pk
-    key = rows.a_parked("a", waits_for="key", queue="mail").pk
-    rows.a_parked("b")
-    rows.a_message(queue="mail")
+    slot = BlockedExecutionFactory(key="a").pk
+    key = BlockedExecutionFactory(key="a", waits_for="key", queue="mail").pk
+    BlockedExecutionFactory(key="b")
+    MessageFactory(queue="mail")
     assert sorted(found(admin_client, MODEL, key="a")) == [slot, key]
     assert found(admin_client, MODEL, waits_for="key") == [key]
     assert found(admin_client, MODEL, queue="mail") == [key]
@@ -68,42 +83,42 @@ def test_invalid_query_parameters_cause_no_server_error(admin_client: Client) ->
 
 
 def test_a_parked_job_shows_what_it_waits_for(admin_client: Client) -> None:
-    QueueState.objects.create(queue="paused", paused_at=rows.now())
-    rows.a_worker()
+    QueueStateFactory(queue="paused", paused_at=rows.now())
+    WorkerFactory()
     jobs = {
-        "waiting for a slot": rows.a_parked(),
-        "waiting for its key": rows.a_parked(waits_for="key"),
-        "queue paused": rows.a_parked(queue="paused"),
-        "not due yet": rows.a_parked(due_at=rows.now() + timedelta(hours=1)),
-        "due": rows.a_parked(due_at=rows.now() - timedelta(seconds=1)),
+        "waiting for a slot": BlockedExecutionFactory(),
+        "waiting for its key": BlockedExecutionFactory(waits_for="key"),
+        "queue paused": BlockedExecutionFactory(queue="paused"),
+        "not due yet": BlockedExecutionFactory(due_at=rows.now() + timedelta(hours=1)),
+        "due": BlockedExecutionFactory(due_at=rows.now() - timedelta(seconds=1)),
     }
     assert states(admin_client, MODEL) == {job.pk: state for state, job in jobs.items()}
     assert str(texts_for("key").reason) in unescape(page(admin_client, jobs["waiting for its key"]))
 
 
 def test_the_job_page_shows_its_constraints(admin_client: Client) -> None:
-    rows.a_slot(rows.a_message().pk)
+    SlotFactory(message_id=MessageFactory().pk)
     bound = rows.constraints(unique="order-17", limit="printer", to=3)
-    job = rows.a_parked(constraints=bound)
+    job = BlockedExecutionFactory(constraints=bound)
     text = page(admin_client, job)
     assert '<code class="pgbus-key">order-17</code>' in text
     assert "from enqueueing" in text
     assert "at most 3 jobs" in text
     assert "15 min 0 s" in text
     assert reverse("admin:pgbus_semaphore_changelist", query={"q": "printer"}) in text
-    assert "Constraints" not in page(admin_client, rows.a_message())
-    assert "order-17" in page(admin_client, rows.a_message(constraints=bound))
+    assert "Constraints" not in page(admin_client, MessageFactory())
+    assert "order-17" in page(admin_client, MessageFactory(constraints=bound))
 
 
 def test_a_hashed_key_is_shown_with_its_original_text(admin_client: Client) -> None:
     bound = rows.constraints(limit="sha256:0").replace('"name": ""', '"name": "order of the long name"')
-    job = rows.a_parked("sha256:0", constraints=bound)
+    job = BlockedExecutionFactory(key="sha256:0", constraints=bound)
     assert "order of the long name" in page(admin_client, job)
 
 
 def test_malformed_constraints_cause_no_server_error(admin_client: Client) -> None:
     for damaged in ("[]", '{"limit": {"x": 1}}', "7"):
-        assert page(admin_client, rows.a_parked(constraints=damaged))
+        assert page(admin_client, BlockedExecutionFactory(constraints=damaged))
 
 
 def test_a_parked_job_is_discarded_like_any_other(places: Places, admin_client: Client) -> None:
@@ -111,7 +126,7 @@ def test_a_parked_job_is_discarded_like_any_other(places: Places, admin_client: 
     assert Archived.objects.get(pk=places.parked.pk).outcome == "discarded"
     assert told(response) == ["1 job was cancelled."]
     assert LogEntry.objects.get().get_change_message() == "Cancelled."
-    many = [rows.a_parked().pk for _ in range(3)]
+    many = [BlockedExecutionFactory().pk for _ in range(3)]
     text = select(admin_client, MODEL, "discard", BlockedExecution.objects.all(), index=0).content.decode()
     assert "Cancel 3 jobs?" in text
     select(admin_client, MODEL, "discard", BlockedExecution.objects.all(), post="yes")
@@ -121,7 +136,7 @@ def test_a_parked_job_is_discarded_like_any_other(places: Places, admin_client: 
 def test_select_all_keeps_jobs_parked_after_the_confirmation(places: Places, admin_client: Client) -> None:
     text = select(admin_client, MODEL, "discard", select_across=1, index=0).content.decode()
     seen = text.split('name="seen" value="')[1].split('"')[0]
-    later = rows.a_parked(enqueued_at=rows.now() - timedelta(days=1))
+    later = BlockedExecutionFactory(enqueued_at=rows.now() - timedelta(days=1))
     select(admin_client, MODEL, "discard", select_across=1, post="yes", seen=seen)
     assert BlockedExecution.objects.get() == later
 
@@ -138,7 +153,7 @@ def test_a_job_that_is_parked_is_found_from_the_other_pages(places: Places, admi
 
 
 def test_the_index_counts_parked_jobs_and_links_to_them(places: Places, admin_client: Client) -> None:
-    rows.a_parked("u", waits_for="key", parked_at=rows.now() - timedelta(minutes=7))
+    BlockedExecutionFactory(key="u", waits_for="key", parked_at=rows.now() - timedelta(minutes=7))
     text = " ".join(admin_client.get(reverse("admin:app_list", args=["pgbus"])).content.decode().split())
     assert "<strong>2</strong> parked" in text
     assert "oldest: 7 min" in text
@@ -179,17 +194,17 @@ def test_a_redrive_that_finds_no_slot_says_so_and_stays_on_its_page(admin_client
 def test_many_refusals_are_counted_and_the_first_ones_explained(admin_client: Client) -> None:
     for key in ascii_lowercase[:13]:
         enqueue(unique, key)
-    letters = [rows.a_dead_letter(constraints=rows.constraints(unique=key)) for key in ascii_lowercase[:13]]
+    letters = [DeadLetterFactory(constraints=rows.constraints(unique=key)) for key in ascii_lowercase[:13]]
     said = told(select(admin_client, "deadletter", "redrive", letters, post="yes"))
     assert len(said) == 11
     assert said[-1].startswith("3 more")
 
 
 def test_a_holder_with_an_unresponsive_worker_is_not_shown_as_healthy(admin_client: Client) -> None:
-    rows.a_limit()
-    holder = rows.a_running()
-    rows.a_beating_slot(holder.pk)
-    waits = rows.a_parked()
+    SemaphoreFactory()
+    holder = RunningMessageFactory()
+    LeasedSlotFactory(message_id=holder.pk)
+    waits = BlockedExecutionFactory()
     assert "leased until " in page(admin_client, waits)
     Message.objects.filter(pk=holder.pk).update(leased_until=rows.now() - timedelta(minutes=1))
     for job in (waits, holder):
@@ -203,9 +218,9 @@ def test_the_kind_filter_lists_all_jobs_of_a_rare_or_a_common_kind(
     admin_client: Client, monkeypatch, most: int
 ) -> None:
     monkeypatch.setattr("django_pgbus.reporting.scan.MAX_LINKED_ROWS", most)
-    rows.a_parked("a")
+    BlockedExecutionFactory(key="a")
     waiting = [
-        rows.a_parked(key, waits_for="key", parked_at=rows.now() - timedelta(minutes=ago)).pk
+        BlockedExecutionFactory(key=key, waits_for="key", parked_at=rows.now() - timedelta(minutes=ago)).pk
         for key, ago in (("c", 3), ("b", 2), ("a", 1))
     ]
     assert found(admin_client, MODEL, waits_for="key") == waiting[::-1]
@@ -214,7 +229,7 @@ def test_the_kind_filter_lists_all_jobs_of_a_rare_or_a_common_kind(
 def test_a_search_for_an_event_finds_parked_jobs(admin_client: Client) -> None:
     event = "0192b3f4-aaaa-7000-8000-0123456789ab"
     jobs = [
-        rows.a_parked(event_id=event, topic="orders.paid", parked_at=rows.now() - timedelta(minutes=ago)).pk
+        BlockedExecutionFactory(event_id=event, topic="orders.paid", parked_at=rows.now() - timedelta(minutes=ago)).pk
         for ago in (3, 2, 1)
     ]
     assert found(admin_client, MODEL, q=event) == jobs[::-1]

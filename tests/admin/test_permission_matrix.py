@@ -25,9 +25,10 @@ from django.test import Client, override_settings
 from django.urls import get_resolver, path
 
 from django_pgbus.models import Archived, BlockedExecution, Delayed, Message, Schedule
-from django_pgbus.workflows.models import StoredStep, WorkflowWait
+from django_pgbus.workflows.models import WorkflowWait
 from tests.admin.permissions import DECISIONS, EDITORS, VIEWS
-from tests.admin.rows import a_message, now
+from tests.admin.rows import now
+from tests.factories import ArchivedFactory, MessageFactory, StoredStepFactory, SuperuserFactory, UserFactory
 from tools.scale import pages
 from tools.scale.pages import MONITORS, OURS, Examples, NoExample
 from tools.scale.seed import analyze, seed
@@ -203,7 +204,7 @@ class Person:
         self.user: Any = None
         if who is not Who.ANONYMOUS:
             staff = {"is_staff": who is not Who.CUSTOMER, "is_superuser": who is Who.SUPERUSER}
-            self.user = get_user_model().objects.create(username=who.value, **staff)
+            self.user = UserFactory(username=who.value, **staff)
             self.client.force_login(self.user)
         if who is Who.CUSTOMER:
             self.user.user_permissions.set(Permission.objects.filter(content_type__app_label="pgbus"))
@@ -237,20 +238,18 @@ def seeded(django_db_setup: None, django_db_blocker: Any) -> Iterator[list[Page]
     allowed = override_settings(PGBUS={**getattr(settings, "PGBUS", {}), "ENQUEUEABLE_TASKS": [NOOP]})
     with django_db_blocker.unblock(), transaction.atomic(), allowed:
         seed(ROWS)
-        get_user_model().objects.create_superuser("ann")
+        SuperuserFactory(username="ann")
         for_its_time = BlockedExecution.objects.filter(pk=Examples().parked.pk)
         for_its_time.update(due_at=now() + timedelta(hours=1))  # only such a one can run earlier
         for model in (Delayed, BlockedExecution):  # Only a waiting workflow can be sent a message.
             model.objects.filter(pk=(job := model.objects.earliest("pk")).pk).update(due_at=now() + timedelta(hours=1))
             wait = {"job_id": job.pk, "delivery": job.delivery, "key": "paid"}
             WorkflowWait.objects.update_or_create(wait | {"step": "paid"}, job_id=job.pk)
-            StoredStep.objects.create(
-                **wait, name="paid", kind="receive", number=0, state="waiting", atomic=False, started_at=now()
-            )
-        earlier = a_message().pk  # A job that has restarted has a lower id than its successor.
+            StoredStepFactory(**wait, name="paid", kind="receive", number=0, state="waiting", started_at=now())
+        earlier = MessageFactory().pk  # A job that has restarted has a lower id than its successor.
         Message.objects.filter(pk=earlier).delete()
-        successor = a_message()
-        Archived.objects.create(
+        successor = MessageFactory()
+        ArchivedFactory(
             id=earlier,
             queue=successor.queue,
             priority=0,

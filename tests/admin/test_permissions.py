@@ -46,6 +46,7 @@ from django_pgbus.reporting.errors import error_groups
 from django_pgbus.reporting.search import JobFilter
 from tests.admin.conftest import Login, Places
 from tests.admin.permissions import DECISIONS, EDITORS, VIEWS
+from tests.factories import QueueStateFactory
 from tests.mutations import fails_if, without_code
 
 pytestmark = [
@@ -230,7 +231,7 @@ def test_the_permissions_of_a_page_suffice_to_open_it(places: Places, login: Log
         client = login(*codenames, username=f"member{number}")
         for model, view in views:
             if (model, view) == ("queuestate", "history"):
-                QueueState.objects.create(queue="default")
+                QueueStateFactory(queue="default")
             status = client.get(address(model, view, places), follow=view == "changelist").status_code
             # No workflow waits here and no task may be enqueued. The permission matrix opens those two pages.
             leads_on = (model, view) == ("queuestate", "change") or view in {"send", "enqueue"}
@@ -247,7 +248,7 @@ def test_the_permissions_of_a_page_suffice_to_open_it(places: Places, login: Log
     "method", [one if one in {"get", "post"} else pytest.param(one, marks=pytest.mark.release) for one in METHODS]
 )
 def test_only_a_post_to_an_action_changes_anything(method: str, places: Places, admin_client: Client) -> None:
-    QueueState.objects.create(queue="default")
+    QueueStateFactory(queue="default")
     before = dump()
     for model, view in urls():
         if (model, view) in DECISIONS and method == "post":

@@ -10,7 +10,7 @@ from django.urls import reverse
 from django_pgbus.admin import queues
 from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, Message
-from tests.admin import rows
+from tests.factories import BlockedExecutionFactory, DelayedFactory, MessageFactory
 
 pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 PURGE = "/admin/pgbus/queuestate/default/purge/"
@@ -24,11 +24,11 @@ def submit(client, page, url=PURGE):
 
 
 def test_one_confirmation_purges_logs_and_counts_the_parked_jobs(admin_client, admin_user):
-    rows.a_message(), rows.a_delayed()
+    MessageFactory(), DelayedFactory()
     for _ in range(7):
-        rows.a_parked()
+        BlockedExecutionFactory()
     page = admin_client.get(PURGE)
-    later = rows.a_message()
+    later = MessageFactory()
     assert not Archived.objects.exists()
     told = [str(message) for message in get_messages(submit(admin_client, page).wsgi_request)]
 
@@ -43,7 +43,7 @@ def test_a_large_queue_is_purged_over_several_requests(admin_client, monkeypatch
     monkeypatch.setattr(operations, "JOBS_PER_TRANSACTION", 2)
     monkeypatch.setattr(queues, "TRANSACTIONS_PER_REQUEST", 2)
     for _ in range(5):
-        rows.a_message()
+        MessageFactory()
     page = submit(admin_client, admin_client.get(PURGE))
     assert (page.context["progress"].done, page.context["progress"].total, Message.objects.count()) == (4, 5, 1)
     assert submit(admin_client, page).status_code == 302
@@ -52,7 +52,7 @@ def test_a_large_queue_is_purged_over_several_requests(admin_client, monkeypatch
 
 @pytest.mark.parametrize("name", ["a/b ?#%_é", ".."])
 def test_the_overview_and_the_queues_page_link_to_the_purge(name, admin_client):
-    rows.a_message(queue=name)
+    MessageFactory(queue=name)
     (listed,) = admin_client.get(reverse("admin:pgbus_queuestate_changelist")).context["rows"]
     url = listed["purge_url"]
     assert f'href="{url}"' in admin_client.get("/admin/pgbus/").content.decode()
@@ -62,19 +62,19 @@ def test_the_overview_and_the_queues_page_link_to_the_purge(name, admin_client):
 
 @pytest.mark.parametrize("missing", NEEDED)
 def test_every_permission_is_needed(missing, login):
-    rows.a_message()
+    MessageFactory()
     client = login("view_message", *(name for name in NEEDED if name != missing))
     assert client.post(PURGE, {"post": "yes"}).status_code == 403
     assert "/purge/" not in client.get("/admin/pgbus/").content.decode()
 
 
 def test_the_parked_count_needs_its_view_permission(login):
-    rows.a_message(), rows.a_parked()
+    MessageFactory(), BlockedExecutionFactory()
     assert "1" not in login(*NEEDED).get(PURGE).context["aside"]
 
 
 def test_nothing_is_purged_without_the_time_and_the_typed_number_or_with_a_bad_name(admin_client):
-    rows.a_message()
+    MessageFactory()
     fields = {**dict(admin_client.get(PURGE).context["hidden"]), "post": "yes"}
     assert admin_client.post(PURGE, fields).status_code == 200
     fields |= {"number_shown": 1, "number_typed": 1}

@@ -11,11 +11,20 @@ from django.contrib.admin.utils import quote
 from django.test import Client
 from django.urls import reverse
 
-from django_pgbus.models import Level, QueueState
+from django_pgbus.models import QueueState
 from django_pgbus.queues import stats
 from tests.admin import rows
 from tests.admin.conftest import Login
 from tests.admin.markup import listed_ids
+from tests.factories import (
+    DeadLetterFactory,
+    DelayedFactory,
+    LevelFactory,
+    MessageFactory,
+    QueueStateFactory,
+    RunningMessageFactory,
+    WorkerFactory,
+)
 
 pytestmark = [pytest.mark.django_db]
 PAGE = "admin:pgbus_queuestate_changelist"
@@ -31,21 +40,21 @@ def switch(client: Client, which: str, name: str) -> Any:
 
 
 def test_a_queue_is_listed_if_any_table_names_it(admin_client: Client) -> None:
-    Level.objects.create(queue="used", priority=0, suspect=False)
-    QueueState.objects.create(queue="decided")
-    rows.a_message(queue="line")
-    rows.a_delayed(queue="later")
-    rows.a_dead_letter(queue="dead")
+    LevelFactory(queue="used")
+    QueueStateFactory(queue="decided")
+    MessageFactory(queue="line")
+    DelayedFactory(queue="later")
+    DeadLetterFactory(queue="dead")
     assert list(shown(admin_client)) == ["dead", "decided", "later", "line", "used"]
 
 
 def test_counts_match_the_stats_and_link_to_their_rows(admin_client: Client) -> None:
-    worker = rows.a_worker()
+    worker = WorkerFactory()
     for _ in range(3):
-        rows.a_message()
-    rows.a_running(worker.id)
-    rows.a_delayed()
-    rows.a_dead_letter()
+        MessageFactory()
+    RunningMessageFactory(worker=worker.id)
+    DelayedFactory()
+    DeadLetterFactory()
     (queue,) = stats.queues()
     cells = shown(admin_client)["default"]["cells"]
     numbers = [str(queue.ready), str(queue.running), str(queue.delayed), str(queue.dead)]
@@ -55,12 +64,12 @@ def test_counts_match_the_stats_and_link_to_their_rows(admin_client: Client) -> 
 
 
 def test_each_queue_shows_its_state(admin_client: Client) -> None:
-    rows.a_worker(queues="idle,busy,paused: 10")
+    WorkerFactory(queues="idle,busy,paused: 10")
     for name in ("idle", "empty"):
-        Level.objects.create(queue=name, priority=0, suspect=False)
-    QueueState.objects.create(queue="paused", paused_at=rows.now(), paused_by="anna")
-    rows.a_message(queue="busy")
-    rows.a_message(queue="stuck")
+        LevelFactory(queue=name)
+    QueueStateFactory(queue="paused", paused_at=rows.now(), paused_by="anna")
+    MessageFactory(queue="busy")
+    MessageFactory(queue="stuck")
     assert {name: row["state"] for name, row in shown(admin_client).items()} == {
         "busy": "working",
         "empty": "empty, no worker",
@@ -72,7 +81,7 @@ def test_each_queue_shows_its_state(admin_client: Client) -> None:
 
 @pytest.mark.parametrize("name", ["default", "a/b", "mail.receipts", "100%", "Grüße", "with space", "_5F", "a?b#c"])
 def test_a_queue_of_any_name_is_paused_and_resumed(name: str, admin_client: Client, admin_user: Any) -> None:
-    rows.a_message(queue=name)
+    MessageFactory(queue=name)
     response = switch(admin_client, "pause", name)
     state = QueueState.objects.get(queue=name)
     assert state.paused_at is not None
@@ -88,20 +97,20 @@ def test_a_queue_of_any_name_is_paused_and_resumed(name: str, admin_client: Clie
 
 
 def test_the_admin_log_escapes_an_override_in_a_name(admin_client: Client) -> None:
-    rows.a_message(queue="a\u202eb")
+    MessageFactory(queue="a\u202eb")
     assert "\u202e" not in admin_client.get(reverse("admin:pgbus_queuestate_pause", args=["a\u202eb"])).text
     switch(admin_client, "pause", "a\u202eb")
     assert [(entry.object_id, entry.object_repr) for entry in LogEntry.objects.all()] == [("a\u202eb", r"a\u202eb")]
 
 
 def test_the_admin_log_names_the_user_who_paused(admin_user: Any, login: Login) -> None:
-    rows.a_message()
+    MessageFactory()
     switch(login(is_superuser=True), "pause", "default")
     assert [entry.user.get_username() for entry in LogEntry.objects.all()] == ["anna"]
 
 
 def test_no_queue_is_paused_if_the_log_entry_fails(admin_client: Client) -> None:
-    rows.a_message()
+    MessageFactory()
     refused = mock.patch.object(type(LogEntry.objects), "log_actions", side_effect=RuntimeError("no log"))
     with refused, pytest.raises(RuntimeError, match="no log"):
         switch(admin_client, "pause", "default")
@@ -109,7 +118,7 @@ def test_no_queue_is_paused_if_the_log_entry_fails(admin_client: Client) -> None
 
 
 def test_the_pause_confirmation_counts_the_jobs_in_the_queue(admin_client: Client) -> None:
-    rows.a_message()
+    MessageFactory()
     text = admin_client.get(reverse("admin:pgbus_queuestate_pause", args=["default"])).content.decode()
     assert "Pause queue default?" in text
     assert all(count in text for count in ("1 ready", "0 running", "0 delayed"))
@@ -123,14 +132,14 @@ def test_an_unknown_queue_cannot_be_paused(admin_client: Client) -> None:
 
 
 def test_an_invalid_queue_name_causes_no_server_error(admin_client: Client) -> None:
-    rows.a_message(queue="a;b")
+    MessageFactory(queue="a;b")
     response = switch(admin_client, "pause", "a;b")
     assert "must not contain ';'" in str(next(iter(response.context["messages"])))
     assert not LogEntry.objects.exists()
 
 
 def test_its_history_shows_who_paused_it(admin_client: Client) -> None:
-    rows.a_message()
+    MessageFactory()
     switch(admin_client, "pause", "default")
     path = shown(admin_client)["default"]["history_url"]
     assert "Paused." in admin_client.get(path).content.decode()

@@ -29,6 +29,15 @@ from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
 from tests.admin.markup import outcomes
+from tests.factories import (
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    MessageFactory,
+    SemaphoreFactory,
+    SlotFactory,
+    UniquenessKeyFactory,
+)
 from tests.mutations import fails_if, without_code
 from tests.queueing import claim_one, dead_letter
 from tests.workflows import families
@@ -105,7 +114,7 @@ def test_discard_marks_a_running_job(places: Places, admin_client: Client) -> No
 
 
 def test_a_confirmation_names_the_number_and_the_jobs(places: Places, admin_client: Client) -> None:
-    letters = [places.dead, *(rows.a_dead_letter() for _ in range(24))]
+    letters = [places.dead, *(DeadLetterFactory() for _ in range(24))]
     response = select(admin_client, "deadletter", "redrive", letters, index=0)
     text = response.content.decode()
     assert "Retry 25 jobs?" in text
@@ -118,7 +127,7 @@ def test_a_confirmation_names_the_number_and_the_jobs(places: Places, admin_clie
 
 
 def test_mixed_outcomes_are_reported_separately(places: Places, admin_client: Client) -> None:
-    left = rows.a_message()
+    left = MessageFactory()
     chosen = [places.ready, places.running, left]
     select(admin_client, "message", "discard", chosen, index=0)
     Message.objects.filter(pk=left.pk).delete()
@@ -156,7 +165,7 @@ def test_an_action_on_a_job_that_moved_redirects_to_it(places: Places, admin_cli
 
 
 def test_select_all_respects_the_filter(places: Places, admin_client: Client) -> None:
-    mails = [rows.a_dead_letter(queue="mail") for _ in range(60)]
+    mails = [DeadLetterFactory(queue="mail") for _ in range(60)]
     response = select(admin_client, "deadletter", "discard", query="?queue=mail", select_across=1, index=0)
     text = response.content.decode()
     assert "Cancel 60 jobs?" in text
@@ -169,7 +178,7 @@ def test_select_all_respects_the_filter(places: Places, admin_client: Client) ->
 def test_jobs_that_arrive_after_the_confirmation_are_not_changed(places: Places, admin_client: Client) -> None:
     text = select(admin_client, "deadletter", "redrive", select_across=1, index=0).content.decode()
     seen = text.split('name="seen" value="')[1].split('"')[0]
-    later = rows.a_dead_letter(died_at=rows.now())
+    later = DeadLetterFactory(died_at=rows.now())
     select(admin_client, "deadletter", "redrive", select_across=1, post="yes", seen=seen)
     assert DeadLetter.objects.get() == later
 
@@ -189,13 +198,13 @@ def fields(response: Any) -> dict[str, str]:
 
 def test_a_large_action_continues_over_several_requests(places: Places, admin_client: Client, small: None) -> None:
     for number in range(70):
-        rows.a_dead_letter(died_at=rows.now(), payload=rows.payload(number))
+        DeadLetterFactory(died_at=rows.now(), payload=rows.payload(number))
     path = reverse("admin:pgbus_deadletter_changelist")
     response = select(admin_client, "deadletter", "redrive", select_across=1, index=0)
     text = response.content.decode()
     assert "Retry 71 jobs?" in text
     assert response.context["part"] == "30"
-    later = rows.a_dead_letter(died_at=rows.now() + timedelta(seconds=1))
+    later = DeadLetterFactory(died_at=rows.now() + timedelta(seconds=1))
     said = []
     while not said or "Continue" in text:
         response = admin_client.post(path, fields(response))
@@ -208,7 +217,7 @@ def test_a_large_action_continues_over_several_requests(places: Places, admin_cl
 
 
 def test_a_large_action_logs_all_ids_once_per_transaction(places: Places, admin_client: Client, small: None) -> None:
-    ids = sorted([places.dead.pk, *(rows.a_dead_letter(died_at=rows.now()).pk for _ in range(39))])
+    ids = sorted([places.dead.pk, *(DeadLetterFactory(died_at=rows.now()).pk for _ in range(39))])
     left = ids.pop(20)
     response = select(admin_client, "deadletter", "discard", select_across=1, index=0)
     DeadLetter.objects.filter(pk=left).delete()
@@ -233,10 +242,10 @@ def spread(text: str) -> list[int]:
 
 
 def test_unchanged_jobs_are_counted_and_not_tried_again(places: Places, admin_client: Client, small: None) -> None:
-    rows.a_lock(places.ready.pk, "held")
+    UniquenessKeyFactory(message_id=places.ready.pk, key="held")
     bound = rows.constraints(unique="held")
     for number in range(40):
-        rows.a_dead_letter(died_at=rows.now(), constraints=bound if number % 10 == 0 else None)
+        DeadLetterFactory(died_at=rows.now(), constraints=bound if number % 10 == 0 else None)
     path = reverse("admin:pgbus_deadletter_changelist")
     response = select(admin_client, "deadletter", "redrive", select_across=1, index=0)
     for _ in range(2):
@@ -258,11 +267,11 @@ def test_a_tampered_form_causes_no_server_error(
 
 
 def test_a_count_that_takes_too_long_is_a_lower_bound(admin_client, small, monkeypatch):
-    ids = [rows.a_dead_letter().pk for _ in range(40)]
+    ids = [DeadLetterFactory().pk for _ in range(40)]
     monkeypatch.setattr(selection, "first_matches", lambda filter, seconds: (ids[:5], True))
     response = select(admin_client, "deadletter", "discard", select_across=1, index=0)
     assert response.context["at_least"] == "5"
-    later = rows.a_dead_letter(died_at=rows.now())
+    later = DeadLetterFactory(died_at=rows.now())
     for expected in ((30, False), (40, True)):
         response = admin_client.post(reverse("admin:pgbus_deadletter_changelist"), fields(response))
         assert (response.context["progress"].done, response.context["progress"].over) == expected
@@ -278,10 +287,10 @@ def test_a_ticked_job_that_died_again_after_the_confirmation_is_kept(places, adm
 
 @pytest.mark.parametrize("across", [0, 1])
 def test_cancelling_parked_jobs_of_several_keys_needs_their_number(admin_client, across):
-    parked = [rows.a_parked(key="a"), rows.a_parked(key="a")]
+    parked = [BlockedExecutionFactory(key="a"), BlockedExecutionFactory(key="a")]
     ask = partial(select, admin_client, "blockedexecution", "discard", parked, select_across=across)
     assert not ask().context["type_number"]
-    parked.append(rows.a_parked(key="b"))
+    parked.append(BlockedExecutionFactory(key="b"))
     for page in (ask(), ask(post="yes"), ask(post="yes", number_shown=3, number_typed=2)):
         assert (page.context["type_number"], BlockedExecution.objects.count()) == (3, 3)
     data = {**fields(page), "_selected_action": [job.pk for job in parked], "number_typed": 3}
@@ -326,9 +335,9 @@ def test_run_now_makes_a_delayed_job_ready(places: Places, admin_client: Client)
 
 
 def test_run_now_lets_a_parked_job_compete_for_its_slot(admin_client: Client) -> None:
-    rows.a_limit()
-    rows.a_slot(10**9)
-    later, now = rows.a_parked(due_at=rows.now() + timedelta(hours=1)), rows.a_parked()
+    SemaphoreFactory()
+    SlotFactory(message_id=10**9)
+    later, now = BlockedExecutionFactory(due_at=rows.now() + timedelta(hours=1)), BlockedExecutionFactory()
     response = select(admin_client, "blockedexecution", "run_now", [later, now], post="yes")
     assert outcomes(response) == [("info", 1), ("warning", 1)]
     assert BlockedExecution.objects.get(pk=later.pk).due_at is None
@@ -358,7 +367,7 @@ def test_a_run_that_began_after_the_confirmation_is_not_handed_back(places: Plac
 
 
 def test_a_button_is_shown_only_where_its_action_applies(places: Places, admin_client: Client) -> None:
-    later = rows.a_parked(due_at=rows.now() + timedelta(hours=1))
+    later = BlockedExecutionFactory(due_at=rows.now() + timedelta(hours=1))
     for job, offered in (
         (places.ready, {"discard"}),
         (places.running, {"discard", "force_cancel", "hand_back"}),
@@ -446,7 +455,7 @@ def test_only_its_own_page_redrives_the_child_of_a_cancelled_workflow(admin_clie
 
 @pytest.mark.parametrize("model", ["deadletter", "message"])
 def test_a_text_search_confirmed_on_a_former_list_is_confirmed_again(admin_client, model):
-    make = rows.a_dead_letter if model == "deadletter" else rows.a_message
+    make = DeadLetterFactory if model == "deadletter" else MessageFactory
     job = make(queue="mail")
     make(queue="mail", payload=rows.payload(job.pk))
     query = f"?q={job.pk}&queue=mail"
@@ -460,18 +469,18 @@ def test_a_text_search_confirmed_on_a_former_list_is_confirmed_again(admin_clien
 def test_cancel_all_covers_jobs_that_moved_after_the_confirmation(admin_client, state, cancelled):
     earlier = rows.now() - timedelta(minutes=1)
     errors = [rows.error(failed_at=earlier.isoformat())]
-    looping = rows.a_delayed(enqueued_at=earlier, errors=errors, attempts=1)
-    ready, failing = rows.a_message(enqueued_at=earlier), rows.a_message(enqueued_at=earlier)
-    dead = rows.a_dead_letter(queue="mail", enqueued_at=earlier, errors=errors)
+    looping = DelayedFactory(enqueued_at=earlier, errors=errors, attempts=1)
+    ready, failing = MessageFactory(enqueued_at=earlier), MessageFactory(enqueued_at=earlier)
+    dead = DeadLetterFactory(queue="mail", enqueued_at=earlier, errors=errors)
     query = f"?queue={ready.queue}&state={state}"
     data = fields(select(admin_client, "message", "discard", query=query, select_across=1))
     again = rows.error(failed_at=rows.now().isoformat())
     Delayed.objects.update(errors=[*errors, again], attempts=2)
     Message.objects.filter(pk=failing.pk).delete()
-    rows.a_delayed(id=failing.pk, enqueued_at=earlier, errors=[again], attempts=1)
+    DelayedFactory(id=failing.pk, enqueued_at=earlier, errors=[again], attempts=1)
     Message.objects.update(ready_at=rows.now())
     DeadLetter.objects.update(queue=ready.queue, died_at=rows.now())
-    rows.a_delayed(enqueued_at=rows.now(), errors=[again], attempts=1)
+    DelayedFactory(enqueued_at=rows.now(), errors=[again], attempts=1)
     response = select(admin_client, "message", "discard", query=query, **data)
     assert outcomes(response) == [("success", cancelled)]
     assert set(Archived.objects.values_list("pk", flat=True)) == set([looping.pk, ready.pk, failing.pk][:cancelled])
@@ -479,7 +488,7 @@ def test_cancel_all_covers_jobs_that_moved_after_the_confirmation(admin_client, 
 
 
 def test_cancelling_an_error_group_covers_a_job_that_failed_again(admin_client):
-    job = rows.a_delayed(reason="retry", errors=[rows.error()], attempts=1)
+    job = DelayedFactory(reason="retry", errors=[rows.error()], attempts=1)
     (group,) = error_groups(JobFilter(states=["delayed"])).groups
     path = reverse("admin:pgbus_error_discard", query={"group": group.id})
     data = fields(admin_client.get(path))
@@ -489,7 +498,7 @@ def test_cancelling_an_error_group_covers_a_job_that_failed_again(admin_client):
 
 
 def test_cancel_all_keeps_a_job_that_was_retried_after_the_confirmation(admin_client):
-    dead = rows.a_dead_letter(enqueued_at=rows.now() - timedelta(minutes=1))
+    dead = DeadLetterFactory(enqueued_at=rows.now() - timedelta(minutes=1))
     query = f"?queue={dead.queue}&state=all"
     data = fields(select(admin_client, "message", "discard", query=query, select_across=1))
     decide(admin_client, dead, "redrive")
@@ -499,7 +508,7 @@ def test_cancel_all_keeps_a_job_that_was_retried_after_the_confirmation(admin_cl
 
 @pytest.mark.parametrize("number", [3, 33])
 def test_an_action_reports_confirmed_jobs_that_no_longer_match(admin_client, small, number):
-    jobs = [rows.a_dead_letter() for _ in range(number)]
+    jobs = [DeadLetterFactory() for _ in range(number)]
     page = select(admin_client, "deadletter", "discard", select_across=1)
     jobs[0].delete()
     page = select(admin_client, "deadletter", "discard", **fields(page))
@@ -512,7 +521,7 @@ def test_an_action_reports_confirmed_jobs_that_no_longer_match(admin_client, sma
 
 @pytest.mark.parametrize("name", ["batch", "kind", "reason", "event", "key", "waits_for"])
 def test_the_errors_page_refuses_each_filter_that_only_the_job_list_has(admin_client, name):
-    query = {"task": rows.a_dead_letter().task, name: "99"}
+    query = {"task": DeadLetterFactory().task, name: "99"}
     assert admin_client.get(reverse("admin:pgbus_error_changelist", query=query)).context["problem"]
     path = reverse("admin:pgbus_error_retry", query={**query, "all": "dead"})
     assert admin_client.post(path, {"post": "yes"}).status_code == 400

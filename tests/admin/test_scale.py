@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 from django.contrib import admin
-from django.contrib.auth import get_user_model
 from django.db import transaction
 from django.urls import path
 
+from tests.factories import SuperuserFactory
 from tools.scale import pages
 from tools.scale.measure import MOST_QUERIES, MOST_STEP_QUERIES, MOST_STEPS, Visit, visit_all
 from tools.scale.pages import NoExample, every_page
@@ -49,7 +49,7 @@ def test_every_page_answers_with_the_same_query_count_over_many_rows() -> None:
 @pytest.mark.django_db
 def test_a_page_without_a_measurement_fails_the_check(monkeypatch: pytest.MonkeyPatch, settings: object) -> None:
     seed(FEW)
-    get_user_model().objects.create_superuser("ann")
+    SuperuserFactory(username="ann")
     assert list(every_page())
     page = admin.site._registry[pages.Message]
     urls = [path("fresh/", page.changelist_view, name="pgbus_message_fresh"), *page.get_urls()]

@@ -13,8 +13,16 @@ from django.utils import translation
 
 from django_pgbus import admin as pages
 from django_pgbus.models import DeadLetter, QueueState
-from tests.admin import rows
 from tests.admin.conftest import Login, Places
+from tests.factories import (
+    ArchivedFactory,
+    BatchFactory,
+    BlockedExecutionFactory,
+    LeasedSlotFactory,
+    MessageFactory,
+    UniquenessKeyFactory,
+    WorkerFactory,
+)
 
 pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 
@@ -112,7 +120,7 @@ def test_under_a_script_prefix_every_link_has_it(places: Places, admin_client: C
 
 
 def test_ids_have_no_thousands_separators(places: Places, admin_client: Client) -> None:
-    job = rows.a_message(id=1_234_567)
+    job = MessageFactory(id=1_234_567)
     with override_settings(USE_THOUSAND_SEPARATOR=True), translation.override("de"):
         path = reverse("admin:pgbus_message_changelist")
         text = admin_client.get(path, headers={"accept-language": "de"}).content.decode()
@@ -127,11 +135,11 @@ def test_ids_have_no_thousands_separators(places: Places, admin_client: Client) 
 def test_without_time_zones_pages_show_local_times(admin_client: Client) -> None:
     from datetime import datetime
 
-    rows.a_worker()
-    rows.a_beating_slot(rows.a_message().pk)
-    rows.a_lock(rows.a_parked().pk)
-    job = rows.an_archived(finished_at=datetime.now(), started_at=datetime.now())
-    ended = rows.a_batch(created_at=datetime.now(), finished_at=datetime.now())
+    WorkerFactory()
+    LeasedSlotFactory(message_id=MessageFactory().pk)
+    UniquenessKeyFactory(message_id=BlockedExecutionFactory().pk, key="order-17")
+    job = ArchivedFactory(finished_at=datetime.now(), started_at=datetime.now())
+    ended = BatchFactory(created_at=datetime.now(), finished_at=datetime.now())
     for address in (
         reverse("admin:pgbus_message_changelist"),
         reverse("admin:pgbus_archived_change", args=[job.pk]),
@@ -157,7 +165,7 @@ def index(client: Client) -> str:
 
 
 def test_the_index_shows_waiting_jobs_and_problems(places: Places, admin_client: Client) -> None:
-    rows.a_worker(name="deaf", listening=False)
+    WorkerFactory(name="deaf", listening=False)
     text = index(admin_client)
     for number, label in ((1, "ready"), (1, "running"), (1, "delayed"), (1, "dead letter"), (2, "workers")):
         assert f"<strong>{number}</strong> {label}" in text

@@ -29,18 +29,23 @@ from tests.admin import consumers, rows  # noqa: F401  (the consumers are declar
 from tests.admin.conftest import Login
 from tests.admin.stream_rows import (
     GONE_CONSUMER,
-    a_dead,
-    a_failed,
-    a_group,
-    a_lease,
     a_stream,
-    a_waiting,
     age,
     append,
     skip,
 )
 from tests.admin.test_locks import ask, confirm, logged, told
 from tests.admin.test_markup import EVIL, SHORT, harmless
+from tests.factories import (
+    ConsumerGroupFactory,
+    CursorFactory,
+    DeadEntryFactory,
+    EntryExceptionFactory,
+    FailedEntryFactory,
+    RangeLeaseFactory,
+    StreamLogFactory,
+    WorkerFactory,
+)
 from tests.sessions import exceed_statement_timeout, sessions
 
 pytestmark = [pytest.mark.django_db, pytest.mark.ci]
@@ -51,7 +56,7 @@ SECRET = "tok_live_31337"
 def nothing_declared() -> None:
     """Begin without the streams that `post_migrate` may have made of what is loaded, and with somebody who works."""
     StreamLog.objects.all().delete()
-    rows.a_worker(streams="ledger/totals, ledger/audit, ledger/mail")
+    WorkerFactory(streams="ledger/totals, ledger/audit, ledger/mail")
 
 
 def listed(client: Client, **query: Any) -> Any:
@@ -130,12 +135,12 @@ def test_a_stream_shows_the_size_and_extent_of_its_log() -> None:
 
 def test_the_committed_position_is_computed_live() -> None:
     stream = a_stream(entries=100)
-    group = a_group(stream, claimed=90, committed=10)
+    group = ConsumerGroupFactory(stream=stream, cursor__claimed=90, cursor__committed=10)
     assert (only(stream).committed, only(stream).lag) == (90, 10)
-    a_dead(group, 20)  # keeps nothing
-    a_failed(group, 71)
+    DeadEntryFactory(group=group, position=20)  # keeps nothing
+    FailedEntryFactory(group=group, position=71)
     assert only(stream).committed == 70
-    a_lease(group, 60, 80)
+    RangeLeaseFactory(group=group, low=60, high=80)
     assert only(stream).committed == 60
     RangeLease.objects.update(low=5)  # handed back by hand: what is written down holds
     assert only(stream).committed == 10
@@ -143,20 +148,20 @@ def test_the_committed_position_is_computed_live() -> None:
 
 def test_a_redriven_dead_letter_does_not_block_the_group() -> None:
     stream = a_stream(entries=10)
-    a_dead(a_group(stream, claimed=10), 3, status="ready")
+    DeadEntryFactory(group=ConsumerGroupFactory(stream=stream, cursor__claimed=10), position=3, status="ready")
     assert (only(stream).committed, only(stream).holds) == (10, ())
 
 
 def test_the_position_of_a_routing_group_is_its_mark() -> None:
     stream = a_stream(entries=10)
-    a_failed(a_group(stream, claimed=7, routes=True), 3)
+    FailedEntryFactory(group=ConsumerGroupFactory(stream=stream, cursor__claimed=7, routes=True), position=3)
     assert only(stream).committed == 7
 
 
 def test_lag_is_shown_in_entries_and_in_seconds() -> None:
     stream = a_stream(entries=10)
     age(stream, timedelta(hours=1), up_to=6)
-    a_group(stream, claimed=5)
+    ConsumerGroupFactory(stream=stream, cursor__claimed=5)
     group = only(stream)
     assert group.lag == 5
     assert group.lag_seconds == pytest.approx(3600, abs=60)
@@ -171,13 +176,13 @@ def test_lag_is_shown_in_entries_and_in_seconds() -> None:
 
 def test_capped_counts_are_marked_as_capped(monkeypatch: pytest.MonkeyPatch) -> None:
     stream = a_stream(entries=20)
-    group = a_group(stream, claimed=20)
+    group = ConsumerGroupFactory(stream=stream, cursor__claimed=20)
     monkeypatch.setattr(stats, "MAX_COUNT", 2)
     for nth in range(1, 4):
-        a_failed(group, nth)
-        a_failed(group, 5 + nth, status="running", until=rows.now())
-        a_dead(group, 10 + nth)
-        a_lease(group, 15 + nth, 16 + nth)
+        FailedEntryFactory(group=group, position=nth)
+        FailedEntryFactory(group=group, position=5 + nth, status="running", until=rows.now())
+        DeadEntryFactory(group=group, position=10 + nth)
+        RangeLeaseFactory(group=group, low=15 + nth, high=16 + nth)
     state = only(stream)
     assert state.ready == state.running == state.dead == state.leases == Count(2, more=True)
 
@@ -187,14 +192,19 @@ def test_capped_counts_are_marked_as_capped(monkeypatch: pytest.MonkeyPatch) -> 
 
 def test_a_group_that_is_done_is_caught_up() -> None:
     stream = a_stream(entries=3)
-    a_group(stream, claimed=3)
+    ConsumerGroupFactory(stream=stream, cursor__claimed=3)
     assert (standing(stream).kind, str(standing(stream).state)) == (StatusKind.READY, "caught up")
 
 
 def test_an_open_range_is_shown_with_its_worker() -> None:
-    worker = rows.a_worker(name="shop-7")
+    worker = WorkerFactory(name="shop-7")
     stream = a_stream(entries=10)
-    lease = a_lease(a_group(stream, claimed=8, committed=2), 2, 8, worker.id)
+    lease = RangeLeaseFactory(
+        group=ConsumerGroupFactory(stream=stream, cursor__claimed=8, cursor__committed=2),
+        low=2,
+        high=8,
+        worker=worker.id,
+    )
     assert standing(stream).kind is StatusKind.RUNNING
     assert blocked_by(stream) == [Blocker.ACTIVE_LEASE]
     assert "shop-7" in held(stream)
@@ -209,7 +219,9 @@ def test_an_open_range_is_shown_with_its_worker() -> None:
 
 def test_a_failed_entry_is_shown_with_its_retry_time() -> None:
     stream = a_stream(entries=10)
-    failed = a_failed(a_group(stream, claimed=10, committed=2), 3)
+    failed = FailedEntryFactory(
+        group=ConsumerGroupFactory(stream=stream, cursor__claimed=10, cursor__committed=2), position=3
+    )
     assert str(standing(stream).state) == "blocked by an entry"
     assert blocked_by(stream) == [Blocker.RETRY_SCHEDULED]
     assert "Entry 3" in held(stream)
@@ -222,7 +234,7 @@ def test_a_failed_entry_is_shown_with_its_retry_time() -> None:
     assert blocked_by(stream) == [Blocker.ENTRY_RUNNING]
     assert "Entry 3" in held(stream)
     failed.delete()
-    a_waiting(ConsumerGroup.objects.get(), 4)
+    EntryExceptionFactory(group=ConsumerGroup.objects.get(), position=4, key="order-17")
     assert blocked_by(stream) == [Blocker.ENTRY_WAITING]
     assert "Entry 4" in held(stream)
     assert isinstance(only(stream).holds[0], HeldByEntry)
@@ -232,16 +244,16 @@ def test_the_blocker_with_the_lowest_position_is_shown_first() -> None:
     stream = a_stream(entries=10)
     skip(stream)
     append(stream, 1)
-    group = a_group(stream, claimed=10, committed=2)
-    a_lease(group, 6, 10)
-    a_failed(group, 4)
+    group = ConsumerGroupFactory(stream=stream, cursor__claimed=10, cursor__committed=2)
+    RangeLeaseFactory(group=group, low=6, high=10)
+    FailedEntryFactory(group=group, position=4)
     assert [type(hold) for hold in only(stream).holds] == [HeldByEntry, HeldByLease, HeldByGap]
 
 
 @pytest.mark.django_db(transaction=True)
 def test_a_gap_is_shown_with_the_oldest_transaction() -> None:
     stream = a_stream(entries=2)
-    a_group(stream, claimed=2)
+    ConsumerGroupFactory(stream=stream, cursor__claimed=2)
     with sessions() as other:
         other.sql("SET application_name = 'shop-import'")
         other.open()
@@ -267,7 +279,7 @@ def test_a_final_gap_is_shown_as_passed_by_the_next_claim() -> None:
     stream = a_stream(entries=2)
     skip(stream)
     append(stream, "later")
-    a_group(stream, claimed=2)
+    ConsumerGroupFactory(stream=stream, cursor__claimed=2)
     with connection.cursor() as cursor:
         cursor.execute("UPDATE pgbus_stream_cursors SET pending_xid = '3'")
     (hole,) = only(stream).holds
@@ -281,18 +293,18 @@ def test_a_final_gap_is_shown_as_passed_by_the_next_claim() -> None:
 def test_a_group_that_no_worker_consumes_says_so() -> None:
     Worker.objects.all().delete()
     stream = a_stream(entries=2)
-    group = a_group(stream)
+    group = ConsumerGroupFactory(stream=stream)
     for streams in ("", "ledger/mail", "ledger/totals-by-day", "old-ledger/totals"):
-        rows.a_worker(streams=streams)
-    rows.a_worker(streams="ledger/totals", state="draining")
-    rows.a_worker(streams="ledger/totals", beat_at=rows.now() - timedelta(minutes=5))
+        WorkerFactory(streams=streams)
+    WorkerFactory(streams="ledger/totals", state="draining")
+    WorkerFactory(streams="ledger/totals", beat_at=rows.now() - timedelta(minutes=5))
     assert (standing(stream).kind, str(standing(stream).state)) == (StatusKind.LOST, "no worker")
-    a_lease(group, 0, 1)
+    RangeLeaseFactory(group=group, low=0, high=1)
     assert str(standing(stream).state) == "working"
     RangeLease.objects.all().delete()
     Cursor.objects.update(claimed=2, committed=2)
     assert (standing(stream).kind, str(standing(stream).state)) == (StatusKind.WAITING, "caught up, no worker")
-    rows.a_worker(streams="ledger/mail, ledger/totals")
+    WorkerFactory(streams="ledger/mail, ledger/totals")
     assert str(standing(stream).state) == "caught up"
     Cursor.objects.update(claimed=1, committed=1)
     assert str(standing(stream).state) == "behind"
@@ -301,16 +313,16 @@ def test_a_group_that_no_worker_consumes_says_so() -> None:
 @pytest.mark.parametrize(
     ("changes", "refusal", "why"),
     [
-        ({"fence": 99}, HaltReason.FENCE, "a different rule"),
-        ({"epoch": "7000000000000000000/16384"}, HaltReason.EPOCH, "belongs to a different log"),
-        ({"claimed": 99}, HaltReason.HEAD, "past the stream"),
+        ({"cursor__fence": 99}, HaltReason.FENCE, "a different rule"),
+        ({"cursor__epoch": "7000000000000000000/16384"}, HaltReason.EPOCH, "belongs to a different log"),
+        ({"cursor__claimed": 99}, HaltReason.HEAD, "past the stream"),
     ],
 )
 def test_a_halted_group_shows_the_reason_and_the_remedy(
     changes: dict[str, Any], refusal: HaltReason, why: str, admin_client: Client
 ) -> None:
     stream = a_stream(entries=2)
-    a_group(stream, **changes)
+    ConsumerGroupFactory(stream=stream, **changes)
     assert only(stream).refusal is refusal
     said = text(admin_client, address(stream))
     assert why in said
@@ -321,7 +333,7 @@ def test_a_halted_group_shows_the_reason_and_the_remedy(
 
 def test_a_group_without_a_cursor_and_one_that_is_paused_say_so() -> None:
     stream = a_stream(entries=2)
-    group = a_group(stream)
+    group = ConsumerGroupFactory(stream=stream)
     ConsumerGroup.objects.update(paused_at=rows.now())
     assert str(standing(stream).state) == "paused"
     group.cursor.delete()
@@ -329,10 +341,10 @@ def test_a_group_without_a_cursor_and_one_that_is_paused_say_so() -> None:
 
 
 def test_a_stream_without_its_log_breaks_no_page(admin_client: Client) -> None:
-    stream = StreamLog.objects.create(name="lost", partition_size=10)
-    group = ConsumerGroup.objects.create(stream=stream, name="totals", handler="a.b")
-    Cursor.objects.create(group=group, claimed=5, committed=5, fence=1, epoch="1/2")
-    failed = a_failed(group, 3)
+    stream = StreamLogFactory(name="lost", partition_size=10)
+    group = ConsumerGroupFactory(stream=stream, name="totals", handler="a.b", cursor=None)
+    CursorFactory(group=group, claimed=5, committed=5, fence=1, epoch="1/2")
+    failed = FailedEntryFactory(group=group, position=3)
     assert "log table does not exist" in text(admin_client, reverse("admin:pgbus_streamlog_changelist"))
     assert "halted" in text(admin_client, address(stream))
     path = reverse("admin:pgbus_streamlog_entry", args=[stream.pk, failed.pk])
@@ -347,9 +359,9 @@ def test_a_stream_without_its_log_breaks_no_page(admin_client: Client) -> None:
 def test_a_group_that_prevents_retention_is_named(admin_client: Client) -> None:
     stream = a_stream(entries=45, partition_size=10, retention=timedelta(days=1))
     age(stream, timedelta(days=3), up_to=29)
-    a_group(stream, "audit", claimed=4)
-    a_group(stream, "mail", claimed=15)
-    a_group(stream, "totals", claimed=45)
+    ConsumerGroupFactory(stream=stream, name="audit", cursor__claimed=4)
+    ConsumerGroupFactory(stream=stream, name="mail", cursor__claimed=15)
+    ConsumerGroupFactory(stream=stream, name="totals", cursor__claimed=45)
     state = stats.stream(stream.pk)
     assert state is not None
     pins = stats.pins(state, stats.partitions(state))
@@ -371,7 +383,7 @@ def test_a_group_that_prevents_retention_is_named(admin_client: Client) -> None:
 def test_a_part_of_a_partition_can_be_kept_too(admin_client: Client) -> None:
     stream = a_stream(entries=5, retention=timedelta(days=1))
     age(stream, timedelta(days=3), up_to=3)
-    a_group(stream, claimed=1)
+    ConsumerGroupFactory(stream=stream, cursor__claimed=1)
     (pin,) = shown(admin_client, stream)["retention"]["pins"]
     assert (pin["group"], pin["partitions"], pin["entries"]) == ("totals", "0", "")
     assert [pin["partitions"] for pin in shown(admin_client, stream)["retention"]["pins"]] == ["0"]
@@ -382,8 +394,8 @@ def test_a_part_of_a_partition_can_be_kept_too(admin_client: Client) -> None:
 
 def test_the_list_shows_the_worst_status_of_each_stream(admin_client: Client) -> None:
     ledger = a_stream(entries=10)
-    a_dead(a_group(ledger, "audit", claimed=3), 2)
-    a_group(ledger, "totals", claimed=10)
+    DeadEntryFactory(group=ConsumerGroupFactory(stream=ledger, name="audit", cursor__claimed=3), position=2)
+    ConsumerGroupFactory(stream=ledger, name="totals", cursor__claimed=10)
     a_stream("orders")
     first, second = listed(admin_client)["rows"]
     assert (first["name"], first["head"], first["groups"], first["lag"], first["lag_of"], first["dead"]) == (
@@ -407,9 +419,11 @@ def test_the_index_warns_of_groups_that_need_attention(admin_client: Client, log
     index = reverse("admin:app_list", args=["pgbus"])
     assert "consumer group" not in text(admin_client, index).lower()
     stream = a_stream(entries=10)
-    a_dead(a_group(stream, "audit", claimed=10, paused_at=rows.now()), 3)
-    a_group(stream, "mail", claimed=11)
-    a_group(stream, "totals", claimed=10)
+    DeadEntryFactory(
+        group=ConsumerGroupFactory(stream=stream, name="audit", cursor__claimed=10, paused_at=rows.now()), position=3
+    )
+    ConsumerGroupFactory(stream=stream, name="mail", cursor__claimed=11)
+    ConsumerGroupFactory(stream=stream, name="totals", cursor__claimed=10)
     said = text(admin_client, index)
     warned = {one["code"]: one["text"] for one in admin_client.get(index).context["warnings"]}
     assert "ledger/mail" in warned["halted_groups"]
@@ -425,20 +439,24 @@ def test_the_stream_list_is_limited(admin_client: Client, monkeypatch: pytest.Mo
     monkeypatch.setattr(stats, "OVERVIEW_GROUPS_PER_STREAM", 1)
     for name in ("a", "b", "c"):
         stream = a_stream(name)
-        a_group(stream, "one")
-        a_group(stream, "two")
+        ConsumerGroupFactory(stream=stream, name="one")
+        ConsumerGroupFactory(stream=stream, name="two")
     context = listed(admin_client)
     assert [(row["name"], row["groups"]) for row in context["rows"]] == [("a", "1+"), ("b", "1+")]
     assert context["most"] == "2"
 
 
 def test_the_page_shows_groups_failures_and_leases(admin_client: Client) -> None:
-    worker = rows.a_worker(name="shop-7")
+    worker = WorkerFactory(name="shop-7")
     stream = a_stream(entries=30)
-    group = a_group(stream, claimed=30, committed=2)
-    other = a_group(stream, "audit", claimed=20, handler=GONE_CONSUMER, keyed=True)
-    failed, dead, waits = a_failed(group, 4), a_dead(group, 3), a_waiting(other, 19)
-    a_lease(group, 20, 30, worker.id, reclaims=2)
+    group = ConsumerGroupFactory(stream=stream, cursor__claimed=30, cursor__committed=2)
+    other = ConsumerGroupFactory(stream=stream, name="audit", cursor__claimed=20, handler=GONE_CONSUMER, keyed=True)
+    failed, dead, waits = (
+        FailedEntryFactory(group=group, position=4),
+        DeadEntryFactory(group=group, position=3),
+        EntryExceptionFactory(group=other, position=19, key="order-17"),
+    )
+    RangeLeaseFactory(group=group, low=20, high=30, worker=worker.id, reclaims=2)
     context = shown(admin_client, stream)
     audit, totals = context["groups"]["rows"]
     assert (totals["name"], totals["importable"], totals["failed"], totals["dead"]) == ("totals", True, "1", "1")
@@ -467,7 +485,7 @@ def test_a_missing_stream_shows_a_message(id: str, admin_client: Client) -> None
 
 
 def test_an_entry_of_another_stream_is_not_shown(admin_client: Client) -> None:
-    failed = a_failed(a_group(a_stream(entries=2), claimed=2), 1)
+    failed = FailedEntryFactory(group=ConsumerGroupFactory(stream=a_stream(entries=2), cursor__claimed=2), position=1)
     other = a_stream("orders")
     assert admin_client.get(reverse("admin:pgbus_streamlog_entry", args=[other.pk, failed.pk])).status_code == 302
     response = admin_client.get(decision("discard", other, entry=failed.pk), follow=True)
@@ -495,19 +513,22 @@ def entry_page(client: Client, failed: EntryException) -> str:
 
 def test_an_entry_is_shown_from_the_log_or_from_the_dead_letter(admin_client: Client) -> None:
     stream = a_stream(entries=2)
-    group = a_group(stream, claimed=2)
-    assert '"n": 2' in entry_page(admin_client, a_failed(group, 2))
-    said = entry_page(admin_client, a_dead(group, 1))
+    group = ConsumerGroupFactory(stream=stream, cursor__claimed=2)
+    assert '"n": 2' in entry_page(admin_client, FailedEntryFactory(group=group, position=2))
+    said = entry_page(admin_client, DeadEntryFactory(group=group, position=1))
     assert '"order_id": 1043' in said
     assert "shop.rows.BrokenRow: line 1043" in said
-    assert "no longer in" in entry_page(admin_client, a_failed(group, 77))
+    assert "no longer in" in entry_page(admin_client, FailedEntryFactory(group=group, position=77))
 
 
 def test_sensitive_keys_are_masked_and_scrubbed(admin_client: Client) -> None:
     stream = a_stream(entries=2)
-    group = a_group(stream, "mail", claimed=2, handler="tests.admin.consumers.mail")
+    group = ConsumerGroupFactory(stream=stream, name="mail", cursor__claimed=2, handler="tests.admin.consumers.mail")
     body = {"order_id": 1043, "token": SECRET, "lines": [{"token": [SECRET], "sku": "LP-17"}]}
-    said = entry_page(admin_client, a_dead(group, 1, body, traceback=f"ValueError: bad token {SECRET!r}"))
+    said = entry_page(
+        admin_client,
+        DeadEntryFactory(group=group, position=1, body=body, traceback=f"ValueError: bad token {SECRET!r}"),
+    )
     for part in ('"order_id": 1043', '"sku": "LP-17"', MASK):
         assert part in said
     assert SECRET not in said
@@ -516,8 +537,10 @@ def test_sensitive_keys_are_masked_and_scrubbed(admin_client: Client) -> None:
 @pytest.mark.parametrize("path", [GONE_CONSUMER, "", "nowhere", "tests.admin.exits.on_import"])
 def test_for_an_unknown_consumer_the_payload_and_traceback_are_hidden(path: str, admin_client: Client) -> None:
     stream = a_stream(entries=2)
-    group = a_group(stream, "old", claimed=2, handler=path)
-    said = entry_page(admin_client, a_dead(group, 1, {"token": SECRET, "cents": 1999}, traceback=SECRET))
+    group = ConsumerGroupFactory(stream=stream, name="old", cursor__claimed=2, handler=path)
+    said = entry_page(
+        admin_client, DeadEntryFactory(group=group, position=1, body={"token": SECRET, "cents": 1999}, traceback=SECRET)
+    )
     assert SECRET not in said
     assert "1999" not in said
     assert "cents" not in said
@@ -530,7 +553,7 @@ def test_for_an_unknown_consumer_the_payload_and_traceback_are_hidden(path: str,
 
 def test_a_group_is_paused_and_resumed(admin_client: Client) -> None:
     stream = a_stream(entries=2)
-    a_group(stream)
+    ConsumerGroupFactory(stream=stream)
     assert "Pause group totals" in text(admin_client, decision("pause", stream, group="totals"))
     response = confirm(admin_client, decision("pause", stream, group="totals"))
     assert told(response) == ["Group totals was paused."]
@@ -549,7 +572,9 @@ def test_a_group_is_paused_and_resumed(admin_client: Client) -> None:
 
 def test_a_group_that_backs_off_shows_its_reason_and_can_be_resumed(admin_client: Client) -> None:
     stream = a_stream(entries=2)
-    a_group(stream, backoff_since=rows.now(), backoff_until=rows.now() + timedelta(hours=1), backoff_reason="<b>down")
+    ConsumerGroupFactory(
+        stream=stream, backoff_since=rows.now(), backoff_until=rows.now() + timedelta(hours=1), backoff_reason="<b>down"
+    )
     page = admin_client.get(address(stream))
     (row,) = page.context["groups"]["rows"]
     assert str(row["standing"].state) == "backing off"
@@ -564,7 +589,7 @@ def test_a_group_deleted_during_an_action_shows_a_message(
     name: str, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     stream = a_stream()
-    a_group(stream)
+    ConsumerGroupFactory(stream=stream)
     change = getattr(groups, name)
 
     def too_late(*args: Any, **kwargs: Any) -> Any:
@@ -580,9 +605,9 @@ def test_a_rewind_asks_for_the_position_and_then_shows_the_count(admin_client: C
     stream = a_stream(entries=30)
     skip(stream, 10)
     append(stream, *range(10))
-    group = a_group(stream, claimed=50)
-    a_failed(group, 40), a_dead(group, 50)
-    a_lease(group, 45, 50)
+    group = ConsumerGroupFactory(stream=stream, cursor__claimed=50)
+    FailedEntryFactory(group=group, position=40), DeadEntryFactory(group=group, position=50)
+    RangeLeaseFactory(group=group, low=45, high=50)
     asked = ask(admin_client, decision("rewind", stream, group="totals"))
     assert not asked.context["hidden"]
     assert ask(admin_client, decision("rewind", stream, group="totals")).context["claimed"] == "50"
@@ -605,12 +630,12 @@ def an_old_relay() -> StreamLog:
     stream = a_stream(entries=9)
     with connection.cursor() as cursor:
         cursor.execute(f"UPDATE pgbus_stream_{stream.pk} SET appended_at = now() - interval '31 d' WHERE position <= 4")
-    a_group(stream, "relay", claimed=9, handler=f"shop.streams.{groups.RELAY_HANDLER}")
+    ConsumerGroupFactory(stream=stream, name="relay", cursor__claimed=9, handler=f"shop.streams.{groups.RELAY_HANDLER}")
     return stream
 
 
 def test_only_force_rewinds_a_relay_past_the_ids_that_receivers_keep() -> None:
-    a_group(an_old_relay(), claimed=9)
+    ConsumerGroupFactory(stream=an_old_relay(), cursor__claimed=9)
     assert groups.earliest_safe_rewind(groups.find("ledger", "relay"), 0, 9) == 4
     with pytest.raises(ValueError, match="force"):
         groups.rewind("ledger", "relay", 3)
@@ -633,7 +658,7 @@ def test_a_rewind_to_the_beginning_warns_of_dropped_entries(admin_client: Client
     stream = a_stream(entries=30)
     with connection.cursor() as cursor:
         cursor.execute(f"DELETE FROM pgbus_stream_{stream.pk} WHERE position <= 12")
-    a_group(stream, claimed=30)
+    ConsumerGroupFactory(stream=stream, cursor__claimed=30)
     path = decision("rewind", stream, group="totals", to="beginning")
     asked = ask(admin_client, path)
     assert "Handle 18 entries" in asked.context["title"]
@@ -646,7 +671,7 @@ def test_a_rewind_beyond_the_count_limit_shows_an_estimate(admin_client: Client)
     stream = a_stream(entries=1)
     with connection.cursor() as cursor:
         cursor.execute(f"INSERT INTO pgbus_stream_{stream.pk} (payload) SELECT '1' FROM generate_series(1, 12344)")
-    a_group(stream, claimed=12_345)
+    ConsumerGroupFactory(stream=stream, cursor__claimed=12_345)
     path = decision("rewind", stream, group="totals", to="beginning")
     assert "Handle about 12,300 entries" in ask(admin_client, path).context["title"]
     path = decision("rewind", stream, group="totals", to="position", position=2345)
@@ -656,7 +681,7 @@ def test_a_rewind_beyond_the_count_limit_shows_an_estimate(admin_client: Client)
 @pytest.mark.parametrize("position", ["", "-1", "7", "8", "1.5", "x", "\N{FULLWIDTH DIGIT ONE}", "1" * 40])
 def test_an_invalid_position_is_refused(position: str, admin_client: Client) -> None:
     stream = a_stream(entries=9)
-    a_group(stream, claimed=7)
+    ConsumerGroupFactory(stream=stream, cursor__claimed=7)
     path = decision("rewind", stream, group="totals", to="position", position=position)
     assert "from 0 to 6" in ask(admin_client, path).context["error"]
     for data in ({"post": "yes"}, {"post": "yes", "after": "3"}, {"post": "yes", "after": "x"}):
@@ -667,7 +692,7 @@ def test_an_invalid_position_is_refused(position: str, admin_client: Client) -> 
 
 def test_a_rewind_overtaken_by_another_changes_nothing(admin_client: Client) -> None:
     stream = a_stream(entries=9)
-    a_group(stream, claimed=7)
+    ConsumerGroupFactory(stream=stream, cursor__claimed=7)
     path = decision("rewind", stream, group="totals", to="position", position=5)
     groups.rewind("ledger", "totals", 2)
     response = admin_client.post(path, {"post": "yes", "after": "5"}, follow=True)
@@ -677,14 +702,14 @@ def test_a_rewind_overtaken_by_another_changes_nothing(admin_client: Client) -> 
 
 def test_a_group_that_has_claimed_nothing_cannot_be_rewound(admin_client: Client) -> None:
     stream = a_stream(entries=9)
-    a_group(stream)
+    ConsumerGroupFactory(stream=stream)
     assert "cannot be rewound" in text(admin_client, decision("rewind", stream, group="totals"))
     assert "cannot be rewound" in text(admin_client, decision("rewind", stream, group="totals", to="beginning"))
 
 
 def test_an_action_allows_or_forbids_dropping_unhandled_entries(admin_client: Client) -> None:
     stream = a_stream(entries=9, retention=timedelta(days=1))
-    a_group(stream, claimed=7)
+    ConsumerGroupFactory(stream=stream, cursor__claimed=7)
     asked = ask(admin_client, decision("override", stream))
     assert "totals (2 entries)" in asked.context["stands"]
     response = confirm(admin_client, decision("override", stream))
@@ -699,8 +724,12 @@ def test_an_action_allows_or_forbids_dropping_unhandled_entries(admin_client: Cl
 
 def test_chosen_entries_are_redriven(admin_client: Client) -> None:
     stream = a_stream(entries=9)
-    group = a_group(stream, claimed=9)
-    dead, other, failed = a_dead(group, 3), a_dead(group, 4), a_failed(group, 5)
+    group = ConsumerGroupFactory(stream=stream, cursor__claimed=9)
+    dead, other, failed = (
+        DeadEntryFactory(group=group, position=3),
+        DeadEntryFactory(group=group, position=4),
+        FailedEntryFactory(group=group, position=5),
+    )
     path = f"{reverse('admin:pgbus_streamlog_redrive')}?stream={stream.pk}&entry={dead.pk}&entry={failed.pk}&entry=x"
     asked = ask(admin_client, path)
     assert asked.context["title"] == "Retry 1 dead letter?", "only the dead can be"
@@ -720,9 +749,9 @@ def test_chosen_entries_are_redriven(admin_client: Client) -> None:
 
 def test_chosen_entries_are_discarded_but_not_one_that_runs(admin_client: Client) -> None:
     stream = a_stream(entries=9)
-    group = a_group(stream, claimed=9)
-    gone = [a_dead(group, 3), a_failed(group, 4)]
-    running = a_failed(group, 5, status="running", until=rows.now() + timedelta(seconds=30))
+    group = ConsumerGroupFactory(stream=stream, cursor__claimed=9)
+    gone = [DeadEntryFactory(group=group, position=3), FailedEntryFactory(group=group, position=4)]
+    running = FailedEntryFactory(group=group, position=5, status="running", until=rows.now() + timedelta(seconds=30))
     path = f"{reverse('admin:pgbus_streamlog_discard')}?stream={stream.pk}"
     path += "".join(f"&entry={failed.pk}" for failed in (*gone, running))
     assert ask(admin_client, path).context["title"] == "Discard 2 failed entries?"
@@ -740,13 +769,18 @@ def test_an_action_on_all_dead_letters_of_a_group_runs_in_batches(
 ) -> None:
     monkeypatch.setattr(entry_actions, "JOBS_PER_TRANSACTION", 2)
     stream = a_stream(entries=9)
-    group, other = a_group(stream, claimed=9), a_group(stream, "audit", claimed=9)
+    group, other = (
+        ConsumerGroupFactory(stream=stream, cursor__claimed=9),
+        ConsumerGroupFactory(stream=stream, name="audit", cursor__claimed=9),
+    )
     for nth in range(1, 4):
-        a_dead(group, nth)
-    spared = a_dead(other, 1)
+        DeadEntryFactory(group=group, position=nth)
+    spared = DeadEntryFactory(group=other, position=1)
     path = decision(name, stream, group="totals")
     asked = ask(admin_client, path)
-    later = a_dead(group, 8, failed_at=rows.now() + timedelta(minutes=1))  # it died after the person looked
+    later = DeadEntryFactory(
+        group=group, position=8, failed_at=rows.now() + timedelta(minutes=1)
+    )  # it died after the person looked
     response = admin_client.post(path, {**dict(asked.context["hidden"]), "post": "yes"}, follow=True)
     assert told(response)[0].startswith("3 ")
     assert set(EntryException.objects.filter(status="dead").values_list("pk", flat=True)) == {spared.pk, later.pk}
@@ -757,8 +791,8 @@ def test_an_action_on_all_dead_letters_of_a_group_runs_in_batches(
 
 def test_the_page_offers_only_the_actions_that_the_user_may_take(login: Login) -> None:
     stream = a_stream(entries=9, retention=timedelta(days=1))
-    group = a_group(stream, claimed=9)
-    dead = a_dead(group, 3)
+    group = ConsumerGroupFactory(stream=stream, cursor__claimed=9)
+    dead = DeadEntryFactory(group=group, position=3)
     pages = [address(stream), reverse("admin:pgbus_streamlog_entry", args=[stream.pk, dead.pk])]
     names = {
         "pause_group": {"pause"},
@@ -779,16 +813,22 @@ def test_the_page_offers_only_the_actions_that_the_user_may_take(login: Login) -
 
 
 def test_untrusted_text_is_escaped(admin_client: Client) -> None:
-    rows.a_worker(name=EVIL)
+    WorkerFactory(name=EVIL)
     stream = a_stream(entries=9, retention=timedelta(seconds=1))
     age(stream, timedelta(days=1))
     worker = uuid.uuid4()
-    rows.a_worker(id=worker, name=EVIL)
-    group = a_group(stream, EVIL[:100], claimed=8, handler=EVIL)
-    other = a_group(stream, SHORT, claimed=8, handler=f"tests.admin.{SHORT}", fence=9)
-    a_lease(group, 6, 8, worker)
+    WorkerFactory(id=worker, name=EVIL)
+    group = ConsumerGroupFactory(stream=stream, name=EVIL[:100], cursor__claimed=8, handler=EVIL)
+    other = ConsumerGroupFactory(
+        stream=stream, name=SHORT, cursor__claimed=8, handler=f"tests.admin.{SHORT}", cursor__fence=9
+    )
+    RangeLeaseFactory(group=group, low=6, high=8, worker=worker)
     changes = {"key": EVIL, "exception": EVIL, "traceback": f"Traceback\n{EVIL}"}
-    made = [a_dead(group, 2, {SHORT: EVIL}, **changes), a_failed(other, 3, **changes), a_waiting(group, 4, EVIL)]
+    made = [
+        DeadEntryFactory(group=group, position=2, body={SHORT: EVIL}, **changes),
+        FailedEntryFactory(group=other, position=3, **changes),
+        EntryExceptionFactory(group=group, position=4, key=EVIL),
+    ]
     StreamLog.objects.update(name=EVIL[:100])
     listing = reverse("admin:pgbus_streamlog_changelist")
     for path in (listing, f"{listing}?q=script", address(stream), address(stream, group=group.name)):
@@ -817,7 +857,7 @@ def test_untrusted_text_is_escaped(admin_client: Client) -> None:
 @pytest.mark.release
 def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client) -> None:
     stream = a_stream(entries=10, partition_size=1000, retention=timedelta(days=1))
-    group = a_group(stream, claimed=5)
+    group = ConsumerGroupFactory(stream=stream, cursor__claimed=5)
     asked = []
     for number in (10, 20_000):
         with connection.cursor() as cursor:
@@ -870,7 +910,7 @@ def test_the_query_count_of_the_list_does_not_grow_with_the_streams() -> None:
     asked = []
     for number in (1, 4):
         for nth in range(number):
-            a_group(a_stream(f"s{number}-{nth}", entries=2))
+            ConsumerGroupFactory(stream=a_stream(f"s{number}-{nth}", entries=2))
         with CaptureQueriesContext(connection) as queries:
             found = stats.overview()
         asked.append((len(found), len(queries)))

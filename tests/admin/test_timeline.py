@@ -13,9 +13,10 @@ from django_pgbus.admin.timeline.steps import MAX_CHILDREN
 from django_pgbus.reporting.job import PAGE_SIZE, STEP_GROUPS
 from django_pgbus.workflows.models import StoredStep
 from tests.admin import rows
-from tests.admin.histories import a_clock, a_fulfilled_order, a_long_workflow, a_step
+from tests.admin.histories import a_clock, a_fulfilled_order, a_long_workflow
 from tests.admin.markup import ESCAPED, EVIL, harmless, listed_ids
 from tests.admin.workflow_jobs import CARD, fulfil
+from tests.factories import ArchivedFactory, BatchFactory, DeadLetterFactory, DelayedFactory, StoredStepFactory
 
 pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 
@@ -50,7 +51,7 @@ def test_waits_attempts_steps_and_children_share_one_axis(admin_client, settings
 
 
 def test_a_distant_due_time_does_not_shrink_the_past(admin_client):
-    job = rows.a_delayed(enqueued_at=a_clock()(0), due_at=rows.now() + timedelta(days=30))
+    job = DelayedFactory(enqueued_at=a_clock()(0), due_at=rows.now() + timedelta(days=30))
     shown = timeline(admin_client, job)
     assert (bars(shown), shown["rows"][-1]["ahead"]) == ([(0, 100, True)], True)
 
@@ -58,7 +59,7 @@ def test_a_distant_due_time_does_not_shrink_the_past(admin_client):
 def test_a_last_failure_is_drawn_once_and_forgotten_attempts_are_no_wait(admin_client):
     at = a_clock()
     error = rows.error(attempt=12, started_at=at(80).isoformat(), failed_at=at(100).isoformat())
-    job = rows.a_dead_letter(enqueued_at=at(0), started_at=at(80), died_at=at(100), errors=[error])
+    job = DeadLetterFactory(enqueued_at=at(0), started_at=at(80), died_at=at(100), errors=[error])
     assert bars(timeline(admin_client, job)) == [(80, 20, False)]
 
 
@@ -82,14 +83,22 @@ def test_a_group_shows_a_failure_and_masks_and_escapes_its_longest_step(admin_cl
 
 
 def test_more_gathers_and_children_take_no_more_queries(admin_client):
-    job, at, counts = rows.an_archived(), a_clock(), []
+    job, at, counts = ArchivedFactory(), a_clock(), []
     timeline(admin_client, job)  # fills Django's caches
     for number in (1, 2):
-        batch = rows.a_batch(13, 12, 1)
+        batch = BatchFactory(total=13, succeeded=12, failed=1)
         for _ in range(12):
-            rows.an_archived(batch_id=batch.pk)
-        dead = rows.a_dead_letter(batch_id=batch.pk)
-        a_step(job, number, str(number), at(0), at(1), kind="gather", batch_id=batch.pk).save()
+            ArchivedFactory(batch_id=batch.pk)
+        dead = DeadLetterFactory(batch_id=batch.pk)
+        StoredStepFactory.build(
+            job_id=job.pk,
+            number=number,
+            name=str(number),
+            started_at=at(0),
+            finished_at=at(1),
+            kind="gather",
+            batch_id=batch.pk,
+        ).save()
         with CaptureQueriesContext(connection) as queries:
             children = [row["url"] for row in timeline(admin_client, job)["rows"] if row["depth"] and row["anchor"]]
         counts.append(len(queries))

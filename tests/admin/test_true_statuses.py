@@ -12,13 +12,14 @@ from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job import read_job
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
+from tests.factories import MessageFactory, RunningMessageFactory, WorkerFactory
 
 pytestmark = [pytest.mark.django_db, pytest.mark.ci]
 WORKERS = "admin:pgbus_worker_changelist"
 
 
 def a_dead_worker():
-    return rows.a_worker(name="gone", beat_at=rows.now() - timedelta(minutes=2))
+    return WorkerFactory(name="gone", beat_at=rows.now() - timedelta(minutes=2))
 
 
 def page_of(job):
@@ -33,23 +34,23 @@ def reason_of(client, job):
 
 
 def test_no_rerun_is_promised_if_no_worker_serves_the_queue(admin_client):
-    rows.a_running(a_dead_worker().id, queue="mail")
-    rows.a_worker(name="here", queues="default: 1")
+    RunningMessageFactory(worker=a_dead_worker().id, queue="mail")
+    WorkerFactory(name="here", queues="default: 1")
     gone, _ = admin_client.get(reverse(WORKERS)).context["rows"]
     assert gone["detail"].endswith(": mail")
 
 
 def test_no_rerun_is_promised_in_a_paused_queue(admin_client):
-    job = rows.a_running(a_dead_worker().id, leased_until=rows.now() - timedelta(seconds=1))
-    rows.a_worker(name="here")
+    job = RunningMessageFactory(worker=a_dead_worker().id, leased_until=rows.now() - timedelta(seconds=1))
+    WorkerFactory(name="here")
     lifecycle.pause_queue("default")
     assert reason_of(admin_client, job) != job_status.LEASE_EXPIRED % {"worker": "gone"}
     assert admin_client.get(reverse(WORKERS)).context["rows"][0]["detail"].endswith(": default")
 
 
 def test_the_job_of_a_dead_worker_is_not_running_even_before_its_lease_expires(admin_client):
-    job = rows.a_running(a_dead_worker().id)
-    rows.a_worker(name="here")
+    job = RunningMessageFactory(worker=a_dead_worker().id)
+    WorkerFactory(name="here")
     assert reason_of(admin_client, job) == job_status.HEARTBEAT_MISSED % {"worker": "gone"}
 
 
@@ -62,7 +63,7 @@ def test_a_dead_worker_is_not_shown_as_running_jobs(admin_client):
 
 
 def test_a_dead_worker_is_not_said_to_have_been_asked_to_stop(admin_client):
-    job = rows.a_running(a_dead_worker().id)
+    job = RunningMessageFactory(worker=a_dead_worker().id)
     response = admin_client.post(reverse("admin:pgbus_message_discard", args=[job.pk]), {"post": "yes"})
     (message,) = get_messages(response.wsgi_request)
     assert "unresponsive" in str(message)
@@ -70,9 +71,12 @@ def test_a_dead_worker_is_not_said_to_have_been_asked_to_stop(admin_client):
 
 
 def test_a_worker_lists_its_longest_running_jobs(admin_client):
-    worker, other = rows.a_worker(name="a"), rows.a_worker(name="b")
-    jobs = [rows.a_running(worker.id, claimed_at=rows.now() - timedelta(minutes=number)) for number in range(12)]
-    rows.a_message(worker=other.id)
+    worker, other = WorkerFactory(name="a"), WorkerFactory(name="b")
+    jobs = [
+        RunningMessageFactory(worker=worker.id, claimed_at=rows.now() - timedelta(minutes=number))
+        for number in range(12)
+    ]
+    MessageFactory(worker=other.id)
     response = admin_client.get(reverse(WORKERS))
     busy, idle = response.context["rows"]
 
@@ -85,8 +89,8 @@ def test_a_worker_lists_its_longest_running_jobs(admin_client):
 
 
 def test_a_job_and_its_attempts_link_to_registered_workers(admin_client):
-    now, before = rows.a_worker(), rows.a_worker(name=rows.MARKUP)
-    job = rows.a_running(now.id, errors=[rows.error(), rows.error(worker=str(before.id))])
+    now, before = WorkerFactory(), WorkerFactory(name=rows.MARKUP)
+    job = RunningMessageFactory(worker=now.id, errors=[rows.error(), rows.error(worker=str(before.id))])
     text = admin_client.get(page_of(job)).content.decode()
     assert text.count("#worker-") == 2
     assert all(f'href="{reverse(WORKERS)}#worker-{worker.id}"' in text for worker in (now, before))
@@ -94,6 +98,6 @@ def test_a_job_and_its_attempts_link_to_registered_workers(admin_client):
 
 
 def test_links_between_jobs_and_workers_need_the_view_permission(login):
-    job = rows.a_running(rows.a_worker().id)
+    job = RunningMessageFactory(worker=WorkerFactory().id)
     assert "#worker-" not in login("view_message").get(page_of(job)).content.decode()
     assert "import_order" not in login("view_worker", username="ben").get(reverse(WORKERS)).content.decode()

@@ -21,7 +21,7 @@ from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import doctor, stats
 from django_pgbus.workflows.models import StoredStep, WorkflowMessage
 from tests.admin.markup import ESCAPED, harmless
-from tests.admin.rows import a_delayed, now
+from tests.admin.rows import now
 from tests.admin.test_everything_is_escaped import EVIL
 from tests.admin.workflow_jobs import (
     CARD,
@@ -37,6 +37,7 @@ from tests.admin.workflow_jobs import (
     races,
 )
 from tests.cli.terminal import document, pgbus
+from tests.factories import DelayedFactory
 from tests.observability.reading import Scraped
 from tests.queueing import make_due
 from tests.workflows.scripted import running, scripted
@@ -83,7 +84,7 @@ def test_every_view_says_what_a_workflow_waits_for(admin_client, mcp):
         started(naps_with_a_limit): "sleeping",
         started(fulfil, 1, CARD): "waiting for a message",
         started(gathers): "waiting for children",
-        a_delayed(reason="snoozed", due_at=now() + timedelta(hours=1)).id: "snoozed",
+        DelayedFactory(reason="snoozed", due_at=now() + timedelta(hours=1)).id: "snoozed",
     }
     rows = admin_client.get(reverse("admin:pgbus_message_changelist")).context["rows"]
     for found in (

@@ -32,19 +32,9 @@ from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.rate.policy import Rate
 from django_pgbus.limits.uniqueness.keys import mark_stopping
 from django_pgbus.models import (
-    ConsumerGroup,
-    Cursor,
-    EntryException,
-    EventCount,
     Message,
-    ProcessedEvent,
-    RateLimit,
-    ReceivedMessage,
-    Semaphore,
     Slot,
-    StoredStep,
     StreamLog,
-    UniquenessKey,
 )
 from django_pgbus.postgres import LOCK_ORDER
 from django_pgbus.queues import sql
@@ -58,6 +48,19 @@ from tests.architecture.statements import LockGuard, LockOrderBroken
 from tests.docs.pages import generator
 from tests.events.examples import a_handler
 from tests.events.sample_handlers import claim_events, publish_once
+from tests.factories import (
+    ConsumerGroupFactory,
+    CursorFactory,
+    EntryExceptionFactory,
+    EventCountFactory,
+    ProcessedEventFactory,
+    RateLimitFactory,
+    ReceivedMessageFactory,
+    SemaphoreFactory,
+    SlotFactory,
+    StoredStepFactory,
+    UniquenessKeyFactory,
+)
 from tests.jobs import noop
 from tests.jobs.option_tasks import debounced
 from tests.limits.constrained import (
@@ -195,7 +198,7 @@ class World:
         """Return a discarded workflow that was waiting for these jobs."""
         (parent,) = put()
         lifecycle.discard([parent])
-        StoredStep.objects.create(
+        StoredStepFactory(
             job_id=parent,
             name="children",
             kind="gather",
@@ -203,8 +206,6 @@ class World:
             state="waiting",
             value=json.dumps({"children": ids}),
             batch_id=self.deserted,
-            atomic=False,
-            delivery=1,
             started_at=timezone.now(),
         )
         return parent
@@ -219,16 +220,14 @@ class World:
         subscriptions.declare([a_handler("shop.handlers.audit", "dropped")])
         stored_releases.start_worker("new pattern", handler=stored_releases.declared("shop.handlers.audit", **terms))
         old = timezone.now() - timedelta(days=100)
-        ProcessedEvent.objects.create(event_id=uuid.uuid4(), handler="old", message_id=1, delivery=1, completed_at=old)
+        ProcessedEventFactory(handler="old", message_id=1, leased_until=None, completed_at=old)
         for _ in range(2):
-            EventCount.objects.create(status="unrouted", name="old", last_at=old)
-        Slot.objects.create(message_id=10**15, key="lost", ordinal=1, duration=900)
-        UniquenessKey.objects.create(key="lost", message_id=10**15, strategy="until_executed", queue="default")
-        ReceivedMessage.objects.create(inbox="old", message_id="old", received_at=old)
-        Semaphore.objects.create(key="unused", capacity=1)
-        StoredStep.objects.create(
-            job_id=10**15, name="lost", kind="step", number=1, state="done", atomic=False, delivery=1, started_at=old
-        )
+            EventCountFactory(status="unrouted", name="old", last_at=old)
+        SlotFactory(message_id=10**15, key="lost")
+        UniquenessKeyFactory(key="lost", message_id=10**15)
+        ReceivedMessageFactory(inbox="old", message_id="old", received_at=old)
+        SemaphoreFactory(key="unused", capacity=1)
+        StoredStepFactory(job_id=10**15, name="lost", number=1, started_at=old)
         compensations.add(self.parent_of(self.ready), "undo", NewJob(task="undo", payload="{}", queue="default"))
         self._fill_logs()
         self._leave_a_group(old)
@@ -242,14 +241,16 @@ class World:
     def _leave_a_group(old: Any) -> None:
         """A group whose worker ended before it wrote how far it is, with a failed entry that nobody has looked at."""
         logs.ensure("left", retention=None, partition_size=100)
-        group = ConsumerGroup.objects.create(stream=StreamLog.objects.get(name="left"), name="left", handler="left")
-        Cursor.objects.create(group=group, claimed=5, fence=1, epoch="")
-        EntryException.objects.create(group=group, position=1, status="dead", failed_at=old, payload="{}")
+        group = ConsumerGroupFactory(
+            stream=StreamLog.objects.get(name="left"), name="left", handler="left", cursor=None
+        )
+        CursorFactory(group=group, claimed=5, committed=0, fence=1, epoch="")
+        EntryExceptionFactory(group=group, position=1, status="dead", failed_at=old, payload="{}")
         # An older worker moves a cursor without its anchor.
-        older = ConsumerGroup.objects.create(stream=group.stream, name="older", handler="older")
+        older = ConsumerGroupFactory(stream=group.stream, name="older", handler="older", cursor=None)
         filenode = f"pg_relation_filenode('pgbus_stream_{group.stream_id}_position')"
         epoch = RawSQL(f"(SELECT system_identifier::text FROM pg_control_system()) || '/' || {filenode}", [])
-        Cursor.objects.create(group=older, claimed=5, fence=1, epoch=epoch)
+        CursorFactory(group=older, claimed=5, committed=0, fence=1, epoch=epoch)
         options = stored_releases.declared("left/left", handler="moved", keyed=False, routes=False)
         stored_releases.migrate("rolled back", group=options, stream=stored_releases.declared("left", retention=1e8))
 
@@ -302,7 +303,7 @@ def limited_runs(world: World) -> dict[Any, Any]:
 
 def waiting_for_a_rate() -> str:
     """Park a job whose token and release are due, and return its rate key."""
-    RateLimit.objects.create(key="paced", wake_at=timezone.now() - timedelta(hours=1))
+    RateLimitFactory(key="paced", wake_at=timezone.now() - timedelta(hours=1))
     paced.enqueue()
     return "paced"
 

@@ -8,10 +8,10 @@ import pytest
 from django.db import transaction
 
 from django_pgbus.contrib.celery.sending_sql import CREATE_HELD
-from django_pgbus.models import StreamLog
 from django_pgbus.postgres import LOCK_ORDER, Statement
 from django_pgbus.streams import logs
 from tests.architecture.statements import all_statements, prepare, tables_locked
+from tests.factories import StreamLogFactory
 
 STATEMENTS = dict(all_statements())
 
@@ -25,7 +25,7 @@ def offenders(find_fault):
 @pytest.fixture
 def a_log(db):
     """The log 0, for the statements about any log."""
-    StreamLog.objects.create(id=0, name="any", partition_size=1000)
+    StreamLogFactory(id=0, name="any", partition_size=1000)
     assert logs.ensure("any")
 
 

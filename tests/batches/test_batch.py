@@ -37,6 +37,7 @@ from django_pgbus.testing import run_enqueued
 from tests import jobs
 from tests.batches import tasks
 from tests.batches.tasks import CALLBACKS, called
+from tests.factories import BatchFactory
 from tests.jobs import noop
 from tests.limits.constrained import alone, one, one_or_error, one_or_none, parked, unique, unique_or_none
 from tests.queueing import COMMITTED, claim, complete, dead_letter
@@ -249,7 +250,7 @@ def fail_in_sql():
 
 def fail_in_the_orm():
     with contextlib.suppress(IntegrityError):
-        Row.objects.create(properties=None, callbacks="{}")
+        BatchFactory(properties=None)
 
 
 def lose_the_connection():
@@ -270,7 +271,7 @@ def test_a_database_error_in_a_savepoint_does_not_harm_the_batch():
     with Batch() as batch:
         noop.enqueue()
         with contextlib.suppress(IntegrityError), transaction.atomic():
-            Row.objects.create(properties=None, callbacks="{}")
+            BatchFactory(properties=None)
     assert batch.progress().total == 1
 
 

@@ -29,7 +29,8 @@ from django_pgbus.observability.mcp.tools.health import pgbus_health
 from django_pgbus.plugins.findings import Grade
 from django_pgbus.reporting.health import health_report
 from tests.admin import rows
-from tests.admin.stream_rows import a_dead, a_group, a_stream
+from tests.admin.stream_rows import a_stream
+from tests.factories import ConsumerGroupFactory, DeadEntryFactory, InboxStateFactory, WorkerFactory
 from tests.streams.following import empty_registries
 
 pytestmark = [pytest.mark.django_db, pytest.mark.ci]
@@ -52,14 +53,10 @@ def configure(settings, memory_broker):
         yield configure
 
 
-def report(**fields):
-    return InboxState.objects.create(**{"name": "default", "contacted_at": timezone.now(), **fields})
-
-
 def a_relay(name="ledger", entries=5, claimed=2, **options):
     stream = a_stream(name, entries=entries, **options)
     relay(name, to="east")
-    return a_group(stream, "relay", claimed=claimed)
+    return ConsumerGroupFactory(stream=stream, name="relay", cursor__claimed=claimed)
 
 
 def problems():
@@ -93,11 +90,11 @@ def test_the_page_shows_both_ends_while_the_broker_is_down(admin_client, configu
     databases = {"east": [0, 1, 2, 7], "west": range(3, 7)}
     configure(inbox={"TOPICS": ["orders.#"]}, REMOTES={"shipping": {"SHARDS": 8, "DATABASES": databases}})
     group = a_relay()
-    a_dead(group, 1)
+    DeadEntryFactory(group=group, position=1)
     now = timezone.now()
     backoff = {"backoff_since": now, "backoff_until": now, "backoff_tries": 1, "backoff_reason": "no quorum"}
     type(group).objects.filter(pk=group.pk).update(**backoff)
-    report(error="<b>refused</b>", accepted=7, dead_lettered=1, status={"pending": 3, "unacknowledged": 1})
+    InboxStateFactory(error="<b>refused</b>", accepted=7, dead_lettered=1, status={"pending": 3, "unacknowledged": 1})
     with get_transport().outage():
         response = admin_client.get(reverse(PAGE))
 
@@ -142,7 +139,7 @@ def test_the_overview_and_the_health_report_agree_about_an_inbox(admin_client, c
     before = len(health_report().reasons)
     configure()
     if fields is not None:
-        report(**fields)
+        InboxStateFactory(**fields)
     warnings = admin_client.get(reverse("admin:app_list", args=["pgbus"])).context["warnings"]
     assert sum(warning["url"].startswith(reverse(PAGE)) for warning in warnings) == alerts
     assert len(health_report().reasons) - before == alerts
@@ -154,7 +151,7 @@ def test_the_overview_and_the_health_report_agree_about_an_inbox(admin_client, c
 def test_metrics_show_both_ends(configure):
     configure()
     a_relay()
-    report(accepted=7, duplicates=2, dropped=1, dropped_at=timezone.now(), status={"pending": 3})
+    InboxStateFactory(accepted=7, duplicates=2, dropped=1, dropped_at=timezone.now(), status={"pending": 3})
     found = scraped()
     assert found["pgbus_relay_info"] == {("ledger", "relay", "default"): 1}
     assert found["pgbus_stream_group_lag_entries"]["ledger", "relay"] == 3
@@ -191,11 +188,11 @@ def test_a_scrape_without_brokers_runs_no_statement_for_them(monkeypatch):
 def test_status_and_mcp_show_both_ends(configure):
     configure()
     a_relay()
-    report(status={"pending": 4})
+    InboxStateFactory(status={"pending": 4})
     health = pgbus_health()
     assert (health.relay_lag, health.inbox_pending) == (3, 4)
     assert any("ledger/relay" in reason for reason in health.reasons)
-    rows.a_worker(streams="ledger/relay")
+    WorkerFactory(streams="ledger/relay")
     assert not any("ledger/relay" in reason for reason in pgbus_health().reasons)
 
     document, lines = StringIO(), StringIO()
@@ -210,7 +207,7 @@ def test_status_and_mcp_show_both_ends(configure):
 
 def test_the_doctor_reports_an_outage_without_secrets(configure, memory_broker):
     configure({**memory_broker, "TOKEN": SECRET})
-    report()
+    InboxStateFactory()
     assert problems() == []
     with get_transport().outage(f"Bad token {SECRET}"):
         assert problems() == [(Grade.FAIL, "default")]
@@ -242,7 +239,7 @@ def test_the_doctor_reports_an_inbox_that_no_worker_reads(configure):
 )
 def test_the_doctor_judges_the_options_of_the_stream(configure, monkeypatch, changes, where):
     configure()
-    report()
+    InboxStateFactory()
     status = replace(get_transport().status(), **changes)
     monkeypatch.setattr(get_transport(), "status", lambda subscription=None: status)
     assert problems() == ([(Grade.WARN, where)] if where else [])
@@ -274,7 +271,7 @@ def test_the_doctor_reads_a_real_broker_and_creates_nothing(configure, nats_brok
     monkeypatch.setattr(doctor, "MAX_TIMEOUT_SECONDS", 29)  # A loaded machine must not look like an outage.
     monkeypatch.setattr(doctor, "MIN_REPLICAS", 1)
     configure(nats_broker)
-    report()
+    InboxStateFactory()
     transport, name = get_transport(), nats_broker["STREAM"]
     assert problems() == [(Grade.WARN, "default")]
     assert transport.subscriptions() is None

@@ -17,7 +17,6 @@ import pytest
 from django.core.handlers.wsgi import WSGIHandler
 
 from django_pgbus.models import StreamLog
-from tests.admin import rows
 from tests.browser.batched import Batches, some_batches
 from tests.browser.gate import Gate
 from tests.browser.incident import Incident, an_incident
@@ -26,6 +25,7 @@ from tests.browser.measured import a_week_of_runs
 from tests.browser.published import Published, published_events
 from tests.browser.shop import Shop, a_busy_shop
 from tests.browser.streamed import Streamed, some_streams
+from tests.factories import WorkerFactory
 from tests.sessions import sessions
 
 HERE = Path(__file__).parent
@@ -180,4 +180,4 @@ def shop_with_runs(admin_user: Any) -> None:
 @pytest.fixture
 def calm(admin_user: Any) -> None:
     StreamLog.objects.all().delete()
-    rows.a_worker(queues="*, @*: 10", running=0)
+    WorkerFactory(queues="*, @*: 10", running=0)

@@ -8,8 +8,15 @@ from typing import Any
 
 from django_pgbus import task
 from django_pgbus.models import BlockedExecution, DeadLetter, Delayed, Message, Worker
-from tests.admin import rows
 from tests.admin.rows import error, now, payload
+from tests.factories import (
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    MessageFactory,
+    RunningMessageFactory,
+    WorkerFactory,
+)
 
 CHARGE = "tests.admin.tasks.charge"
 LEASE = timedelta(hours=1)  # so that no lease expires during a slow test
@@ -54,15 +61,15 @@ class Incident:
 
 
 def an_incident() -> Incident:
-    worker = rows.a_worker(running=1, lease=LEASE)
-    other = rows.a_worker(name="shop-2", host="web-2.example", pid=88, running=1, lease=LEASE)
+    worker = WorkerFactory(running=1, lease=LEASE)
+    other = WorkerFactory(name="shop-2", host="web-2.example", pid=88, running=1, lease=LEASE)
 
     def dead(name: str, invoice: str, minutes: int, **failure: Any) -> DeadLetter:
         died = now() - timedelta(minutes=minutes)
         started = died - timedelta(seconds=2)
         failure = failure or {"exception": "smtplib.SMTPServerDisconnected", "traceback": SMTP_TRACEBACK}
         times = {"started_at": started.isoformat(), "failed_at": died.isoformat()}
-        return rows.a_dead_letter(
+        return DeadLetterFactory(
             task=f"{__name__}.{name}",
             queue="mail",
             payload=payload(invoice=invoice),
@@ -78,18 +85,23 @@ def an_incident() -> Incident:
     recent = [dead("send_invoice", f"INV-{letter}", 10) for letter in "ABC"]
     reminders = [dead("send_invoice_reminder", f"INV-{letter}", 5) for letter in "GH"]
     # Neither ascending nor descending ids give the order of the due times.
-    due = {hours: rows.a_delayed(due_at=now() + timedelta(hours=hours)) for hours in (5, 2, 8, 3)}
+    due = {hours: DelayedFactory(due_at=now() + timedelta(hours=hours)) for hours in (5, 2, 8, 3)}
     newsletters = [
-        *(rows.a_message(queue="newsletters") for _ in range(3)),
-        rows.a_delayed(queue="newsletters", due_at=now() + timedelta(days=2)),
+        *(MessageFactory(queue="newsletters") for _ in range(3)),
+        DelayedFactory(queue="newsletters", due_at=now() + timedelta(days=2)),
     ]
     return Incident(
         worker=worker,
-        running=rows.a_running(
-            worker.id, payload=payload(order_id=77), leased_until=now() + LEASE, claimed_at=now() - timedelta(hours=2)
+        running=RunningMessageFactory(
+            worker=worker.id,
+            payload=payload(order_id=77),
+            leased_until=now() + LEASE,
+            claimed_at=now() - timedelta(hours=2),
         ),
-        running_elsewhere=rows.a_running(other.id, payload=payload(order_id=78), leased_until=now() + LEASE),
-        stuck=rows.a_delayed(
+        running_elsewhere=RunningMessageFactory(
+            worker=other.id, payload=payload(order_id=78), leased_until=now() + LEASE
+        ),
+        stuck=DelayedFactory(
             task=CHARGE,
             payload=payload(order_id=42, token=TOKEN),
             reason="retry",
@@ -104,5 +116,5 @@ def an_incident() -> Incident:
         reminders=reminders,
         tonight=[due[hours] for hours in sorted(due)],
         newsletters=newsletters,
-        parked=[rows.a_parked("mailing-list", queue="newsletters") for _ in range(2)],
+        parked=[BlockedExecutionFactory(key="mailing-list", queue="newsletters") for _ in range(2)],
     )

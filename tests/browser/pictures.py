@@ -15,9 +15,7 @@ import pytest
 from django.urls import reverse
 from shop import uploads
 
-from django_pgbus.joblogs.models import StoredLog
 from django_pgbus.models import BlockedExecution, DeadLetter, Message, Semaphore, Slot, UniquenessKey
-from tests.admin import rows
 from tests.admin.histories import a_clock, a_fulfilled_order
 from tests.browser.batched import some_batches
 from tests.browser.checks import NARROW
@@ -28,6 +26,7 @@ from tests.browser.published import published_events
 from tests.browser.shop import a_busy_shop
 from tests.browser.streamed import some_streams
 from tests.browser.test_shop_import import import_until_the_invalid_row
+from tests.factories import BlockedExecutionFactory, StoredLogFactory
 
 pytestmark = [pytest.mark.browser, pytest.mark.django_db(transaction=True, databases="__all__")]
 
@@ -56,7 +55,7 @@ def jobs() -> str:
     letters = DeadLetter.objects.order_by("-pk").values_list("pk", flat=True)
     DeadLetter.objects.filter(pk__in=list(letters[2:])).delete()
     for number in range(1, 4):
-        rows.a_parked(f"customer-{4700 + number}")
+        BlockedExecutionFactory(key=f"customer-{4700 + number}")
     return reverse("admin:pgbus_message_changelist")
 
 
@@ -67,7 +66,7 @@ def workflow() -> str:
         f"{start:%Y-%m-%d %H:%M:%S}.012Z INFO shop.carrier: Asking for the rates of order 1043.\n"
         f"{end:%Y-%m-%d %H:%M:%S}.015Z WARNING shop.carrier: No answer after 10 seconds."
     )
-    StoredLog.objects.create(job_id=job.pk, delivery=3, attempt=1, head=log, cut=0, updated_at=end, check_at=end)
+    StoredLogFactory(job_id=job.pk, delivery=3, attempt=1, head=log, cut=0, updated_at=end, check_at=end)
     return reverse("admin:pgbus_archived_change", args=[job.pk])
 
 

@@ -7,9 +7,21 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any
 
-from django_pgbus.models import Archived, DeadLetter, Delayed, Message, QueueState, Subscription
+from django_pgbus.models import Archived, DeadLetter, Delayed, Message, Subscription
 from tests.admin import rows
 from tests.admin.rows import now
+from tests.factories import (
+    ArchivedFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    EventCountFactory,
+    MessageFactory,
+    ProcessedEventFactory,
+    QueueStateFactory,
+    RunningMessageFactory,
+    SubscriptionFactory,
+    WorkerFactory,
+)
 
 RECEIPT = "tests.admin.handlers.receipt"
 ORDER = {
@@ -33,43 +45,45 @@ class Published:
 
 
 def published_events() -> Published:
-    worker = rows.a_worker(queues="*, @events, @mail: 10", running=2)
+    worker = WorkerFactory(queues="*, @events, @mail: 10", running=2)
     Subscription.objects.all().delete()
-    QueueState.objects.create(queue="@reports", paused_at=now() - timedelta(hours=3), paused_by="anna")
-    bound = rows.a_subscription(idempotent=True)
-    rows.a_subscription("orders.paid", RECEIPT, queue="@mail")
-    rows.a_subscription("payments.*", RECEIPT, queue="@mail")
-    rows.a_subscription("catalogue.#.price.*", rows.GONE_HANDLER, queue="@search")
-    rows.a_subscription("orders.#", "shop.handlers.monthly_report", queue="@reports")
+    QueueStateFactory(queue="@reports", paused_at=now() - timedelta(hours=3), paused_by="anna")
+    bound = SubscriptionFactory(idempotent=True)
+    SubscriptionFactory(pattern="orders.paid", handler=RECEIPT, queue="@mail")
+    SubscriptionFactory(pattern="payments.*", handler=RECEIPT, queue="@mail")
+    SubscriptionFactory(pattern="catalogue.#.price.*", handler=rows.GONE_HANDLER, queue="@search")
+    SubscriptionFactory(pattern="orders.#", handler="shop.handlers.monthly_report", queue="@reports")
     _processed(worker)
     one = _id(90)
     headers = {"correlation_id": str(_id(200)), "causation_id": str(_id(150)), "tenant": "aarhus"}
-    running = rows.a_running(worker.id, **_copy(one, ORDER, 90, headers))
-    rows.a_claim(running)
-    masked = rows.a_message(**_copy(one, PAID, 90, task=RECEIPT, queue="@mail", topic="orders.paid"))
+    running = RunningMessageFactory(worker=worker.id, **_copy(one, ORDER, 90, headers))
+    ProcessedEventFactory(holder=running)
+    masked = MessageFactory(**_copy(one, PAID, 90, task=RECEIPT, queue="@mail", topic="orders.paid"))
     for ago in (3, 2):
-        ready = rows.a_message(**_copy(_id(ago), ORDER, ago, headers))
-    rows.a_message(
+        ready = MessageFactory(**_copy(_id(ago), ORDER, ago, headers))
+    MessageFactory(
         **_copy(_id(400), ORDER, 400, task=rows.GONE_HANDLER, queue="@search", topic="catalogue.lp.price.eu")
     )
-    rows.a_message(**_copy(_id(300), ORDER, 300, task="shop.handlers.monthly_report", queue="@reports"))
-    rows.a_delayed(due_at=now() + timedelta(hours=2), **_copy(_id(40), ORDER, 40, topic="orders.reminder"))
+    MessageFactory(**_copy(_id(300), ORDER, 300, task="shop.handlers.monthly_report", queue="@reports"))
+    DelayedFactory(due_at=now() + timedelta(hours=2), **_copy(_id(40), ORDER, 40, topic="orders.reminder"))
     retried = {"reason": "retry", "attempts": 2, "delivery": 2, "due_at": now() + timedelta(seconds=18)}
-    rows.a_delayed(**retried, **_copy(_id(60), ORDER, 60))
-    owned = rows.a_delayed(reason="owned", due_at=now() + timedelta(seconds=12), **_copy(_id(30), ORDER, 30))
-    rows.a_claim(owned, claimed_at=now() - timedelta(seconds=90), leased_until=now() - timedelta(seconds=20))
+    DelayedFactory(**retried, **_copy(_id(60), ORDER, 60))
+    owned = DelayedFactory(reason="owned", due_at=now() + timedelta(seconds=12), **_copy(_id(30), ORDER, 30))
+    ProcessedEventFactory(
+        holder=owned, claimed_at=now() - timedelta(seconds=90), leased_until=now() - timedelta(seconds=20)
+    )
     failed = {"attempts": 4, "errors": [rows.error(attempt=nth) for nth in range(1, 5)]}
-    dead = rows.a_dead_letter(**failed, **_copy(_id(700), ORDER, 700, headers))
-    gone = rows.a_dead_letter(
+    dead = DeadLetterFactory(**failed, **_copy(_id(700), ORDER, 700, headers))
+    gone = DeadLetterFactory(
         reason="gave_up",
         attempts=1,
         errors=[rows.error(exception="builtins.ImportError", traceback="")],
         **_copy(_id(800), PAID, 800, task=rows.GONE_HANDLER, queue="@search", topic="catalogue.lp.price.eu"),
     )
-    rows.an_event_count("orders.cancelled.eu", 1_204)
-    rows.an_event_count("newsletter.unsubscribed", 3, last_at=now() - timedelta(days=2))
+    EventCountFactory(name="orders.cancelled.eu", amount=1_204)
+    EventCountFactory(name="newsletter.unsubscribed", amount=3, last_at=now() - timedelta(days=2))
     for reason, amount in (("completed", 1_311), ("owned", 12)):
-        rows.an_event_count(rows.HANDLER, amount, "skipped", reason=reason)
+        EventCountFactory(name=rows.HANDLER, amount=amount, status="skipped", reason=reason)
     done = Archived.objects.filter(outcome="skipped").latest("id")
     return Published(ready, masked, owned, done, dead, gone, bound)
 
@@ -80,12 +94,12 @@ def _processed(worker: Any) -> None:
         ended = now() - timedelta(seconds=ago - 2)
         times = {"finished_at": ended, "started_at": ended - timedelta(milliseconds=40 + 13 * nth)}
         copy = _copy(_id(ago), ORDER, ago)
-        claimed = rows.an_archived(worker=worker.id, result=None, **times, **copy)
+        claimed = ArchivedFactory(worker=worker.id, result=None, **times, **copy)
         if nth < 4:
-            rows.a_claim(claimed, completed_at=ended, leased_until=None, claimed_at=ended)
+            ProcessedEventFactory(holder=claimed, completed_at=ended, leased_until=None, claimed_at=ended)
         if not nth % 7:
             skipped = {"outcome": "skipped", "note": "completed", "attempts": 0, "result": None, "started_at": None}
-            rows.an_archived(**skipped, finished_at=ended, **copy)
+            ArchivedFactory(**skipped, finished_at=ended, **copy)
 
 
 def _id(seconds_ago: int) -> uuid.UUID:

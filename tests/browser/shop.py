@@ -9,19 +9,23 @@ from datetime import timedelta
 from django.contrib.admin.models import CHANGE, LogEntry
 from django.contrib.auth import get_user_model
 
-from django_pgbus.models import Archived, DeadLetter, Delayed, Level, Message, QueueState
+from django_pgbus.models import Archived, DeadLetter, Delayed, Message, QueueState
 from tests.admin.rows import (
     GONE,
     MARKUP,
-    a_dead_letter,
-    a_delayed,
-    a_message,
-    a_running,
-    a_worker,
-    an_archived,
     error,
     now,
     payload,
+)
+from tests.factories import (
+    ArchivedFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    LevelFactory,
+    MessageFactory,
+    QueueStateFactory,
+    RunningMessageFactory,
+    WorkerFactory,
 )
 
 CHARGE = "tests.admin.tasks.charge"
@@ -40,27 +44,27 @@ class Shop:
 
 
 def a_busy_shop() -> Shop:
-    worker = a_worker(running=3)
-    a_worker(name="shop-2", pid=4712, queues="imports,default: 10; mail_*: 4", capacity=14, listening=False)
-    a_worker(name="shop-3", host="web-2.example", pid=88, state="draining", running=1)
+    worker = WorkerFactory(running=3)
+    WorkerFactory(name="shop-2", pid=4712, queues="imports,default: 10; mail_*: 4", capacity=14, listening=False)
+    WorkerFactory(name="shop-3", host="web-2.example", pid=88, state="draining", running=1)
     lost = uuid.uuid4()
-    a_worker(id=lost, name="shop-4", host="web-3.example", pid=90, beat_at=now() - timedelta(minutes=4))
+    WorkerFactory(id=lost, name="shop-4", host="web-3.example", pid=90, beat_at=now() - timedelta(minutes=4))
     minutes_ago = now() - timedelta(minutes=7)
-    QueueState.objects.create(queue="reports", paused_at=now() - timedelta(hours=3), paused_by="anna")
-    Level.objects.create(queue="mail_receipts", priority=0, suspect=False)
+    QueueStateFactory(queue="reports", paused_at=now() - timedelta(hours=3), paused_by="anna")
+    LevelFactory(queue="mail_receipts")
     for number in range(60):
-        a_message(queue="imports", payload=payload(2000 + number), ready_at=minutes_ago, enqueued_at=minutes_ago)
-    ready = a_message(queue="imports", priority=10, payload=payload(order_id=1043))
-    running = a_running(
-        worker.id, queue="imports", payload=payload(1044), enqueued_at=minutes_ago, ready_at=minutes_ago
+        MessageFactory(queue="imports", payload=payload(2000 + number), ready_at=minutes_ago, enqueued_at=minutes_ago)
+    ready = MessageFactory(queue="imports", priority=10, payload=payload(order_id=1043))
+    running = RunningMessageFactory(
+        worker=worker.id, queue="imports", payload=payload(1044), enqueued_at=minutes_ago, ready_at=minutes_ago
     )
-    a_running(worker.id, task=CHARGE, payload=payload(1045, token="tok_live_31337"))
-    a_running(worker.id, discard_requested=True)
-    a_running(lost, leased_until=now() - timedelta(minutes=3), attempts=2, delivery=2, suspect=True)
-    a_message(task=GONE)
-    paused = a_message(queue="reports", task="tests.admin.tasks.import_order")
-    a_message(queue="<b>bold</b>", task=MARKUP)
-    retrying = a_delayed(
+    RunningMessageFactory(worker=worker.id, task=CHARGE, payload=payload(1045, token="tok_live_31337"))
+    RunningMessageFactory(worker=worker.id, discard_requested=True)
+    RunningMessageFactory(worker=lost, leased_until=now() - timedelta(minutes=3), attempts=2, delivery=2, suspect=True)
+    MessageFactory(task=GONE)
+    paused = MessageFactory(queue="reports", task="tests.admin.tasks.import_order")
+    MessageFactory(queue="<b>bold</b>", task=MARKUP)
+    retrying = DelayedFactory(
         queue="imports",
         reason="retry",
         enqueued_at=minutes_ago,
@@ -72,17 +76,17 @@ def a_busy_shop() -> Shop:
             error(attempt=2, worker=str(worker.id)),
         ],
     )
-    a_delayed(reason="snoozed", due_at=now() + timedelta(minutes=5))
+    DelayedFactory(reason="snoozed", due_at=now() + timedelta(minutes=5))
     for hours in range(1, 8):
-        a_delayed(due_at=now() + timedelta(hours=hours * 6), queue="mail_receipts")
+        DelayedFactory(due_at=now() + timedelta(hours=hours * 6), queue="mail_receipts")
     for number in range(30):
-        an_archived(
+        ArchivedFactory(
             payload=payload(number),
             finished_at=now() - timedelta(seconds=number * 3),
             started_at=now() - timedelta(seconds=number * 3, milliseconds=40 + 13 * number),
         )
-    an_archived(outcome="discarded", result=None, note="It was a dead letter.", finished_at=now())
-    done = an_archived(
+    ArchivedFactory(outcome="discarded", result=None, note="It was a dead letter.", finished_at=now())
+    done = ArchivedFactory(
         task=CHARGE,
         payload=payload(1045, token="tok_live_31337"),
         result='{"charge": "ch_1", "used": "tok_live_31337", "lines": [{"sku": "LP-17", "cents": 1999}]}',
@@ -90,9 +94,11 @@ def a_busy_shop() -> Shop:
         finished_at=now(),
     )
     for number in range(12):
-        a_dead_letter(queue="imports", payload=payload(number), died_at=now() - timedelta(minutes=number))
-    gone = a_dead_letter(task=GONE, reason="gave_up", attempts=1, errors=[error(traceback="", exception="ImportError")])
-    dead = a_dead_letter(
+        DeadLetterFactory(queue="imports", payload=payload(number), died_at=now() - timedelta(minutes=number))
+    gone = DeadLetterFactory(
+        task=GONE, reason="gave_up", attempts=1, errors=[error(traceback="", exception="ImportError")]
+    )
+    dead = DeadLetterFactory(
         queue="imports",
         payload=payload(1043, placed_on="1997-02-30", quantity=2),
         worker=worker.id,

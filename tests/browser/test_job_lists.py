@@ -7,17 +7,18 @@ from django.urls import reverse
 from playwright.sync_api import expect
 
 from tests.admin import rows
+from tests.factories import ArchivedFactory, DeadLetterFactory, DelayedFactory, RunningMessageFactory, WorkerFactory
 
 pytestmark = pytest.mark.django_db(transaction=True)
 
 
 @pytest.mark.parametrize("model", ["message", "deadletter"])
 def test_a_list_refreshes_unless_jobs_are_selected(model, opened, strict):
-    rows.a_dead_letter()
+    DeadLetterFactory()
     page = opened(reverse(f"admin:pgbus_{model}_changelist"))
     boxes, toggle = page.locator("input.action-select"), page.locator(".pgbus-refresh button")
     page.fill("#searchbar", "half typed")
-    rows.a_dead_letter()
+    DeadLetterFactory()
     toggle.dispatch_event("click")  # Refreshing starts paused, because the browser prefers reduced motion.
     expect(boxes).to_have_count(2)
     expect(page.locator("#searchbar")).to_be_focused()
@@ -26,7 +27,7 @@ def test_a_list_refreshes_unless_jobs_are_selected(model, opened, strict):
     toggle.click()
     page.check("#action-toggle")
     expect(page.locator("input.action-select:checked")).to_have_count(2)
-    rows.a_dead_letter()
+    DeadLetterFactory()
     toggle.click()
     expect(page.locator(".pgbus-refresh-said")).not_to_be_empty()
     expect(page.locator("input.action-select:checked")).to_have_count(2)
@@ -34,10 +35,10 @@ def test_a_list_refreshes_unless_jobs_are_selected(model, opened, strict):
 
 
 def test_a_job_page_follows_the_job_until_it_has_ended(opened, strict):
-    job = rows.a_delayed()
+    job = DelayedFactory()
     page = opened(reverse("admin:pgbus_delayed_change", args=[job.pk]))
     toggle, state = page.locator(".pgbus-refresh button"), page.locator(".pgbus-standing .pgbus-state")
-    running = rows.a_running(rows.a_worker().id, id=job.pk)
+    running = RunningMessageFactory(worker=WorkerFactory().id, id=job.pk)
     job.delete()
     toggle.click()
     expect(state).to_have_text("running")
@@ -48,7 +49,7 @@ def test_a_job_page_follows_the_job_until_it_has_ended(opened, strict):
     expect(page.locator(".field-delivery .pgbus-help")).to_be_visible()
 
     toggle.click()
-    rows.an_archived(id=running.pk)
+    ArchivedFactory(id=running.pk)
     running.delete()
     toggle.click()
     expect(state).to_have_text("succeeded")
@@ -58,8 +59,8 @@ def test_a_job_page_follows_the_job_until_it_has_ended(opened, strict):
 
 
 def test_on_call_see_which_worker_runs_a_job(opened):
-    worker = rows.a_worker()
-    job = rows.a_running(worker.id, payload=rows.payload(4711))
+    worker = WorkerFactory()
+    job = RunningMessageFactory(worker=worker.id, payload=rows.payload(4711))
     page = opened(reverse("admin:app_list", args=["pgbus"]))
     page.fill("#content input[name=q]", "4711")
     page.keyboard.press("Enter")

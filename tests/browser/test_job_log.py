@@ -9,10 +9,10 @@ import pytest
 
 from django_pgbus import task
 from django_pgbus.models import Message, StoredLog
-from tests.admin import rows
 from tests.browser import states
 from tests.browser.checks import faults, keep
 from tests.browser.test_on_call import Operator
+from tests.factories import ArchivedFactory
 from tests.running import a_worker, run_burst
 from tests.waiting import poll
 
@@ -76,7 +76,7 @@ def test_read_the_last_line_of_a_job_that_hangs(opened, monkeypatch):
 
 
 def test_run_a_finished_job_again(opened, complaints):
-    job = rows.an_archived()
+    job = ArchivedFactory()
     operator = Operator(page := opened(f"{states.overview()}archived/{job.pk}/change/"))
     operator.click(page.locator("a[href$='/rerun/']"))
     keep(page, "confirm-rerun")

@@ -17,6 +17,7 @@ from tests.admin import rows
 from tests.browser import states
 from tests.browser.checks import NARROW, faults, hidden_sideways, keep, scrolling_tables
 from tests.browser.incident import TOKEN, Incident
+from tests.factories import DeadLetterFactory, DelayedFactory
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [
@@ -105,7 +106,7 @@ def test_retry_one_tasks_failures_of_the_last_hour(operator: Operator, incident:
     # The task has failed in the last hour for two more causes: one job is dead, and one is waiting for a retry.
     failure = {"task": incident.recent[0].task, "queue": "mail", "payload": rows.payload(invoice="INV-X")}
     errors = [rows.error(exception="builtins.OSError", failed_at=rows.now().isoformat())]
-    others = [rows.a_dead_letter(**failure, errors=errors), rows.a_delayed(**failure, reason="retry", errors=errors)]
+    others = [DeadLetterFactory(**failure, errors=errors), DelayedFactory(**failure, reason="retry", errors=errors)]
     page.reload()
     assert page.url.endswith(states.overview())
     operator.click(page.locator(".pgbus-warnings a[href*='since=1h']"))

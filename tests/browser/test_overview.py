@@ -8,11 +8,11 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus.models import DeadLetter, Message, RunCount
-from tests.admin import rows
 from tests.browser.checks import keep, reach, stop_clock, violations
 from tests.browser.measured import a_week_of_runs
 from tests.browser.shop import Shop
 from tests.browser.states import insights, overview
+from tests.factories import MessageFactory, WorkerFactory
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [pytest.mark.browser, pytest.mark.django_db(transaction=True, databases="__all__")]
@@ -106,7 +106,7 @@ def test_a_refresh_replaces_the_numbers(
     resume(page)
     assert page.locator(CARD).inner_text() == "0"
     for _ in range(7):
-        rows.a_message(queue="imports")
+        MessageFactory(queue="imports")
     turn(page, clocked)
     page.wait_for_function("card => document.querySelector(card).textContent === '7'", arg=CARD)
     assert page.locator("#pgbus-queues tbody tr").count() == 1
@@ -183,7 +183,7 @@ def test_a_refresh_keeps_selected_text(calm: None, clocked: Any, opened: Any) ->
     page = opened(overview())
     resume(page)
     page.evaluate("card => getSelection().selectAllChildren(document.querySelector(card))", CARD)
-    rows.a_message()
+    MessageFactory()
     turn(page, clocked)
     page.wait_for_function("() => document.querySelector('#pgbus-queues tbody tr') !== null")
     assert page.locator(CARD).inner_text() == "0"
@@ -254,11 +254,11 @@ def test_a_refresh_that_never_answers_is_aborted_and_reported(calm: None, clocke
 
 
 def test_the_workers_page_refreshes_itself(strict: None, clocked: Any, opened: Any, complaints: list[str]) -> None:
-    rows.a_worker(name="web", pid=1)
+    WorkerFactory(name="web", pid=1)
     page = opened(reverse("admin:pgbus_worker_changelist"))
     page.locator(BUTTON).click()  # The test browser prefers reduced motion, so refreshing starts paused.
     at_rest(page)  # The next refresh is scheduled only after this one has ended.
-    rows.a_worker(name="web", pid=2)
+    WorkerFactory(name="web", pid=2)
     clocked.run_for(5000)
     page.get_by_text("web:2").wait_for()
     keep(page, "workers")

@@ -9,9 +9,10 @@ from django.urls import reverse
 
 from django_pgbus.admin.jobs import selection
 from django_pgbus.models import Archived, DeadLetter, Message
-from tests.admin.rows import a_dead_letter, now, payload
+from tests.admin.rows import now, payload
 from tests.browser.checks import NARROW, keep, layout_faults, reach, stop_clock, violations
 from tests.browser.shop import Shop
+from tests.factories import DeadLetterFactory
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [pytest.mark.browser, pytest.mark.django_db(transaction=True, databases="__all__")]
@@ -30,7 +31,7 @@ def small(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture
 def letters(admin_user: Any) -> int:
     for number in range(LETTERS):
-        a_dead_letter(died_at=now(), payload=payload(number))
+        DeadLetterFactory(died_at=now(), payload=payload(number))
     return LETTERS
 
 

@@ -17,22 +17,26 @@ from django.db import connection, transaction
 from django.utils import timezone
 
 from django_pgbus.contrib.celery import control
-from django_pgbus.models import Archived, BlockedExecution, Delayed, Message, Worker
+from django_pgbus.models import Archived, BlockedExecution, Delayed, Message
 from django_pgbus.testing import run_enqueued
 from tests.celery import control_tasks, tasks
 from tests.celery.app import app
 from tests.celery.conftest import PGBUS
+from tests.factories import IdleWorkerFactory, MessageFactory
 from tests.processes.harness import ROOT, subprocess_database_settings, until
 from tests.settings import CELERY_APPS, WORKER_APPS
 
 pytestmark = pytest.mark.django_db
 
 
-def worker(name, queues="*: 2", features="celery", **more):
-    return Worker.objects.create(
-        id=uuid.uuid4(), name=name, host="host", pid=7, version="1", features=features, queues=queues, capacity=2,
-        state="working", lease=timedelta(seconds=30), **more,
-    )  # fmt: skip
+class CeleryWorkerFactory(IdleWorkerFactory):
+    host = "host"
+    pid = 7
+    version = "1"
+    features = "celery"
+    queues = "*: 2"
+    capacity = 2
+    state = "working"
 
 
 def waiting():
@@ -110,7 +114,7 @@ def test_a_rollback_undoes_a_revoke():
 def test_commands_work_in_a_coroutine():
     result = tasks.add.delay(1, 1)
     tasks.add.delay(2, 2)
-    worker("web")
+    CeleryWorkerFactory(name="web")
 
     async def call():
         result.revoke()
@@ -154,9 +158,9 @@ def test_running_tasks_are_listed_and_revoked(celery_worker, tmp_path):
 def test_ping_lists_the_live_workers_that_run_celery_jobs():
     assert (app.control.ping(), app.control.inspect().active()) == ([], None)
     for name in ("web:0", "web:1", "mail@host"):
-        worker(name)
-    worker("old", features="")
-    worker("dead", beat_at=timezone.now() - timedelta(minutes=5))
+        CeleryWorkerFactory(name=name)
+    CeleryWorkerFactory(name="old", features="")
+    CeleryWorkerFactory(name="dead", beat_at=timezone.now() - timedelta(minutes=5))
     pong = {"ok": "pong"}
     # The test would hang if the call waited for more replies.
     assert app.control.ping(timeout=3600) == [{"mail@host": pong}, {"celery@web": pong}]
@@ -167,20 +171,20 @@ def test_ping_lists_the_live_workers_that_run_celery_jobs():
 
 
 def test_a_starting_celery_worker_finds_no_neighbours():
-    worker("web")
+    CeleryWorkerFactory(name="web")
     assert app.control.inspect().hello("celery@old", []) is None
 
 
 def test_replies_use_the_serializer_of_the_command(monkeypatch):
     monkeypatch.setattr(app.control.mailbox, "serializer", "pickle")
     monkeypatch.setattr(app.control.mailbox, "accept", ["pickle"])
-    worker("web")
+    CeleryWorkerFactory(name="web")
     assert app.control.ping() == [{"celery@web": {"ok": "pong"}}]
 
 
 def test_queues_tasks_and_revoked_ids_are_listed():
-    worker("all", "*,!mail: 1")
-    worker("some", "mail,build%3Adefault: 1")
+    CeleryWorkerFactory(name="all", queues="*,!mail: 1")
+    CeleryWorkerFactory(name="some", queues="mail,build%3Adefault: 1")
     app.control.revoke("gone")
     inspect = app.control.inspect()
     names = {node: {queue["name"] for queue in queues} for node, queues in inspect.active_queues().items()}
@@ -191,8 +195,8 @@ def test_queues_tasks_and_revoked_ids_are_listed():
 
 
 def test_claimed_jobs_are_listed_under_their_worker():
-    worker("a", "mail: 1")
-    holder = worker("b")
+    CeleryWorkerFactory(name="a", queues="mail: 1")
+    holder = CeleryWorkerFactory(name="b")
     eta = timezone.now() + timedelta(hours=1)
     running = [tasks.add.delay(n, n).id for n in range(holder.capacity)]
     claimed = tasks.echo.delay(eta, to="ada")
@@ -241,7 +245,7 @@ def test_purge_cancels_only_the_waiting_celery_jobs_of_a_queue(monkeypatch):
     tasks.add.apply_async((2, 2), countdown=60)
     control_tasks.hourly.delay(1)
     tasks.add.apply_async((3, 3), queue="other")
-    native = Message.objects.create(queue="celery", task="shop.tasks.native", payload="{}")
+    native = MessageFactory(queue="celery", task="shop.tasks.native", payload="{}")
     with app.connection_for_write() as broker:
         assert broker.default_channel.queue_declare("celery", passive=True).message_count == 3
         assert broker.default_channel.queue_purge("celery") == 3
@@ -255,7 +259,7 @@ def test_purge_cancels_only_the_waiting_celery_jobs_of_a_queue(monkeypatch):
 @pytest.mark.processes
 @pytest.mark.django_db(transaction=True)
 def test_the_celery_program_reaches_the_tables(tmp_path):
-    worker("web")
+    CeleryWorkerFactory(name="web")
     # Install the plugin as pip would, in case the package is run from its source.
     plugins = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["entry-points"]["celery.commands"]
     (folder := tmp_path / "plugin-1.dist-info").mkdir()

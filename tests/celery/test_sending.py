@@ -34,6 +34,7 @@ from django_pgbus.tasks.compat import BaseTaskBackend
 from django_pgbus.testing import assert_enqueued, enqueued, run_enqueued
 from tests.celery import tasks
 from tests.celery.send_tasks import record, seen
+from tests.factories import CeleryIdFactory
 from tests.processes.harness import ROOT, until
 
 pytestmark = pytest.mark.django_db
@@ -394,9 +395,9 @@ def test_the_sweep_keeps_only_what_is_needed():
     record.apply_async(task_id="delayed", countdown=60)
     past = datetime(2000, 1, 1, tzinfo=UTC)
     for id in ("finished", "delayed", "unknown"):
-        CeleryId.objects.create(task_id=id, job_id=0, check_at=past)
+        CeleryIdFactory(task_id=id, job_id=0, check_at=past)
     CeleryId.objects.update(check_at=past)
-    CeleryId.objects.create(task_id="recent", job_id=0, check_at=datetime(2100, 1, 1, tzinfo=UTC))
+    CeleryIdFactory(task_id="recent", job_id=0, check_at=datetime(2100, 1, 1, tzinfo=UTC))
     assert [sweeps.purge(), sweeps.purge()] == [7, 0]
     assert {(row.task_id, row.job_id == 0) for row in CeleryId.objects.all()} == {
         *(("finished", False), ("ready", False), ("delayed", False)),

@@ -26,6 +26,18 @@ from django_pgbus.testing import run_enqueued
 from tests import queueing
 from tests.admin import rows, stream_rows
 from tests.cli.terminal import document, listed, pgbus
+from tests.factories import (
+    BlockedExecutionFactory,
+    ConsumerGroupFactory,
+    DeadEntryFactory,
+    DeadLetterFactory,
+    ElectionFactory,
+    MessageFactory,
+    RunCountFactory,
+    RunningMessageFactory,
+    UniquenessKeyFactory,
+    WorkerFactory,
+)
 from tests.insights.rows import a_row
 from tests.schedules.support import HOURLY, at, clock, fire, plain  # noqa: F401
 
@@ -50,8 +62,8 @@ def well(monkeypatch):
     monkeypatch.setattr(health, "tables", list)  # Earlier tests leave dead rows.
     Subscription.objects.all().delete()
     StreamLog.objects.all().delete()
-    worker = rows.a_worker()
-    Election.objects.create(office="dispatcher", worker=worker.id, until=rows.now() + timedelta(minutes=1))
+    worker = WorkerFactory()
+    ElectionFactory(worker=worker.id)
 
 
 def warnings(client, code):
@@ -62,7 +74,7 @@ def warnings(client, code):
 @pytest.mark.usefixtures("well")
 def test_on_call_get_an_alert_without_prometheus():
     assert pgbus("status", "--check").code == 0
-    rows.a_dead_letter()
+    DeadLetterFactory()
     assert document("status", "--check", code=1)["health"] == "DEGRADED"
     assert pgbus("status").code == 0
     assert pgbus("status", "--check", "--watch").code == 2
@@ -73,9 +85,9 @@ def test_on_call_get_an_alert_without_prometheus():
 def test_the_check_can_ignore_old_dead_letters(of_stream):
     then = rows.now() - timedelta(hours=3)
     if of_stream:
-        stream_rows.a_dead(stream_rows.a_group(stream_rows.a_stream()), 1, failed_at=then)
+        DeadEntryFactory(group=ConsumerGroupFactory(stream=stream_rows.a_stream()), position=1, failed_at=then)
     else:
-        rows.a_dead_letter(died_at=then)
+        DeadLetterFactory(died_at=then)
     check = ("status", "--check", "--ignore-dead-older-than")
     assert [pgbus(*check, age).code for age in ("2h", "4h", "soon", "")] == [0, 1, 2, 2]
     assert pgbus("status", "--check").code == 1
@@ -86,7 +98,7 @@ def test_the_check_can_ignore_old_dead_letters(of_stream):
 @pytest.mark.usefixtures("well")
 def test_on_call_watch_a_drain():
     for _ in range(20):
-        rows.a_message()
+        MessageFactory()
     a_row("40 seconds", number=5000)
     a_row("2 seconds", number=100)
     sweeps.sum_written()
@@ -104,11 +116,11 @@ def test_a_rate_falls_to_zero_after_a_drain_but_not_between_the_jobs_of_a_quiet_
 def test_on_call_find_the_task_that_became_slow(admin_client):
     averages = {"triple": (1, 3), "tenfold": (0.1, 1), "steady": (60, 61), "faster": (2, 1), "tiny": (0.001, 0.005)}
     for name, (before, now) in averages.items():
-        rows.a_run_count(30 * 60, before, task=name)
-        rows.a_run_count(2, now, task=name)
-    rows.a_run_count(30 * 60, 1, task="rare")
-    rows.a_run_count(2, 100, task="rare", succeeded=2)
-    rows.a_run_count(2, 100, task="new")
+        RunCountFactory(minutes_ago=30 * 60, seconds=before, task=name)
+        RunCountFactory(minutes_ago=2, seconds=now, task=name)
+    RunCountFactory(minutes_ago=30 * 60, seconds=1, task="rare")
+    RunCountFactory(minutes_ago=2, seconds=100, task="rare", succeeded=2)
+    RunCountFactory(minutes_ago=2, seconds=100, task="new")
     for window in Window:
         assert [one.task for one in slowdowns(window)] == ["tenfold", "triple"]
     insights = admin_client.get(reverse("admin:app_list", args=["pgbus"])).context["pages"]["runcount"]
@@ -141,7 +153,7 @@ def test_a_stuck_lock_links_to_its_key_without_showing_the_secret(admin_client):
         lambda: BlockedExecution.objects.update(parked_at=rows.now()),
         lambda: BlockedExecution.objects.update(due_at=rows.now() + timedelta(hours=1)),
         lambda: set_concurrency_limit(f"limit-{CARD}", 0),
-        lambda: rows.a_run_count(seconds=900, task=limited.module_path, resolution="total"),
+        lambda: RunCountFactory(seconds=900, task=limited.module_path, resolution="total"),
     ],
     ids=["the slot changed hands", "just parked", "not due", "paused", "the task always takes long"],
 )
@@ -154,8 +166,10 @@ def test_a_lock_that_works_as_intended_is_not_stuck(relief):
 
 def test_a_uniqueness_key_can_be_stuck():
     long_ago = rows.now() - timedelta(minutes=20)
-    rows.a_lock(rows.a_running().pk, "order-17", strategy="while_executing", created_at=long_ago)
-    rows.a_parked("order-17", waits_for="key", parked_at=long_ago)
+    UniquenessKeyFactory(
+        message_id=RunningMessageFactory().pk, key="order-17", strategy="while_executing", created_at=long_ago
+    )
+    BlockedExecutionFactory(key="order-17", waits_for="key", parked_at=long_ago)
     assert [(key.label, key.unique) for key in health.stuck_keys()] == [("order-17", True)]
     UniquenessKey.objects.update(created_at=rows.now())
     assert health.stuck_keys() == []
@@ -187,7 +201,7 @@ def test_a_schedule_keeps_its_newest_runs_and_the_last_job_of_an_older_worker():
     schedule("one", plain, cron=HOURLY, timezone="UTC", missed="all")
     ids = [int(job.id) for job in fire(at(12)).results]
     assert [run["job"] for run in document("schedules", "one")["runs"]] == ids[::-1][:MAX_RUNS]
-    Schedule.objects.update(last_job_id=(letter := rows.a_dead_letter().pk))
+    Schedule.objects.update(last_job_id=(letter := DeadLetterFactory().pk))
     found = document("schedules", "one")
     assert (found["runs"][0]["job"], found["schedules"][0]["state"]) == (letter, "failing")
 
@@ -219,16 +233,16 @@ def test_an_error_group_keeps_its_first_failure_through_retries_and_a_redrive():
 
 def test_an_earlier_failure_of_another_kind_is_not_the_first_of_a_group():
     old = (rows.now() - timedelta(days=1)).isoformat()
-    rows.a_dead_letter(errors=[rows.error(exception="builtins.KeyError", failed_at=old), rows.error()])
+    DeadLetterFactory(errors=[rows.error(exception="builtins.KeyError", failed_at=old), rows.error()])
     (group,) = document("errors")["groups"]
     assert group["first_at"][:10] > old[:10]
 
 
 def test_workers_with_one_name_are_told_apart():
-    rows.a_worker(name="other")
-    job = rows.a_running(rows.a_worker(name="web", pid=1).id)
-    rows.a_worker(name="web", pid=2)
-    rows.a_worker(name="web", pid=2)  # a restarted container
+    WorkerFactory(name="other")
+    job = RunningMessageFactory(worker=WorkerFactory(name="web", pid=1).id)
+    WorkerFactory(name="web", pid=2)
+    WorkerFactory(name="web", pid=2)  # a restarted container
     labels = [worker["label"] for worker in document("workers")["workers"]]
     assert (labels[:2], len(set(labels))) == (["other", "web:1"], 4)
     assert listed("--worker", "web:1") == [job.pk]

@@ -19,6 +19,7 @@ from tests.admin import rows
 from tests.admin.test_locks import address, answer, ask, levels, shown
 from tests.admin.test_stopped_keys import TOKEN, call, secretive
 from tests.cli.terminal import Keyboard, document, pgbus
+from tests.factories import BlockedExecutionFactory, MessageFactory, SlotFactory, UniquenessKeyFactory
 from tests.limits.constrained import enqueue, keys, one, parked, run, slots, unique
 from tests.queueing import complete, dead_letter, state
 
@@ -159,11 +160,11 @@ def test_the_search_finds_a_masked_name_and_confirms_no_guess():
 def test_blocked_keys_come_first_by_their_parked_jobs_or_longest_wait(admin_client, monkeypatch):
     monkeypatch.setattr(stats, "MAX_SCAN_ROWS", 3)  # The key "hot" owns all of the oldest jobs.
     for key, minutes in [("hot", 60)] * 3 + [("z", 30)] + [("b", 1)] * 5:
-        rows.a_parked(key, parked_at=rows.now() - timedelta(minutes=minutes))
-    rows.a_slot(rows.a_message().pk, "a")
+        BlockedExecutionFactory(key=key, parked_at=rows.now() - timedelta(minutes=minutes))
+    SlotFactory(message_id=MessageFactory().pk, key="a")
     for key in ("old", "awaited"):
-        rows.a_lock(rows.a_message().pk, key=key)
-    rows.a_parked("awaited", waits_for="key", semaphore=None, parked_at=rows.now() - timedelta(hours=2))
+        UniquenessKeyFactory(message_id=MessageFactory().pk, key=key)
+    BlockedExecutionFactory(key="awaited", waits_for="key", semaphore=None, parked_at=rows.now() - timedelta(hours=2))
 
     by_wait = key_names.Search(by_wait=True)
     assert [key.key for key in key_names.concurrency_keys(by_wait)] == ["hot", "z", "b", "a"]
@@ -176,7 +177,7 @@ def test_blocked_keys_come_first_by_their_parked_jobs_or_longest_wait(admin_clie
 
     monkeypatch.setattr(stats, "MAX_COUNT", 6)  # The count ends before it reaches the busiest key.
     for _ in range(7):
-        rows.a_parked("zz")
+        BlockedExecutionFactory(key="zz")
     assert [key.key for key in key_names.concurrency_keys(limit=1)] == ["zz"]
 
 

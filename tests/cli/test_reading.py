@@ -7,7 +7,6 @@ import os
 import re
 import subprocess
 import sys
-import uuid
 from datetime import timedelta
 from pathlib import Path
 from unittest import mock
@@ -20,11 +19,10 @@ from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, ta
 from django_pgbus.conf import database, get_settings
 from django_pgbus.management.cli import console, status
 from django_pgbus.management.commands.pgbus import SUBCOMMANDS
-from django_pgbus.models import Worker
 from tests import jobs, queueing
-from tests.admin.rows import an_archived
 from tests.cli.terminal import dead, document, listed, pgbus
 from tests.events import sample_handlers
+from tests.factories import ArchivedFactory, IdleWorkerFactory
 from tests.limits import constrained
 from tests.sessions import execute
 
@@ -46,10 +44,11 @@ def keyed_login(user, token): ...
 def paced(): ...
 
 
-def a_worker(name="w1"):
-    id = uuid.uuid4()
-    Worker.objects.create(id=id, name=name, pid=1, queues="*", capacity=4, lease=timedelta(hours=1))
-    return id
+class ClaimingWorkerFactory(IdleWorkerFactory):
+    name = "w1"
+    queues = "*"
+    capacity = 4
+    lease = timedelta(hours=1)
 
 
 def set_traceback(traceback):
@@ -67,7 +66,7 @@ def everything(*ids):
 def test_each_filter_selects_its_jobs():
     letter = dead(jobs.fails, "order-4711")
     (running,) = queueing.put()
-    queueing.claim(worker=a_worker())
+    queueing.claim(worker=ClaimingWorkerFactory().id)
     (mail,) = queueing.put(queue="mail")
     assert listed() == listed("--since", "1h") == [mail, running, letter]
     assert listed("--until", "1h") == []
@@ -130,7 +129,7 @@ def test_control_characters_are_escaped():
     letter = dead(jobs.fails, f"a{CONTROLS}")
     set_traceback(f"ValueError: {CONTROLS}")
     keyed = constrained.enqueue(constrained.unique, f"k{CONTROLS}")
-    queueing.claim(worker=a_worker(f"w{CONTROLS}"))
+    queueing.claim(worker=ClaimingWorkerFactory(name=f"w{CONTROLS}").id)
     queueing.put(queue="q\u202e")
     assert not set(CONTROLS) & set(everything(letter, keyed) + pgbus("enqueue", f"a.{CONTROLS}").err)
     assert document("show", letter)["arguments"]["args"] == [f"a{CONTROLS}"]
@@ -213,14 +212,14 @@ def test_the_guide_lists_every_json_field(django_capture_on_commit_callbacks):
     with django_capture_on_commit_callbacks(execute=True):
         keyed_login.enqueue("ada", SECRET)
         paced.enqueue()
-    queueing.claim(worker=a_worker())
+    queueing.claim(worker=ClaimingWorkerFactory().id)
     django_pgbus.schedule("nightly", jobs.noop, cron="0 2 * * *")
     arguments = {"show": [letter], "enqueue": ["tests.jobs.noop"], "pause": ["default"], "resume": ["default"]}
     arguments |= {"retry": [letter], "cancel": ["--all", "--dry-run"], "purge": ["default", "--dry-run"]}
     arguments["release"] = [document("locks")["concurrency"][0]["reference"], "--kind", "concurrency", "--dry-run"]
     arguments |= {"send": ["approval", "true"], "run": ["--all", "--dry-run"], "requeue": ["--all", "--dry-run"]}
     arguments["limit"] = ["rate", "paused", "pause", "--force"]
-    arguments["rerun"] = [an_archived().id]
+    arguments["rerun"] = [ArchivedFactory().id]
     django_pgbus.set_concurrency_limit("paused", 0)
     guide = (ROOT / "docs/reference/json-output.md").read_text(encoding="utf-8")
     for name in [name for name in SUBCOMMANDS if name != "celery-check"]:  # See tests/celery/test_readiness.py.

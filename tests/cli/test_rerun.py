@@ -20,6 +20,7 @@ from django_pgbus.tasks.compat import task_enqueued
 from django_pgbus.testing import enqueued, run_enqueued
 from tests.admin import rows
 from tests.cli.terminal import document, pgbus
+from tests.factories import ArchivedFactory, DeadLetterFactory, DelayedFactory
 
 pytestmark = pytest.mark.django_db
 
@@ -150,12 +151,12 @@ def test_a_workflow_repeats_its_steps():
 
 REFUSED = {
     "unknown": lambda: 10**12,
-    "unfinished": lambda: rows.a_delayed().id,
-    "dead": lambda: rows.a_dead_letter().id,
-    "event": lambda: rows.an_archived(**rows.event()).id,
-    "removed": lambda: rows.an_archived(task="gone.task").id,
-    "signature": lambda: rows.an_archived(payload=rows.payload(1, 2, 3)).id,
-    "malformed": lambda: rows.an_archived(payload="[]").id,
+    "unfinished": lambda: DelayedFactory().id,
+    "dead": lambda: DeadLetterFactory().id,
+    "event": lambda: ArchivedFactory(**rows.event()).id,
+    "removed": lambda: ArchivedFactory(task="gone.task").id,
+    "signature": lambda: ArchivedFactory(payload=rows.payload(1, 2, 3)).id,
+    "malformed": lambda: ArchivedFactory(payload="[]").id,
     "restarted": lambda: finished(workflow.enqueue(1)),
     "link": lambda: (workflows.chain((plain, [1]), plain).enqueue().job_ids[0], run_enqueued())[0],
 }

@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
-import uuid
 from collections.abc import Iterator
-from datetime import timedelta
-from typing import Any
 
 import pytest
 from django.db import connection
 
-import django_pgbus
 from django_pgbus.doctor import checklist as doctor
 from django_pgbus.doctor import project
 from django_pgbus.plugins.findings import Finding, Grade
-from django_pgbus.queues.models import Message
 from django_pgbus.worker.models import Worker
-from tests.jobs import noop
+from tests.factories import IdleWorkerFactory
 from tests.schedules.rows import no_schedules_in_code
 from tests.sessions import execute
 from tests.streams.following import empty_registries
@@ -24,25 +19,6 @@ from tests.tiers import by_depth
 
 # The test server turns these durability settings off. Separate tests cover the findings about them.
 OF_THE_TESTS = {"fsync", "full_page_writes", "synchronous_commit"}
-
-
-def worker_row(**fields: Any) -> Worker:
-    row = {
-        "id": uuid.uuid4(),
-        "name": "w",
-        "host": "h",
-        "pid": 1,
-        "version": django_pgbus.__version__,
-        "queues": "*: 1",
-        "capacity": 1,
-        "state": "running",
-        "lease": timedelta(seconds=30),
-    }
-    return Worker.objects.create(**{**row, **fields})
-
-
-def message(**fields: Any) -> Message:
-    return Message.objects.create(**{"queue": "default", "task": noop.module_path, "payload": "{}", **fields})
 
 
 def flush_statistics() -> None:
@@ -59,7 +35,7 @@ def healthy(transactional_db: None) -> Iterator[None]:
     for (table,) in execute("SELECT relid::regclass FROM pg_stat_user_tables WHERE n_dead_tup > 0"):
         execute(f"VACUUM {table}")
     Worker.objects.all().delete()
-    worker_row()
+    IdleWorkerFactory()
     with empty_registries(), no_schedules_in_code():
         if by_depth(quick=False, full=True):  # A full examination takes longer than most of these tests.
             assert complaints() == []

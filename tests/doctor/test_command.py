@@ -19,14 +19,19 @@ import django_pgbus
 from django_pgbus.doctor import checklist as doctor
 from django_pgbus.doctor import project as doctor_project
 from django_pgbus.doctor import server, workload
-from django_pgbus.events.models import Subscription
-from django_pgbus.models import BlockedExecution
 from django_pgbus.plugins.findings import Finding, Grade, as_document
-from django_pgbus.queues.models import Delayed, QueueState
 from django_pgbus.worker.models import Worker
-from tests.admin import rows
-from tests.doctor.support import complaint, complaints, findings, message, worker_row
+from tests.doctor.support import complaint, complaints, findings
 from tests.doctor.support import healthy as healthy
+from tests.factories import (
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    IdleWorkerFactory,
+    NoopMessageFactory,
+    QueueStateFactory,
+    SubscriptionFactory,
+)
 from tests.jobs import noop
 
 pytestmark = [
@@ -42,7 +47,7 @@ SUBJECTS = {"configuration", "routing", "clock", "snapshots", *doctor.CHECKS}
 
 def test_a_healthy_system_is_one_line_for_each_check(healthy, monkeypatch):
     monkeypatch.setattr(server, "RULES", ())  # of a server that need not be durable
-    message()
+    NoopMessageFactory()
     out = StringIO()
     call_command("pgbus_doctor", stdout=out, no_color=True)
 
@@ -63,7 +68,7 @@ def test_a_healthy_system_is_one_line_for_each_check(healthy, monkeypatch):
 
 
 def test_the_json_output_keeps_its_shape(healthy):
-    message(queue="mail")
+    NoopMessageFactory(queue="mail")
     Worker.objects.all().delete()
     out = StringIO()
     with pytest.raises(SystemExit) as left:
@@ -90,8 +95,8 @@ def test_the_overall_grade_is_the_worst_grade():
 
 def test_a_warning_does_not_change_the_exit_code(healthy, monkeypatch):
     monkeypatch.setattr(server, "RULES", ())
-    QueueState.objects.create(queue="default", paused_at=timezone.now())
-    message()
+    QueueStateFactory(queue="default", paused_at=timezone.now())
+    NoopMessageFactory()
     out = StringIO()
     call_command("pgbus_doctor", stdout=out, no_color=True)
     assert "warn  queues: 'default' is paused, 1 job(s) waiting" in out.getvalue()
@@ -177,10 +182,10 @@ def test_an_alias_for_notifications_must_mirror_ours_under_tests(monkeypatch, te
 
 def test_a_queue_with_work_and_no_living_worker_fails(healthy):
     Worker.objects.all().delete()
-    message(queue="mail")
-    message(queue="default")
-    worker_row(queues="default: 1")
-    gone = worker_row(queues="mail: 1")
+    NoopMessageFactory(queue="mail")
+    NoopMessageFactory(queue="default")
+    IdleWorkerFactory(queues="default: 1")
+    gone = IdleWorkerFactory(queues="mail: 1")
     Worker.objects.filter(pk=gone.pk).update(beat_at=gone.started_at - timedelta(minutes=5))
 
     found = complaint("queues", "mail")
@@ -190,8 +195,8 @@ def test_a_queue_with_work_and_no_living_worker_fails(healthy):
 
 def test_a_stopping_worker_serves_no_queue(healthy):
     Worker.objects.all().delete()
-    message(queue="mail")
-    worker_row(queues="mail: 1", state="draining")
+    NoopMessageFactory(queue="mail")
+    IdleWorkerFactory(queues="mail: 1", state="draining")
 
     assert complaint("queues", "mail").grade is Grade.FAIL
 
@@ -200,16 +205,16 @@ def test_due_delayed_jobs_count_as_waiting_for_a_worker(healthy):
     Worker.objects.all().delete()
     for queue, minutes in ("due", -1), ("later", 60):
         due = timezone.now() + timedelta(minutes=minutes)
-        Delayed.objects.create(queue=queue, task=noop.module_path, payload="{}", due_at=due)
+        DelayedFactory(queue=queue, task=noop.module_path, payload="{}", due_at=due)
 
     assert [one.where for one in complaints()] == ["due"]
 
 
 def test_a_misspelled_queue_is_named_with_the_likely_correct_one(healthy):
     Worker.objects.all().delete()
-    worker_row(queues="mail,shard1: 1")
-    message(queue="mails")
-    message(queue="shard2")
+    IdleWorkerFactory(queues="mail,shard1: 1")
+    NoopMessageFactory(queue="mails")
+    NoopMessageFactory(queue="shard2")
 
     assert (
         complaint("queues", "mails").text
@@ -241,16 +246,16 @@ def test_similar_queue_names_are_detected(one, other, alike):
 
 
 def test_a_paused_queue_and_a_worker_without_notifications_are_named(healthy):
-    message(queue="mail")
-    worker_row(name="deaf one", listening=False)
-    QueueState.objects.create(queue="mail", paused_at="2026-01-01T00:00Z", paused_by="ann")
+    NoopMessageFactory(queue="mail")
+    IdleWorkerFactory(name="deaf one", listening=False)
+    QueueStateFactory(queue="mail", paused_at="2026-01-01T00:00Z", paused_by="ann")
 
     assert complaint("queues", "mail").text == "'mail' is paused by ann, 1 job(s) waiting"
     assert "not receiving notifications" in complaint("workers", "deaf one").text
 
 
 def test_workers_of_two_versions_are_named(healthy):
-    worker_row(name="old", version="0.0.9")
+    IdleWorkerFactory(name="old", version="0.0.9")
 
     found = complaint("workers", "0.0.9")
     assert found.grade is Grade.WARN
@@ -265,7 +270,7 @@ def test_workers_of_another_version_than_this_code_are_named(healthy):
 
 
 def test_workers_that_need_more_connections_than_allowed_are_reported(healthy):
-    worker_row(name="greedy", capacity=100_000)
+    IdleWorkerFactory(name="greedy", capacity=100_000)
 
     found = complaint("connections", "max_connections")
     assert found.text.startswith(f"2 running worker(s) need up to {100_001 + 2 * server.EXTRA_CONNECTIONS_PER_WORKER}")
@@ -280,10 +285,12 @@ def test_nearly_exhausted_connections_are_reported(healthy, monkeypatch):
 
 
 def test_a_missing_task_fails_the_check_with_its_job_count(healthy):
-    message(task="tests.jobs.gone")
-    message(task="tests.jobs.gone")
-    BlockedExecution.objects.create(queue="q", task="tests.jobs.gone", payload="{}", waits_for="key", key="k")
-    Delayed.objects.create(queue="q", task="nowhere.at.all", payload="{}", due_at="2099-01-01T00:00Z")
+    NoopMessageFactory(task="tests.jobs.gone")
+    NoopMessageFactory(task="tests.jobs.gone")
+    BlockedExecutionFactory(
+        queue="q", task="tests.jobs.gone", payload="{}", waits_for="key", key="k", semaphore=None, constraints=None
+    )
+    DelayedFactory(queue="q", task="nowhere.at.all", payload="{}", due_at="2099-01-01T00:00Z")
 
     gone, nowhere = complaint("tasks", "tests.jobs.gone"), complaint("tasks", "nowhere.at.all")
     assert gone.text.startswith("tests.jobs.gone has 3 waiting job(s) and cannot be imported: ")
@@ -292,8 +299,8 @@ def test_a_missing_task_fails_the_check_with_its_job_count(healthy):
 
 
 def test_code_that_exits_on_import_does_not_end_a_check(healthy):
-    message(task="tests.admin.exits.on_import")
-    Subscription.objects.create(handler="tests.admin.exits.handler", pattern="a", queue="@events", regex="^a$")
+    NoopMessageFactory(task="tests.admin.exits.on_import")
+    SubscriptionFactory(handler="tests.admin.exits.handler", pattern="a")
 
     assert complaint("tasks", "tests.admin.exits.on_import").grade is Grade.FAIL
     assert complaint("events", "tests.admin.exits.handler").grade is Grade.WARN
@@ -302,7 +309,7 @@ def test_code_that_exits_on_import_does_not_end_a_check(healthy):
 def test_many_paths_that_no_longer_exist_are_counted(healthy, monkeypatch):
     monkeypatch.setattr(workload, "MAX_FINDINGS", 2)
     for number in range(5):
-        message(task=f"tests.jobs.gone{number}")
+        NoopMessageFactory(task=f"tests.jobs.gone{number}")
 
     found = [one.text for one in complaints()]
     assert len(found) == 3
@@ -310,7 +317,7 @@ def test_many_paths_that_no_longer_exist_are_counted(healthy, monkeypatch):
 
 
 def test_a_subscription_that_this_code_cannot_serve_is_named(healthy):
-    Subscription.objects.create(handler="shop.handlers.gone", pattern="a", queue="@events", regex="^a$")
+    SubscriptionFactory(handler="shop.handlers.gone", pattern="a")
 
     found = complaint("events", "shop.handlers.gone")
     assert "shop.handlers.gone is subscribed, but does not exist in this code" in found.text
@@ -321,9 +328,9 @@ def test_a_subscription_that_this_code_cannot_serve_is_named(healthy):
 
 
 def test_only_recent_dead_letters_are_a_warning(healthy):
-    rows.a_dead_letter(queue="mail", died_at=timezone.now() - timedelta(days=2))
+    DeadLetterFactory(queue="mail", died_at=timezone.now() - timedelta(days=2))
     (old,) = findings("dead letters")
-    rows.a_dead_letter(queue="mail")
+    DeadLetterFactory(queue="mail")
     (recent,) = findings("dead letters")
 
     assert (old.grade, recent.grade) == (Grade.OK, Grade.WARN)
@@ -333,8 +340,8 @@ def test_only_recent_dead_letters_are_a_warning(healthy):
 
 def test_dead_workers_and_dead_letters_do_not_change_the_exit_code(healthy, monkeypatch):
     monkeypatch.setattr(server, "RULES", ())  # The test server is not durable.
-    worker_row(name="gone", beat_at=timezone.now() - timedelta(minutes=2))
-    rows.a_dead_letter()
+    IdleWorkerFactory(name="gone", beat_at=timezone.now() - timedelta(minutes=2))
+    DeadLetterFactory()
     out = StringIO()
     call_command("pgbus_doctor", "--json", stdout=out)
 

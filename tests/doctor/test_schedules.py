@@ -7,9 +7,10 @@ from django_pgbus import recurring
 from django_pgbus.doctor import project, server
 from django_pgbus.plugins.findings import Grade
 from django_pgbus.schedules import doctor, registry
-from tests.doctor.support import complaint, worker_row
+from tests.doctor.support import complaint
+from tests.factories import IdleWorkerFactory, ScheduleFactory
 from tests.jobs import noop
-from tests.schedules.rows import no_schedules_in_code, schedule_row
+from tests.schedules.rows import no_schedules_in_code
 
 pytestmark = pytest.mark.django_db
 
@@ -27,18 +28,18 @@ def grades():
 
 
 def test_punctual_paused_and_removed_schedules_are_fine():
-    schedule_row("due", late=0)
-    schedule_row("paused", late=900, paused_at=timezone.now(), task="tests.jobs.gone", error="Error")
-    schedule_row("removed", late=900, removed_at=timezone.now(), declared_by=[], task="tests.jobs.gone")
+    ScheduleFactory(name="due", late=0)
+    ScheduleFactory(name="paused", late=900, paused_at=timezone.now(), task="tests.jobs.gone", error="Error")
+    ScheduleFactory(name="removed", late=900, removed_at=timezone.now(), declared_by=[], task="tests.jobs.gone")
     assert grades() == {"": Grade.OK, "removed": Grade.OK}
 
 
 def test_late_and_failing_schedules_and_missing_tasks_fail():
-    schedule_row("a little late", late=120)
-    schedule_row("late", late=900)
-    schedule_row("failing", late=9000, error="ValueError: secret")
-    schedule_row("renamed", task="tests.jobs.gone")
-    schedule_row("exits", task="tests.admin.exits.on_import")
+    ScheduleFactory(name="a little late", late=120)
+    ScheduleFactory(name="late", late=900)
+    ScheduleFactory(name="failing", late=9000, error="ValueError: secret")
+    ScheduleFactory(name="renamed", task="tests.jobs.gone")
+    ScheduleFactory(name="exits", task="tests.admin.exits.on_import")
     assert grades() == dict.fromkeys(["late", "failing", "tests.jobs.gone", "tests.admin.exits.on_import"], Grade.FAIL)
     assert "secret" not in repr(list(doctor.check()))
 
@@ -46,7 +47,7 @@ def test_late_and_failing_schedules_and_missing_tasks_fail():
 def test_findings_are_limited(monkeypatch):
     monkeypatch.setattr(doctor, "MAX_FINDINGS", 1)
     for name in "abc":
-        schedule_row(name, task=f"tests.jobs.gone_{name}", error="Error")
+        ScheduleFactory(name=name, task=f"tests.jobs.gone_{name}", error="Error")
     assert grades() == dict.fromkeys(["c", "tests.jobs.gone_a", ""], Grade.FAIL)
 
 
@@ -63,14 +64,14 @@ def test_the_system_checks_see_the_schedules_that_workers_would_discover(monkeyp
 
 
 def test_the_connection_budget_includes_the_scheduler():
-    worker_row(capacity=100_000)
+    IdleWorkerFactory(capacity=100_000)
     needed = 100_000 + server.EXTRA_CONNECTIONS_PER_WORKER
     assert str(needed) in next(server.connection_limits()).text
-    schedule_row("any")
+    ScheduleFactory(name="any")
     assert str(needed + 1) in next(server.connection_limits()).text
 
 
 @pytest.mark.django_db(transaction=True)
 def test_the_doctor_runs_the_check():
-    schedule_row("late", late=900)
+    ScheduleFactory(name="late", late=900)
     assert complaint("schedules", "late").grade is Grade.FAIL

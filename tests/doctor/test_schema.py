@@ -14,8 +14,9 @@ import django_pgbus.migrations
 from django_pgbus.doctor import schema, vacuum
 from django_pgbus.models import Subscription
 from django_pgbus.plugins.findings import Grade
-from tests.doctor.support import complaint, complaints, message
+from tests.doctor.support import complaint, complaints
 from tests.doctor.support import healthy as healthy
+from tests.factories import NoopMessageFactory, SubscriptionFactory
 from tests.sessions import execute
 from tests.streams.following import a_group, a_stream
 
@@ -112,8 +113,8 @@ def test_an_invalid_pgbus_index_fails(healthy):
 
 
 def test_another_invalid_index_is_named(healthy):
-    message(task="twice")
-    message(task="twice")
+    NoopMessageFactory(task="twice")
+    NoopMessageFactory(task="twice")
     with pytest.raises(DatabaseError):
         execute("CREATE INDEX CONCURRENTLY left_behind ON pgbus_messages ((1 / (length(task) - 5)))")
     try:
@@ -239,17 +240,17 @@ def test_a_sequence_that_is_missing_is_named(healthy):
 
 
 def test_a_sequence_behind_the_job_ids_is_detected(healthy):
-    id = message().id
+    id = NoopMessageFactory().id
     execute("SELECT setval('pgbus_task_id', %s)", [id - 1])
 
     found = complaint("sequences", "pgbus_task_id")
     assert found.text == f"pgbus_task_id is at {id - 1}, but {id} is already in use: it will return duplicate numbers"
     mended(found.remedy.split(";")[0])
-    assert message().id > id
+    assert NoopMessageFactory().id > id
 
 
 def test_a_sequence_behind_the_queue_positions_is_detected(healthy):
-    position = message().position
+    position = NoopMessageFactory().position
     execute("INSERT INTO pgbus_levels (queue, priority, suspect) VALUES ('default', 0, false) ON CONFLICT DO NOTHING")
     execute("SELECT setval('pgbus_position', %s)", [position - 1])
 
@@ -257,7 +258,7 @@ def test_a_sequence_behind_the_queue_positions_is_detected(healthy):
 
 
 def test_a_sequence_behind_the_row_ids_is_detected(healthy):
-    Subscription.objects.create(id=10_000_000, handler="shop.handlers.audit", pattern="a", queue="@events", regex="^a$")
+    SubscriptionFactory(id=10_000_000, handler="shop.handlers.audit", pattern="a")
     where = "pgbus_subscriptions_id_seq"
     try:
         assert complaint("sequences", where).text.endswith(

@@ -2,38 +2,27 @@
 
 from __future__ import annotations
 
-import uuid
 from collections.abc import Callable, Iterator
 from datetime import timedelta
 from io import StringIO
-from typing import Any
 
 import pytest
 from django.core.management import CommandError, call_command
 from django.utils import timezone
 
 from django_pgbus import Stream, consume
-from django_pgbus.models import Cursor, EntryException, RangeLease, Worker
+from django_pgbus.models import Cursor, RangeLease, Worker
 from django_pgbus.plugins.findings import Grade
 from django_pgbus.streams import doctor as doctor_streams
 from django_pgbus.streams import groups
 from tests.doctor.support import findings
+from tests.factories import EntryExceptionFactory, IdleWorkerFactory
 from tests.sessions import execute
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries, nothing
 
 pytestmark = pytest.mark.ci
 
 Look = Callable[..., list[tuple[str, str]]]
-WORKER: dict[str, Any] = {
-    "name": "w",
-    "host": "h",
-    "pid": 1,
-    "version": "0",
-    "queues": "",
-    "capacity": 0,
-    "state": "running",
-    "lease": timedelta(seconds=30),
-}
 
 
 @pytest.fixture
@@ -43,7 +32,7 @@ def look(transactional_db: None) -> Iterator[Look]:
     def found(follows: str = "ledger/totals") -> list[tuple[str, str]]:
         Worker.objects.all().delete()
         if follows:
-            Worker.objects.create(**WORKER, id=uuid.uuid4(), streams=follows)
+            IdleWorkerFactory(version="0", queues="", capacity=0, streams=follows)
         return [(one.grade, f"{one.text} | {one.remedy}") for one in findings("streams")]
 
     with empty_registries():
@@ -197,7 +186,7 @@ class TestLate:
         a_stream(entries=2)
         a_group()
         claim()
-        EntryException.objects.create(group_id=groups.find("ledger", "totals").id, position=1, attempts=2)
+        EntryExceptionFactory(group_id=groups.find("ledger", "totals").id, position=1, attempts=2)
         RangeLease.objects.all().delete()
         assert "the entry at 1 has failed 2 times and will be retried" in only(look(), "ledger/totals")[1]
 
@@ -268,7 +257,7 @@ def test_a_repair_is_refused_while_a_worker_holds_a_range(refusing: Claimer) -> 
 
 def test_a_repair_is_refused_while_a_worker_consumes_the_group(refusing: Claimer) -> None:
     RangeLease.objects.all().delete()
-    worker = Worker.objects.create(**WORKER, id=uuid.uuid4(), streams="ledger/mail, ledger/totals")
+    worker = IdleWorkerFactory(version="0", queues="", capacity=0, streams="ledger/mail, ledger/totals")
     with pytest.raises(CommandError, match=r"ledger/totals .*consumed by w\."):
         repair("ledger/totals")
     Worker.objects.filter(pk=worker.pk).update(beat_at=timezone.now() - timedelta(minutes=1))

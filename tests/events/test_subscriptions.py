@@ -21,6 +21,7 @@ from tests import jobs
 from tests.events import examples, sample_handlers
 from tests.events.examples import a_handler, many_handlers, nobody_subscribed, path_of  # noqa: F401
 from tests.events.test_publishing import heard
+from tests.factories import SubscriptionFactory
 from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.running import run_burst
 from tests.sessions import sessions
@@ -297,8 +298,8 @@ def test_a_handler_that_was_renamed_runs_under_its_old_name_and_gets_each_event_
     monkeypatch.setattr(sample_handlers, "of_old", sample_handlers.plain, raising=False)
     old = f"{sample_handlers.__name__}.of_old"
     Subscription.objects.all().delete()
-    Subscription.objects.create(handler=old, pattern="eventful.plain", queue="@events", regex=r"^\.eventful\.plain$")
-    gone = Subscription.objects.create(handler="shop.handlers.gone", pattern="a", queue="@events", regex=r"^\.a$")
+    SubscriptionFactory(handler=old, pattern="eventful.plain")
+    gone = SubscriptionFactory(handler="shop.handlers.gone", pattern="a")
     handler, call = find_handler(old)
     assert (handler.path, call) == (sample_handlers.PLAIN, sample_handlers.plain)
     assert subscriptions.unknown([old, gone.handler]) == [gone.handler]

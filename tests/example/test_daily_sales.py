@@ -7,9 +7,9 @@ from datetime import UTC, date, datetime
 
 import pytest
 from shop import schedules
-from shop.models import SalesDay
 
 from django_pgbus.testing import fire_schedules, run_enqueued
+from tests.factories import SalesDayFactory
 from tests.schedules.rows import no_schedules_in_code
 
 
@@ -23,7 +23,7 @@ def _daily_at_six(db, settings):
 
 
 def test_a_late_job_reports_the_day_before_its_slot(mailoutbox):
-    SalesDay.objects.create(day=date(2027, 3, 1), orders=2, quantity=3, amount="59.70")
+    SalesDayFactory(day=date(2027, 3, 1), orders=2, quantity=3, amount="59.70")
     assert fire_schedules(at=datetime(2027, 3, 2, 5, tzinfo=UTC)) == []
     fire_schedules(at=datetime(2027, 3, 3, 1, tzinfo=UTC))
     run_enqueued()

@@ -4,35 +4,25 @@ from __future__ import annotations
 
 import csv
 import io
-from datetime import date
-from decimal import Decimal
 from unittest import mock
 
 import pytest
-from django.contrib.auth.models import Permission, User
 from django.test import Client
 from django.urls import reverse
 from shop import exports
-from shop.models import Customer, Export, Order, Payment
+from shop.models import Export, Order
 
 from django_pgbus import cancel, get_progress
 from django_pgbus.models import Archived, DeadLetter
 from django_pgbus.testing import run_enqueued
+from tests.factories import CustomerFactory, OrderFactory, PaymentFactory, UserFactory
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls("config.urls"), pytest.mark.ci]
 
 
 def create_orders(count):
-    customer = Customer.objects.create(pk=7)
-    values = {"placed_on": date(2024, 6, 17), "quantity": 1, "amount": Decimal("9.90"), "unit_price": Decimal("9.90")}
-    Order.objects.bulk_create(Order(pk=number, customer=customer, **values) for number in range(1, count + 1))
-
-
-def a_user(name, *, may_view=True, **fields):
-    user = User.objects.create(username=name, **fields)
-    if may_view:
-        user.user_permissions.add(Permission.objects.get(codename="view_order"))
-    return user
+    customer = CustomerFactory(customer_id=7)
+    Order.objects.bulk_create(OrderFactory.build(order_id=number, customer=customer) for number in range(1, count + 1))
 
 
 def state(export):
@@ -46,7 +36,7 @@ def downloaded(client, export):
 
 @pytest.fixture
 def export(client):
-    client.force_login(a_user("ann"))
+    client.force_login(UserFactory(username="ann", permissions=["view_order"]))
     client.post(reverse("export-start"))
     return Export.objects.get()
 
@@ -67,7 +57,7 @@ def test_text_stays_text(client, export):
     formulas, plain = ["=1+1", "+1", "-1", "@SUM(A1)", "\t=1", "\r=1", " =1"], ['a,"b"\n=c', "Zoë"]
     create_orders(len(formulas + plain))
     for number, text in enumerate(formulas + plain, start=1):
-        Payment.objects.create(order_id=number, amount=1, reference=text)
+        PaymentFactory(order=Order.objects.get(pk=number), amount=1, reference=text)
     run_enqueued()
     assert [row["payment_reference"] for row in downloaded(client, export)] == [f"'{one}" for one in formulas] + plain
 
@@ -106,14 +96,14 @@ def test_an_error_is_shown_as_a_failure(export):
 
 @pytest.mark.parametrize(
     ("user", "expected"),
-    [({"is_staff": True}, 200), ({}, 404), ({"is_staff": True, "may_view": False}, 404), (None, 302)],
+    [({"is_staff": True}, 200), ({}, 404), ({"is_staff": True, "permissions": []}, 404), (None, 302)],
 )
 def test_only_the_owner_and_staff_who_may_view_orders_have_access(client, export, user, expected):
     run_enqueued()
     waiting = exports.start(export.owner)
     client.logout()
     if user is not None:
-        client.force_login(a_user("bob", **user))
+        client.force_login(UserFactory(username="bob", **{"permissions": ["view_order"], **user}))
     for name in ("export", "export-progress", "export-download"):
         assert client.get(reverse(name, args=[export.pk])).status_code == expected
     assert (str(export.pk).encode() in client.get(reverse("exports")).content) == (expected == 200)
@@ -122,7 +112,7 @@ def test_only_the_owner_and_staff_who_may_view_orders_have_access(client, export
 
 
 def test_starting_needs_the_permission_to_view_orders(client):
-    client.force_login(a_user("bob", may_view=False))
+    client.force_login(UserFactory(username="bob"))
     assert client.post(reverse("export-start")).status_code == 403
     assert not Export.objects.exists()
 

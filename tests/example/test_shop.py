@@ -18,7 +18,6 @@ from typing import Any
 from unittest import mock
 
 import pytest
-from django.contrib.auth import get_user_model
 from django.core import mail
 from django.core.management import CommandError, call_command
 from django.core.management.base import OutputWrapper
@@ -88,6 +87,16 @@ from django_pgbus.testing import (
     published,
     run_enqueued,
     run_workflow,
+)
+from tests.factories import (
+    ArchivedFactory,
+    BatchFactory,
+    CancellationFactory,
+    DeadLetterFactory,
+    EventCountFactory,
+    ReceiptFactory,
+    RunFactory,
+    SuperuserFactory,
 )
 
 pytestmark = pytest.mark.ci
@@ -663,9 +672,7 @@ class Ledger(TestCase):
 class AtOnce(TestCase):
     def note(self, key: str, began: float, ended: float) -> None:
         start = datetime(2026, 1, 1, tzinfo=UTC)
-        Run.objects.create(
-            task="x", key=key, began=start + timedelta(seconds=began), ended=start + timedelta(seconds=ended)
-        )
+        RunFactory(task="x", key=key, began=start + timedelta(seconds=began), ended=start + timedelta(seconds=ended))
 
     def test_runs_of_one_key_that_overlap_are_counted(self) -> None:
         assert runs.peak_concurrency("x") == 0
@@ -742,9 +749,7 @@ class ClosingTable(TestCase):
     def setUp(self) -> None:
         folder = tempfile.TemporaryDirectory()
         self.addCleanup(folder.cleanup)
-        batch = BatchRow.objects.create(
-            properties="{}", callbacks="{}", total=3, succeeded=2, failed=1, finished_at=datetime.now(UTC)
-        )
+        batch = BatchFactory(total=3, succeeded=2, failed=1, finished_at=datetime.now(UTC))
         mailed = ("order-17", f"import-{batch.id}", "welcome-3")
         mails = "".join(f"Message-ID: <{about}@shop.example.com>\n" for about in mailed)
         (Path(folder.name) / "1.log").write_text(mails)
@@ -763,10 +768,10 @@ class ClosingTable(TestCase):
         streams.append_order(row())
         consume_stream(streams.ledger)
         self.gateway.charge(17, 2973)
-        Receipt.objects.create(order=order, sent_to="x@example.com")
+        ReceiptFactory(order=order, sent_to="x@example.com")
         self.ended("write_order", '{"order": 17, "written": true}')
         self.ended("write_order", '{"order": 17, "written": false}')
-        DeadLetter.objects.create(
+        DeadLetterFactory(
             task="shop.tasks.import_order",
             queue="imports",
             payload="{}",
@@ -779,7 +784,7 @@ class ClosingTable(TestCase):
         self.repeated = 0
 
     def ended(self, task: str, result: str) -> None:
-        Archived.objects.create(
+        ArchivedFactory(
             task=f"shop.tasks.{task}",
             queue="orders",
             payload="{}",
@@ -852,7 +857,7 @@ class ClosingTable(TestCase):
         now = datetime.now(UTC)
         for task, times in (("charge_customer", 2), ("call_gateway", 5)):
             for _ in range(times):
-                Run.objects.create(task=task, key="k", began=now, ended=now + timedelta(seconds=1))
+                RunFactory(task=task, key="k", began=now, ended=now + timedelta(seconds=1))
         assert "charges of one customer at once: 2, but should be at most 1" in self.problems()
         assert "gateway calls at once: 5, but should be at most 4" in self.problems()
 
@@ -889,7 +894,7 @@ class ClosingTable(TestCase):
         assert "sales by day" in problems
 
     def test_a_wrong_skip_count_is_detected(self) -> None:
-        EventCount.objects.create(status="skipped", name="shop.handlers.count_sales", amount=2)
+        EventCountFactory(status="skipped", name="shop.handlers.count_sales", amount=2)
         assert "skipped copies, as pgbus counted them: 2, but should be 0" in self.problems()
 
     def test_a_copy_that_vanished_is_lost(self) -> None:
@@ -936,7 +941,7 @@ class ClosingTable(TestCase):
         Welcome.objects.all().delete()
         copy = Archived.objects.get(task="shop.handlers.welcome")
         copy.delete()
-        DeadLetter.objects.create(
+        DeadLetterFactory(
             task=copy.task,
             queue=copy.queue,
             payload=copy.payload,
@@ -994,7 +999,7 @@ class ClosingTable(TestCase):
         self.ended("charge_customer", '{"order": 17}')
         cancel(tasks.fulfil_order.enqueue(17).id)
         assert "refunds" in self.problems()
-        Cancellation.objects.create(order_id=17, restocked=2, refunded=Decimal("29.73"))
+        CancellationFactory(order=Order.objects.get(pk=17), restocked=2, refunded=Decimal("29.73"))
         assert (self.problems(), self.values()["orders cancelled"]) == ("", "1")
 
     def test_a_job_that_still_waits_is_detected(self) -> None:
@@ -1087,7 +1092,7 @@ class Pages(TestCase):
         assert reverse("admin:index") in page
 
     def test_the_admin_lists_what_the_shop_has(self) -> None:
-        self.client.force_login(get_user_model().objects.create_superuser("admin"))
+        self.client.force_login(SuperuserFactory(username="admin"))
         orders.write(row())
         for model in (
             "customer",
@@ -1106,7 +1111,7 @@ class Pages(TestCase):
                 assert self.client.get(reverse(f"admin:shop_{model}_changelist")).status_code == 200
 
     def test_the_audit_is_searched_by_event_and_by_order(self) -> None:
-        self.client.force_login(get_user_model().objects.create_superuser("admin"))
+        self.client.force_login(SuperuserFactory(username="admin"))
         declare_subscriptions()
         events.order_created(row(), nth_of_customer=orders.write(row()))
         deliver_published("events")

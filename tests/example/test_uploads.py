@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from django.contrib.auth.models import Permission, User
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.urls import reverse
 from shop import importing, jobs, uploads
@@ -11,6 +10,7 @@ from shop.models import Order
 
 from django_pgbus.models import Batch
 from django_pgbus.testing import run_enqueued
+from tests.factories import UserFactory
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls("config.urls"), pytest.mark.ci]
 
@@ -19,8 +19,7 @@ ROW = "17,3,2024-06-17,2,9.90\n"
 
 
 def log_in(client, name, permissions=("add_order", "view_order"), **fields):
-    user = User.objects.create(username=name, **fields)
-    user.user_permissions.set(Permission.objects.filter(codename__in=permissions))
+    user = UserFactory(username=name, permissions=permissions, **fields)
     client.force_login(user)
 
 

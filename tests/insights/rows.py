@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from django_pgbus.insights.recording import BUCKETS, RunOutcome, Tally, bucket
-from django_pgbus.queues.message import Delivery, Level
+from tests.factories import TimedDeliveryFactory
 from tests.sessions import execute
 
 NUMBERS = ("succeeded", "failed", "dead", "snoozed", "superseded", "handed_back")
@@ -49,31 +49,11 @@ def a_row(
     )
 
 
-def a_delivery(task: str = "t", queue: str = "default", waited: float | None = 0.0, **fields: Any) -> Delivery:
-    """Return a delivery whose run began at the monotonic time 1000."""
-    defaults: dict[str, Any] = {
-        "position": 1,
-        "id": 1,
-        "level": Level(queue, 0),
-        "delivery": 1,
-        "attempts": 1,
-        "task": task,
-        "backend": "default",
-        "payload": "{}",
-        "errors": None,
-        "enqueued_at": None,
-        "confirmed_at": 0.0,
-        "ready_at": None if waited is None else 1000.0 - waited,
-        "started_at": 1000.0,
-    }
-    return Delivery(**{**defaults, **fields})
-
-
 def write(*tasks: str, verdict: RunOutcome = RunOutcome.SUCCEEDED, ran_for: float = 0.02) -> int:
     """Record one run of each task, as a worker would, and write the statistics to the database."""
     tally = Tally()
     for task in tasks:
-        tally.add(a_delivery(task), verdict, ran_for)
+        tally.add(TimedDeliveryFactory(task=task), verdict, ran_for)
     return tally.write()
 
 

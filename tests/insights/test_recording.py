@@ -10,7 +10,8 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus.insights.recording import BUCKETS, MAX_PAIRS, RunOutcome, Tally, bucket
 from django_pgbus.models import RunCount
-from tests.insights.rows import NUMBERS, a_delivery
+from tests.factories import TimedDeliveryFactory
+from tests.insights.rows import NUMBERS
 
 pytestmark = pytest.mark.django_db
 
@@ -25,7 +26,7 @@ def written(*added):
 
 
 def test_each_outcome_has_its_column():
-    rows = written(*((a_delivery(verdict.name), verdict, 0.1) for verdict in RunOutcome))
+    rows = written(*((TimedDeliveryFactory(task=verdict.name), verdict, 0.1) for verdict in RunOutcome))
     assert len(rows) == len(NUMBERS)
     for verdict in RunOutcome:
         assert {name: getattr(rows[verdict.name], name) for name in NUMBERS} == {
@@ -36,10 +37,10 @@ def test_each_outcome_has_its_column():
 
 def test_durations_are_counted_and_added_up():
     row = written(
-        (a_delivery(waited=1.0), RunOutcome.SUCCEEDED, 0.003),
-        (a_delivery(waited=2.0), RunOutcome.FAILED, 0.2),
-        (a_delivery(waited=4000.0), RunOutcome.DEAD, 7.0),
-        (a_delivery(waited=0.0), RunOutcome.SNOOZED, 0.2),
+        (TimedDeliveryFactory(waited=1.0), RunOutcome.SUCCEEDED, 0.003),
+        (TimedDeliveryFactory(waited=2.0), RunOutcome.FAILED, 0.2),
+        (TimedDeliveryFactory(waited=4000.0), RunOutcome.DEAD, 7.0),
+        (TimedDeliveryFactory(waited=0.0), RunOutcome.SNOOZED, 0.2),
     )["t"]
     assert (row.run_seconds, row.wait_seconds, row.longest) == pytest.approx((7.403, 4003.0, 7.0))
     assert {n: number for n, number in enumerate(row.run) if number} == {0: 1, bucket(0.2): 2, bucket(7): 1}
@@ -54,29 +55,34 @@ def test_durations_are_counted_and_added_up():
 
 @pytest.mark.parametrize("verdict", [RunOutcome.SUPERSEDED, RunOutcome.HANDED_BACK])
 def test_a_run_without_an_outcome_adds_no_duration(verdict):
-    row = written((a_delivery(waited=5.0), verdict, 9.0))["t"]
+    row = written((TimedDeliveryFactory(waited=5.0), verdict, 9.0))["t"]
     assert (sum(row.run), sum(row.wait), row.run_seconds, row.wait_seconds, row.longest) == (0, 0, 0, 0, 0)
 
 
 def test_a_job_that_did_not_run_is_counted_without_a_duration():
-    row = written((a_delivery(waited=5.0), RunOutcome.DEAD, None))["t"]
+    row = written((TimedDeliveryFactory(waited=5.0), RunOutcome.DEAD, None))["t"]
     assert (row.dead, sum(row.run), sum(row.wait)) == (1, 0, 0)
 
 
 @pytest.mark.parametrize("unknown", [{"waited": None}, {"started_at": 0.0}])
 def test_a_wait_that_is_not_known_is_left_out(unknown):
-    row = written((a_delivery(**unknown), RunOutcome.FAILED, 1.0))["t"]
+    row = written((TimedDeliveryFactory(**unknown), RunOutcome.FAILED, 1.0))["t"]
     assert (sum(row.run), sum(row.wait)) == (1, 0)
 
 
 def test_a_clock_that_was_set_back_makes_no_wait_negative():
-    row = written((a_delivery(waited=-3.0), RunOutcome.SUCCEEDED, 1.0))["t"]
+    row = written((TimedDeliveryFactory(waited=-3.0), RunOutcome.SUCCEEDED, 1.0))["t"]
     assert (row.wait_seconds, row.wait[0]) == (0, 1)
 
 
 def test_a_task_in_two_queues_and_a_handler_of_the_same_name_are_three_rows():
     tally = Tally()
-    for delivery in (a_delivery(), a_delivery(queue="mail"), a_delivery(event=uuid.uuid4()), a_delivery()):
+    for delivery in (
+        TimedDeliveryFactory(),
+        TimedDeliveryFactory(queue="mail"),
+        TimedDeliveryFactory(event=uuid.uuid4()),
+        TimedDeliveryFactory(),
+    ):
         tally.add(delivery, RunOutcome.SUCCEEDED, 0.1)
     assert tally.write() == 3
     assert set(RunCount.objects.values_list("queue", "event", "succeeded")) == {
@@ -89,20 +95,20 @@ def test_a_task_in_two_queues_and_a_handler_of_the_same_name_are_three_rows():
 def test_tasks_beyond_the_limit_are_counted_together():
     tally = Tally()
     for n in range(MAX_PAIRS + 7):
-        tally.add(a_delivery(f"t{n}", queue=f"q{n}"), RunOutcome.SUCCEEDED, 0.1)
+        tally.add(TimedDeliveryFactory(task=f"t{n}", queue=f"q{n}"), RunOutcome.SUCCEEDED, 0.1)
     for n in range(MAX_PAIRS + 7):
-        tally.add(a_delivery(f"t{n}", queue=f"q{n}"), RunOutcome.FAILED, 0.1)
+        tally.add(TimedDeliveryFactory(task=f"t{n}", queue=f"q{n}"), RunOutcome.FAILED, 0.1)
     assert tally.write() == MAX_PAIRS + 1
     other = RunCount.objects.get(task="")
     assert (other.queue, other.succeeded, other.failed) == ("", 7, 7)
     assert sum(RunCount.objects.values_list("succeeded", flat=True)) == MAX_PAIRS + 7
-    tally.add(a_delivery("anew"), RunOutcome.SUCCEEDED, 0.1)
+    tally.add(TimedDeliveryFactory(task="anew"), RunOutcome.SUCCEEDED, 0.1)
     assert len(tally) == 1, "a write makes room"
 
 
 def test_names_are_stored_unchanged():
     names = ['with "quotes" and \\', "{a,b}", "NULL", "ünï ☃", "100%s", " "]
-    assert set(written(*((a_delivery(name), RunOutcome.SUCCEEDED, 0.1) for name in names))) == set(names)
+    assert set(written(*((TimedDeliveryFactory(task=name), RunOutcome.SUCCEEDED, 0.1) for name in names))) == set(names)
 
 
 def test_an_empty_recorder_runs_no_query():
@@ -113,6 +119,6 @@ def test_an_empty_recorder_runs_no_query():
 
 def test_counts_are_written_only_once():
     tally = Tally()
-    tally.add(a_delivery(), RunOutcome.SUCCEEDED, 0.1)
+    tally.add(TimedDeliveryFactory(), RunOutcome.SUCCEEDED, 0.1)
     assert (tally.write(), tally.write(), len(tally)) == (1, 0, 0)
     assert RunCount.objects.get().succeeded == 1

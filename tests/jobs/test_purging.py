@@ -14,6 +14,16 @@ from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed,
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
+from tests.factories import (
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    MessageFactory,
+    RunningMessageFactory,
+    SemaphoreFactory,
+    SlotFactory,
+    UniquenessKeyFactory,
+)
 
 pytestmark = pytest.mark.django_db
 
@@ -23,11 +33,11 @@ def purged(seen_at, **options):
 
 
 def test_only_ready_and_delayed_jobs_of_the_queue_are_discarded():
-    waiting = [rows.a_message().pk, rows.a_delayed(reason="retry", attempts=1, errors=[rows.error()]).pk]
-    running, other = rows.a_running(), rows.a_message(queue="default2")
-    rows.a_parked(), rows.a_parked(queue="default2"), rows.a_dead_letter()
+    waiting = [MessageFactory().pk, DelayedFactory(reason="retry", attempts=1, errors=[rows.error()]).pk]
+    running, other = RunningMessageFactory(), MessageFactory(queue="default2")
+    BlockedExecutionFactory(), BlockedExecutionFactory(queue="default2"), DeadLetterFactory()
     seen = queue_contents("default")
-    later = rows.a_message(), rows.a_delayed()
+    later = MessageFactory(), DelayedFactory()
 
     assert (seen.purgeable, seen.running, seen.parked) == (Count(2), Count(1), Count(1))
     assert purged(seen.seen_at) == waiting
@@ -38,9 +48,9 @@ def test_only_ready_and_delayed_jobs_of_the_queue_are_discarded():
 
 def test_a_parked_job_that_the_purge_promotes_stays(monkeypatch, django_capture_on_commit_callbacks):
     monkeypatch.setattr(operations, "JOBS_PER_TRANSACTION", 1)
-    holder = rows.a_message(constraints=rows.constraints(limit="printer", unique="order-17"))
-    rows.a_limit(), rows.a_slot(holder.pk), rows.a_lock(holder.pk)
-    parked = rows.a_parked()
+    holder = MessageFactory(constraints=rows.constraints(limit="printer", unique="order-17"))
+    SemaphoreFactory(), SlotFactory(message_id=holder.pk), UniquenessKeyFactory(message_id=holder.pk, key="order-17")
+    parked = BlockedExecutionFactory()
     batches = purge_queue("default", queue_contents("default").seen_at)
     with django_capture_on_commit_callbacks(execute=True):
         assert next(batches).discarded == [holder.pk]
@@ -52,21 +62,21 @@ def test_a_parked_job_that_the_purge_promotes_stays(monkeypatch, django_capture_
 
 
 def test_jobs_are_judged_by_their_state_at_the_confirmation():
-    due = [rows.a_delayed().pk, rows.a_delayed(reason="retry", attempts=1, delivery=1, errors=[rows.error()]).pk]
-    dead, running = rows.a_dead_letter(), rows.a_running()
+    due = [DelayedFactory().pk, DelayedFactory(reason="retry", attempts=1, delivery=1, errors=[rows.error()]).pk]
+    dead, running = DeadLetterFactory(), RunningMessageFactory()
     seen_at = queue_contents("default").seen_at
     lifecycle.run_now(due)
     lifecycle.redrive([dead.pk])
     lifecycle.hand_back_running([running.pk])
     failed_since = [rows.error(failed_at=(seen_at + timedelta(seconds=1)).isoformat())]
-    rows.a_delayed(reason="retry", attempts=1, errors=failed_since, enqueued_at=seen_at - timedelta(minutes=1))
+    DelayedFactory(reason="retry", attempts=1, errors=failed_since, enqueued_at=seen_at - timedelta(minutes=1))
 
     assert purged(seen_at) == due
     assert set(Message.objects.values_list("pk", flat=True)) == {dead.pk, running.pk}
 
 
 def test_a_job_claimed_after_it_was_found_is_not_asked_to_stop(monkeypatch):
-    rows.a_message()
+    MessageFactory()
     discard = operations.cancel_queued
 
     def claim_first(*args):
@@ -80,7 +90,7 @@ def test_a_job_claimed_after_it_was_found_is_not_asked_to_stop(monkeypatch):
 
 def test_a_purge_can_stop_and_continue_and_a_failed_record_undoes_its_batch(monkeypatch):
     monkeypatch.setattr(operations, "JOBS_PER_TRANSACTION", 2)
-    ids = [make().pk for make in (rows.a_delayed, rows.a_message, rows.a_message, rows.a_delayed, rows.a_message)]
+    ids = [make().pk for make in (DelayedFactory, MessageFactory, MessageFactory, DelayedFactory, MessageFactory)]
     seen_at = queue_contents("default").seen_at
     first = next(purge_queue("default", seen_at))
     with pytest.raises(ZeroDivisionError):
@@ -94,7 +104,7 @@ def test_a_purge_can_stop_and_continue_and_a_failed_record_undoes_its_batch(monk
 
 def test_counts_say_when_they_were_cut_short(monkeypatch):
     monkeypatch.setattr(operations, "MAX_COUNTED_ROWS", 1)
-    for make in (rows.a_message, rows.a_delayed, rows.a_parked) * 2:
+    for make in (MessageFactory, DelayedFactory, BlockedExecutionFactory) * 2:
         make()
     seen = queue_contents("default")
     assert seen.ready == seen.delayed == seen.parked == Count(1, True)

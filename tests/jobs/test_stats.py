@@ -9,10 +9,25 @@ import pytest
 
 from django_pgbus.jobs import stats
 from tests.admin import rows
+from tests.factories import (
+    ArchivedFactory,
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    MessageFactory,
+    RunningMessageFactory,
+)
 
 pytestmark = pytest.mark.django_db
 
-MAKERS = (rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.an_archived, rows.a_dead_letter)
+MAKERS = (
+    MessageFactory,
+    RunningMessageFactory,
+    DelayedFactory,
+    BlockedExecutionFactory,
+    ArchivedFactory,
+    DeadLetterFactory,
+)
 
 
 @pytest.fixture

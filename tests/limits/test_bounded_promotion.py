@@ -20,6 +20,7 @@ from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Level
+from tests.factories import SemaphoreFactory, SlotFactory
 from tests.jobs import noop
 from tests.limits import constrained
 from tests.limits.constrained import alone, claim_and_pick_up, enqueue, one, parked, slots, unique_and_one
@@ -152,7 +153,7 @@ def test_slots_of_dead_holders_are_freed_a_batch_at_a_time():
 
 def test_the_reapers_go_on_where_they_left_off(monkeypatch):
     for number in range(5):
-        Slot.objects.create(message_id=10**12 + number, key=f"lost-{number}", ordinal=1, duration=900)
+        SlotFactory(message_id=10**12 + number, key=f"lost-{number}")
     monkeypatch.setattr(sweeps, "MAX_ROWS", 2)
     reaper = SlotReaper()
     monkeypatch.setattr("django_pgbus.limits.sweeps.MAX_PAGES", 1)
@@ -162,7 +163,7 @@ def test_the_reapers_go_on_where_they_left_off(monkeypatch):
 
 def test_unused_semaphores_are_deleted_a_batch_at_a_time(monkeypatch):
     for number in range(5):
-        Semaphore.objects.create(key=f"unused-{number}", capacity=1)
+        SemaphoreFactory(key=f"unused-{number}", capacity=1)
     used = enqueue(one, "used")
     monkeypatch.setattr(sweeps, "MAX_ROWS", 2)
     forgetter = SemaphoreReaper()

@@ -14,6 +14,15 @@ from django_pgbus.models import Semaphore
 from django_pgbus.queues.stats import Count
 from tests.admin import rows
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
+from tests.factories import (
+    BlockedExecutionFactory,
+    DelayedFactory,
+    LeasedSlotFactory,
+    MessageFactory,
+    RunningMessageFactory,
+    SemaphoreFactory,
+    SlotFactory,
+)
 from tests.limits.constrained import claim_and_pick_up, enqueue, one_or_error, two
 from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.sessions import sessions
@@ -42,11 +51,11 @@ def test_an_empty_database_has_no_limit_stats() -> None:
 
 def test_totals_cover_all_keys_and_count_uniqueness_waits_separately() -> None:
     for key, capacity in (("a", 1), ("b", 2), ("c", 1)):
-        rows.a_limit(key, capacity)
-        rows.a_slot(rows.a_message().pk, key)
-    rows.a_parked("a", parked_at=ago(minutes=9))
-    rows.a_parked("b", parked_at=ago(minutes=5))
-    rows.a_parked("u", waits_for="key", semaphore=None, parked_at=ago(hours=2))
+        SemaphoreFactory(key=key, capacity=capacity)
+        SlotFactory(message_id=MessageFactory().pk, key=key)
+    BlockedExecutionFactory(key="a", parked_at=ago(minutes=9))
+    BlockedExecutionFactory(key="b", parked_at=ago(minutes=5))
+    BlockedExecutionFactory(key="u", waits_for="key", semaphore=None, parked_at=ago(hours=2))
     totals = stats.totals()
     assert totals.parked.number == Count(2)
     assert totals.parked.oldest == pytest.approx(9 * 60, abs=30)
@@ -56,8 +65,8 @@ def test_totals_cover_all_keys_and_count_uniqueness_waits_separately() -> None:
 
 
 def test_a_parked_job_that_is_not_due_is_counted_as_scheduled() -> None:
-    rows.a_parked(parked_at=ago(days=3), due_at=rows.now() + timedelta(hours=1))
-    rows.a_parked(parked_at=ago(minutes=2))
+    BlockedExecutionFactory(parked_at=ago(days=3), due_at=rows.now() + timedelta(hours=1))
+    BlockedExecutionFactory(parked_at=ago(minutes=2))
     assert stats.totals().parked.number == Count(2)
     assert stats.totals().parked.oldest == pytest.approx(120, abs=30)
     assert (one().parked, one().not_due) == (Count(2), 1)
@@ -67,32 +76,32 @@ def test_a_parked_job_that_is_not_due_is_counted_as_scheduled() -> None:
 def test_keys_are_sorted_by_parked_jobs_and_then_by_slots() -> None:
     for key, parked, slots in (("a", 0, 1), ("b", 3, 1), ("c", 0, 2), ("d", 1, 0)):
         for _ in range(parked):
-            rows.a_parked(key)
+            BlockedExecutionFactory(key=key)
         for ordinal in range(1, slots + 1):
-            rows.a_slot(rows.a_message().pk, key, ordinal)
+            SlotFactory(message_id=MessageFactory().pk, key=key, ordinal=ordinal)
     assert [key.key for key in stats.busiest()] == ["b", "d", "c", "a"]
     assert [key.key for key in stats.busiest(2)] == ["b", "d"]
     assert stats.busiest()[0].capacity is None
 
 
 def test_a_key_that_is_idle_is_not_shown() -> None:
-    rows.a_limit()
+    SemaphoreFactory()
     assert stats.busiest() == []
     assert stats.key("printer") is None
 
 
 def test_holders_are_healthy_waiting_or_unresponsive() -> None:
-    rows.a_limit("printer", 6)
-    beating, waiting, later = rows.a_running(), rows.a_message(), rows.a_delayed()
-    lapsed = rows.a_running(leased_until=ago(minutes=3))
-    presumed = rows.a_running(leased_until=ago(minutes=30))
-    released = rows.a_message(ready_at=ago(minutes=1))
-    rows.a_beating_slot(beating.pk, ordinal=1)
-    rows.a_slot(waiting.pk, ordinal=2)
-    rows.a_slot(later.pk, ordinal=3)
-    rows.a_beating_slot(lapsed.pk, ordinal=4)
-    rows.a_slot(presumed.pk, ordinal=5, leased_until=ago(minutes=16))
-    rows.a_beating_slot(released.pk, ordinal=6)
+    SemaphoreFactory(key="printer", capacity=6)
+    beating, waiting, later = RunningMessageFactory(), MessageFactory(), DelayedFactory()
+    lapsed = RunningMessageFactory(leased_until=ago(minutes=3))
+    presumed = RunningMessageFactory(leased_until=ago(minutes=30))
+    released = MessageFactory(ready_at=ago(minutes=1))
+    LeasedSlotFactory(message_id=beating.pk, ordinal=1)
+    SlotFactory(message_id=waiting.pk, ordinal=2)
+    SlotFactory(message_id=later.pk, ordinal=3)
+    LeasedSlotFactory(message_id=lapsed.pk, ordinal=4)
+    SlotFactory(message_id=presumed.pk, ordinal=5, leased_until=ago(minutes=16))
+    LeasedSlotFactory(message_id=released.pk, ordinal=6)
     found = one()
     assert (found.beating, found.waiting, found.silent) == (1, 2, 3)
     assert (found.slots, found.capacity, found.at_limit) == (Count(6), 6, True)
@@ -110,13 +119,13 @@ def test_holders_are_healthy_waiting_or_unresponsive() -> None:
 
 
 def test_a_run_with_an_expired_slot_is_unresponsive_and_still_leased() -> None:
-    running = rows.a_running()
-    rows.a_slot(running.pk, leased_until=ago(minutes=1))
+    running = RunningMessageFactory()
+    SlotFactory(message_id=running.pk, leased_until=ago(minutes=1))
     assert (one().silent, one().leased) == (1, {f"{running.pk}:1"})
 
 
 def test_a_missing_holder_is_unresponsive_since_an_unknown_time() -> None:
-    rows.a_beating_slot(99)
+    LeasedSlotFactory(message_id=99)
     assert (one().silent, one().silent_since, one().leased) == (1, None, frozenset())
 
 
@@ -127,23 +136,23 @@ def test_no_holder_is_unresponsive_right_after_a_server_start(monkeypatch: pytes
     for name in ("KEYS", "HOLDERS"):
         text = getattr(stats_sql, name).sql.replace("interval '1 day'", "interval '1 s'")
         monkeypatch.setattr(stats_sql, name, Statement(sql=text))
-    running = rows.a_running(leased_until=ago(minutes=3))
-    rows.a_slot(running.pk, leased_until=ago(minutes=1))
+    running = RunningMessageFactory(leased_until=ago(minutes=3))
+    SlotFactory(message_id=running.pk, leased_until=ago(minutes=1))
     assert (one().beating, one().silent, one().leased) == (1, 0, {f"{running.pk}:1"})
     assert one().holders[0].lease is Lease.BEATING
 
 
 def test_the_highest_parked_id_is_reported_in_any_order() -> None:
-    ids = [rows.a_parked(priority=priority).pk for priority in (0, 9, 5)]
-    rows.a_parked("other")
+    ids = [BlockedExecutionFactory(priority=priority).pk for priority in (0, 9, 5)]
+    BlockedExecutionFactory(key="other")
     assert (one().highest, one().parked) == (max(ids), Count(3))
 
 
 def test_at_most_twenty_holders_of_a_key_are_named() -> None:
-    rows.a_limit("printer", 30)
+    SemaphoreFactory(key="printer", capacity=30)
     for ordinal in range(1, 26):
-        rows.a_slot(rows.a_message().pk, ordinal=ordinal)
-    rows.a_slot(rows.a_message().pk, "other")
+        SlotFactory(message_id=MessageFactory().pk, ordinal=ordinal)
+    SlotFactory(message_id=MessageFactory().pk, key="other")
     assert (len(one().holders), one().slots, one().waiting) == (20, Count(25), 25)
     assert [len(key.holders) for key in stats.busiest()] == [20, 1]
 
@@ -151,7 +160,7 @@ def test_at_most_twenty_holders_of_a_key_are_named() -> None:
 def test_reading_a_single_key_returns_all_its_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stats.describe_keys, "__defaults__", (2,))
     for ordinal in range(1, 6):
-        rows.a_beating_slot(rows.a_running().pk, ordinal=ordinal)
+        LeasedSlotFactory(message_id=RunningMessageFactory().pk, ordinal=ordinal)
     assert (len(stats.busiest()[0].leased), len(one().leased)) == (2, 5)
 
 
@@ -159,9 +168,9 @@ def test_counts_stop_at_the_limit_and_are_marked_as_capped(monkeypatch: pytest.M
     monkeypatch.setattr(stats, "MAX_COUNT", 3)
     monkeypatch.setattr(stats, "MAX_WAITERS", 3)
     for ordinal in range(1, 5):
-        rows.a_parked()
-        rows.a_parked("u", waits_for="key")
-        rows.a_slot(rows.a_message().pk, ordinal=ordinal)
+        BlockedExecutionFactory()
+        BlockedExecutionFactory(key="u", waits_for="key")
+        SlotFactory(message_id=MessageFactory().pk, ordinal=ordinal)
     totals, key = stats.totals(), one()
     more = Count(3, True)
     assert (totals.parked.number, totals.parked_for_keys.number, totals.slots) == (more, more, more)
@@ -169,8 +178,8 @@ def test_counts_stop_at_the_limit_and_are_marked_as_capped(monkeypatch: pytest.M
 
 
 def test_the_original_text_of_a_hashed_key_is_returned() -> None:
-    rows.a_limit("sha256:1", name="a long key")
-    rows.a_parked("sha256:1")
+    SemaphoreFactory(key="sha256:1", name="a long key")
+    BlockedExecutionFactory(key="sha256:1")
     assert (stats.busiest()[0].name, stats.busiest()[0].key) == ("a long key", "sha256:1")
 
 
@@ -224,7 +233,7 @@ def test_a_caller_that_locks_a_semaphore_at_enqueue_is_named_too() -> None:
             other.do(enqueue, one_or_error, "a")
         other.do(enqueue, one_or_error, "b")
         assert one("a").backend is None, "a refusal alone holds nothing"
-        rows.a_parked("b")
+        BlockedExecutionFactory(key="b")
         backend = one("b").backend
         assert backend is not None, "who is about to create the row"
         assert backend.pid == other.pid

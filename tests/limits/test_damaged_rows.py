@@ -17,6 +17,7 @@ from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, DeadLetter, Message, Slot
 from django_pgbus.tasks import lifecycle, rules
 from django_pgbus.tasks.compat import InvalidTask
+from tests.factories import SemaphoreFactory
 from tests.jobs import noop
 from tests.limits import constrained
 from tests.limits.constrained import alone, enqueue, one, one_or_error, parked, run, two
@@ -144,7 +145,7 @@ def test_a_limit_that_is_declared_twice_is_refused():
 def test_the_displayed_capacity_is_the_one_that_raise_enforces():
     from django_pgbus.models import Semaphore
 
-    Semaphore.objects.create(key="a", capacity=7)
+    SemaphoreFactory(key="a", capacity=7)
     with transaction.atomic():
         enqueue(one_or_error, "a")
     assert Semaphore.objects.get().capacity == 1

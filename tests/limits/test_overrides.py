@@ -39,7 +39,7 @@ from django_pgbus.queues.message import Level
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks.scrubbing import MASK
 from django_pgbus.testing import run_enqueued
-from tests.doctor.support import worker_row
+from tests.factories import IdleWorkerFactory, LimitOverrideFactory
 from tests.limits.constrained import claim_and_pick_up, enqueue, one, one_or_error, one_or_none, parked, slots, two
 from tests.running import a_worker, run_burst
 from tests.sessions import execute, until
@@ -175,7 +175,7 @@ def test_a_pause_frees_the_slot_of_a_job_that_already_waits_for_its_rate(is_miss
     first, second = enqueue(shared_or_error, "a"), enqueue(shared, "b")
     assert list(slots()) == [first]
     if is_missed:
-        LimitOverride.objects.create(kind="rate", key="a", value=0)
+        LimitOverrideFactory(kind="rate", key="a", value=0)
         PromotionSweep().sweep()
     else:
         set_rate_limit("a", 0)
@@ -330,8 +330,8 @@ def test_an_older_worker_cannot_claim_the_job_of_a_paused_key(limited, set_limit
 
 
 def test_the_doctor_warns_of_workers_that_ignore_overrides():
-    worker_row(name="new", features="overrides")
-    old = worker_row(name="old")
+    IdleWorkerFactory(name="new", features="overrides")
+    old = IdleWorkerFactory(name="old")
     assert [finding.grade for finding in workload.overrides()] == [Grade.OK]
     set_concurrency_limit("k", 5)
     assert [finding.grade for finding in workload.overrides()] == [Grade.WARN]

@@ -23,6 +23,7 @@ from django_pgbus.limits.uniqueness import keys as unique_keys
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
+from tests.factories import UniquenessKeyFactory
 from tests.limits.constrained import (
     alone,
     alone_and_one,
@@ -184,7 +185,7 @@ class Job:
         Slot.objects.all().delete()
 
     def find_the_key_held(self) -> None:
-        UniquenessKey.objects.create(key="a", message_id=-1, strategy=UNTIL, queue="default")
+        UniquenessKeyFactory(key="a", message_id=-1, strategy=UNTIL)
         assert self.pick_up().parked == [self.delivery]
 
     def beat(self) -> None:

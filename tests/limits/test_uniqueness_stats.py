@@ -13,6 +13,14 @@ from django_pgbus.postgres.keys import stored
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.keys import Search, unique_keys
 from tests.admin import rows
+from tests.factories import (
+    ArchivedFactory,
+    BlockedExecutionFactory,
+    DelayedFactory,
+    MessageFactory,
+    RunningMessageFactory,
+    UniquenessKeyFactory,
+)
 
 pytestmark = pytest.mark.django_db
 
@@ -23,7 +31,9 @@ def locks(search: str = "", most: int = 100) -> list[stats.LockStats]:
 
 def test_the_oldest_locks_are_listed_first() -> None:
     for minutes, key in ((1, "a"), (9, "b"), (5, "c")):
-        rows.a_lock(rows.a_message().pk, key, created_at=rows.now() - timedelta(minutes=minutes))
+        UniquenessKeyFactory(
+            message_id=MessageFactory().pk, key=key, created_at=rows.now() - timedelta(minutes=minutes)
+        )
     assert [lock.key for lock in locks()] == ["b", "c", "a"]
     assert [lock.key for lock in locks(most=1)] == ["b"]
     assert locks()[0].held_for == pytest.approx(9 * 60, abs=30)
@@ -32,22 +42,22 @@ def test_the_oldest_locks_are_listed_first() -> None:
 
 def test_a_lock_reports_the_state_of_its_job() -> None:
     places = {
-        "line": rows.a_message(),
-        "running": rows.a_running(),
-        "delayed": rows.a_delayed(),
-        "parked": rows.a_parked(),
-        "": rows.an_archived(),
+        "line": MessageFactory(),
+        "running": RunningMessageFactory(),
+        "delayed": DelayedFactory(),
+        "parked": BlockedExecutionFactory(),
+        "": ArchivedFactory(),
     }
     for place, job in places.items():
-        rows.a_lock(job.pk, f"key {place}", strategy="while_executing", queue="mail")
+        UniquenessKeyFactory(message_id=job.pk, key=f"key {place}", strategy="while_executing", queue="mail")
     assert {lock.place: lock.message for lock in locks()} == {place: job.pk for place, job in places.items()}
     assert {(lock.strategy, lock.queue) for lock in locks()} == {("while_executing", "mail")}
 
 
 def test_a_key_is_found_by_its_original_text_and_by_its_hash() -> None:
     long = "order " * 100
-    rows.a_lock(1, "short")
-    rows.a_lock(2, stored(long), name=long)
+    UniquenessKeyFactory(message_id=1, key="short")
+    UniquenessKeyFactory(message_id=2, key=stored(long), name=long)
     assert [lock.message for lock in locks("short")] == [1]
     assert [lock.message for lock in locks(long)] == [2]
     assert [lock.message for lock in locks(stored(long))] == [2]
@@ -55,7 +65,7 @@ def test_a_key_is_found_by_its_original_text_and_by_its_hash() -> None:
 
 
 def test_one_lock_is_read_by_its_stored_key() -> None:
-    rows.a_lock(7, "a")
+    UniquenessKeyFactory(message_id=7, key="a")
     found = stats.lock("a")
     assert found is not None
     assert found.message == 7
@@ -65,7 +75,7 @@ def test_one_lock_is_read_by_its_stored_key() -> None:
 def test_counts_stop_at_the_limit_and_are_marked_as_capped(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stats, "MAX_COUNT", 2)
     for number in range(3):
-        rows.a_lock(number, str(number))
+        UniquenessKeyFactory(message_id=number, key=str(number))
     assert stats.total() == Count(2, True)
 
 

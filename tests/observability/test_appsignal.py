@@ -15,7 +15,7 @@ from django_pgbus.observability import appsignal, metrics
 from django_pgbus.observability.metrics import SECTIONS
 from django_pgbus.plugins import families
 from django_pgbus.plugins.families import Metric, MetricKind, Readings, Section
-from tests.admin import rows
+from tests.factories import DeadLetterFactory, DelayedFactory, MessageFactory, WorkerFactory
 from tests.insights.rows import a_row
 from tests.observability.reading import Scraped
 from tests.queueing import COMMITTED
@@ -98,7 +98,7 @@ def test_the_probe_registers_itself(minute: Minute) -> None:
 
 
 def test_every_gauge_of_the_scrape_is_set(minute: Minute) -> None:
-    rows.a_message(queue="mail")
+    MessageFactory(queue="mail")
     appsignal.probe(None)
     found = Scraped()
     names = {
@@ -109,13 +109,13 @@ def test_every_gauge_of_the_scrape_is_set(minute: Minute) -> None:
 
 
 def test_metric_names_match_the_dashboards_of_the_ruby_gem(minute: Minute) -> None:
-    rows.a_message(queue="mail")
-    rows.a_delayed(queue="mail")
-    rows.a_message(queue="orders")
-    rows.a_dead_letter()
-    rows.a_worker()
-    rows.a_worker(listening=False)
-    rows.a_worker(state="draining")
+    MessageFactory(queue="mail")
+    DelayedFactory(queue="mail")
+    MessageFactory(queue="orders")
+    DeadLetterFactory()
+    WorkerFactory()
+    WorkerFactory(listening=False)
+    WorkerFactory(state="draining")
     appsignal.probe(None)
     expected = {
         ("pgbus_queue_visible_depth", "mail"): 1,
@@ -167,7 +167,7 @@ def test_counting_begins_anew_for_a_series_that_may_have_been_truncated(
 ) -> None:
     monkeypatch.setattr(families, "MAX_SERIES", 1)
     for queue in "ab":
-        rows.a_message(queue=queue)
+        MessageFactory(queue=queue)
     state = appsignal.probe(None)
     things.update(a=6, b=100)
     appsignal.probe(state)

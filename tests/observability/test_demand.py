@@ -6,12 +6,25 @@ import pytest
 from django.db import OperationalError
 from django.test import Client
 
-from django_pgbus.breakers.models import Breaker
-from django_pgbus.models import LimitOverride, QueueState, RateLimit
+from django_pgbus.models import QueueState
 from django_pgbus.observability import demand
 from tests.admin import rows
+from tests.factories import (
+    BlockedExecutionFactory,
+    BreakerFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    LimitOverrideFactory,
+    MessageFactory,
+    QueueStateFactory,
+    RateLimitFactory,
+    RunningMessageFactory,
+    ScheduleFactory,
+    SemaphoreFactory,
+    SlotFactory,
+    UniquenessKeyFactory,
+)
 from tests.observability.reading import Scraped
-from tests.schedules.rows import schedule_row
 
 pytestmark = pytest.mark.django_db
 
@@ -28,17 +41,17 @@ def total():
 
 def rate_parked(number, **fields):
     for _ in range(number):
-        rows.a_parked("api", waits_for="rate", semaphore=None, **fields)
+        BlockedExecutionFactory(key="api", waits_for="rate", semaphore=None, **fields)
 
 
 WAITING = {
-    "ready": rows.a_message,
-    "due": lambda: rows.a_delayed(due_at=after(-1)),
-    "parked and due": lambda: rows.a_parked(due_at=after(-1)),
+    "ready": MessageFactory,
+    "due": lambda: DelayedFactory(due_at=after(-1)),
+    "parked and due": lambda: BlockedExecutionFactory(due_at=after(-1)),
     "rate limit": lambda: rate_parked(1),
-    "free slot": rows.a_parked,
-    "free uniqueness key": lambda: rows.a_parked(waits_for="key"),
-    "closed breaker": lambda: rows.a_parked(waits_for="breaker"),
+    "free slot": BlockedExecutionFactory,
+    "free uniqueness key": lambda: BlockedExecutionFactory(waits_for="key"),
+    "closed breaker": lambda: BlockedExecutionFactory(waits_for="breaker"),
 }
 
 
@@ -46,35 +59,35 @@ WAITING = {
 def test_a_waiting_job_counts_unless_its_queue_is_paused(create):
     create()
     assert total() == 1
-    QueueState.objects.create(queue="default", timed_pause_at=after(-60), paused_until=after(600))
+    QueueStateFactory(queue="default", timed_pause_at=after(-60), paused_until=after(600))
     assert total() == 0
     QueueState.objects.update(paused_until=after(-1))
     assert total() == 1
 
 
 def test_running_and_abandoned_jobs_count_even_in_a_paused_queue():
-    rows.a_running()
-    rows.a_running(leased_until=after(-600))
-    QueueState.objects.create(queue="default", paused_at=rows.now())
+    RunningMessageFactory()
+    RunningMessageFactory(leased_until=after(-600))
+    QueueStateFactory(queue="default", paused_at=rows.now())
     assert total() == 2
 
 
 def test_work_that_cannot_run_does_not_count():
-    rows.a_delayed()
-    rows.a_parked("later", due_at=after(600))
-    rows.a_limit("halted")
-    rows.a_slot(rows.a_dead_letter().id, "halted")
-    rows.a_parked("halted")
-    LimitOverride.objects.create(kind="semaphore", key="paused", value=0)
-    rows.a_parked("paused")
-    rows.a_lock(rows.a_delayed().id, "taken")
-    rows.a_parked("taken", waits_for="key")
-    Breaker.objects.create(key="open", opened_at=after(-5), next_at=after(600))
-    rows.a_parked("open", waits_for="breaker")
-    rows.a_parked("unknown", waits_for="feature")
-    schedule_row("later")
-    schedule_row("paused", late=60, paused_at=rows.now())
-    schedule_row("removed", late=60, removed_at=rows.now(), declared_by=[])
+    DelayedFactory()
+    BlockedExecutionFactory(key="later", due_at=after(600))
+    SemaphoreFactory(key="halted")
+    SlotFactory(message_id=DeadLetterFactory().id, key="halted")
+    BlockedExecutionFactory(key="halted")
+    LimitOverrideFactory(kind="semaphore", key="paused", value=0)
+    BlockedExecutionFactory(key="paused")
+    UniquenessKeyFactory(message_id=DelayedFactory().id, key="taken")
+    BlockedExecutionFactory(key="taken", waits_for="key")
+    BreakerFactory(key="open", opened_at=after(-5), next_at=after(600))
+    BlockedExecutionFactory(key="open", waits_for="breaker")
+    BlockedExecutionFactory(key="unknown", waits_for="feature")
+    ScheduleFactory(name="later")
+    ScheduleFactory(name="paused", late=60, paused_at=rows.now())
+    ScheduleFactory(name="removed", late=60, removed_at=rows.now(), declared_by=[])
     assert total() == 0
 
 
@@ -85,27 +98,27 @@ def test_work_that_cannot_run_does_not_count():
 def test_a_rate_limit_counts_the_jobs_that_it_lets_start_within_a_minute(starts, next_in, override, expected):
     rate_parked(3)
     rate_parked(2, queue="other")
-    RateLimit.objects.create(key="api", starts=starts, period=3600, burst=1, next_at=after(next_in))
+    RateLimitFactory(key="api", starts=starts, period=3600, burst=1, next_at=after(next_in))
     if override is not None:
-        LimitOverride.objects.create(kind="rate", key="api", value=override, period=3600 if override else None)
+        LimitOverrideFactory(kind="rate", key="api", value=override, period=3600 if override else None)
     assert total() == expected
 
 
 def test_keys_beyond_the_limit_keep_one_worker(monkeypatch):
     monkeypatch.setattr(demand, "MAX_KEYS", 1)
     for key in "abc":
-        rows.a_parked(key)
-        rows.a_slot(rows.a_delayed().id, key)
+        BlockedExecutionFactory(key=key)
+        SlotFactory(message_id=DelayedFactory().id, key=key)
     found = Scraped()
     assert found.value("pgbus_worker_demand") == found.value("pgbus_scrape_lower_bounds", "pgbus_worker_demand") == 1
 
 
 def test_the_json_agrees_with_the_gauge(monitor):
-    rows.a_running()
+    RunningMessageFactory()
     for create in WAITING.values():
         create()
-    schedule_row("due", late=600)
-    schedule_row("due soon", late=-30)
+    ScheduleFactory(name="due", late=600)
+    ScheduleFactory(name="due soon", late=-30)
     assert monitor.get(URL).json() == {"demand": 10, "ready": 1, "claimed": 1, "due": 2, "parked": 4, "schedules": 2}
     assert Scraped().value("pgbus_worker_demand") == 10
     assert Client().get(URL).status_code == 401

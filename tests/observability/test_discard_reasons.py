@@ -13,6 +13,7 @@ from django_pgbus import cancel
 from django_pgbus.jobs import stats
 from django_pgbus.jobs.outcomes import EXPIRED
 from tests.admin import rows
+from tests.factories import ArchivedFactory, MessageFactory, RunningMessageFactory
 from tests.observability.reading import Scraped
 from tests.queueing import COMMITTED
 
@@ -22,13 +23,13 @@ METRIC = "pgbus_jobs_recently_discarded"
 
 
 def a_cancelled():
-    job = rows.a_message()
+    job = MessageFactory()
     assert cancel(job.pk)
     return job
 
 
 def a_discarded(note, minutes_ago=0):
-    return rows.an_archived(outcome="discarded", note=note, finished_at=rows.now() - timedelta(minutes=minutes_ago))
+    return ArchivedFactory(outcome="discarded", note=note, finished_at=rows.now() - timedelta(minutes=minutes_ago))
 
 
 def test_the_metric_counts_recent_jobs_by_reason():
@@ -38,7 +39,7 @@ def test_the_metric_counts_recent_jobs_by_reason():
         a_discarded(EXPIRED, minutes_ago)
     for _ in range(2):
         a_discarded("It was a dead letter.")
-    rows.an_archived(finished_at=rows.now())
+    ArchivedFactory(finished_at=rows.now())
     found = Scraped()
     assert found.of(METRIC) == {("cancelled",): 1, ("expired",): 3, ("other",): 2}
     assert found.value("pgbus_scrape_lower_bounds", METRIC) == 0
@@ -48,7 +49,7 @@ def test_the_metric_is_a_lower_bound_when_the_scan_reaches_its_limit(monkeypatch
     monkeypatch.setattr(stats, "MAX_RECENT_ROWS", 2)
     a_discarded(EXPIRED, 2)
     a_discarded(EXPIRED, 1)
-    rows.an_archived(finished_at=rows.now())
+    ArchivedFactory(finished_at=rows.now())
     found = Scraped()
     assert found.value(METRIC, "expired") == 1
     assert found.value("pgbus_scrape_lower_bounds", METRIC) == 3
@@ -59,13 +60,13 @@ def test_mcp_gives_the_reason_and_a_pending_cancellation():
     pytest.importorskip("mcp")
     from tests.observability.mcp.asking import ask
 
-    stopping = rows.a_running(uuid.uuid4())
+    stopping = RunningMessageFactory(worker=uuid.uuid4())
     assert cancel(stopping.pk)
     expected = {
         a_cancelled().pk: ("discarded", "cancelled", False),
         a_discarded(EXPIRED).pk: ("discarded", "expired", False),
         a_discarded("It was a dead letter.").pk: ("discarded", "other", False),
-        rows.an_archived().pk: ("succeeded", None, False),
+        ArchivedFactory().pk: ("succeeded", None, False),
         stopping.pk: ("running", None, True),
     }
     for jobs in (ask("pgbus_jobs")["jobs"], [ask("pgbus_job", id=id) for id in expected]):

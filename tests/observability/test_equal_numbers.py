@@ -13,6 +13,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.limits.concurrency import stats
 from django_pgbus.queues.stats import Count
 from tests.admin import rows
+from tests.factories import BlockedExecutionFactory, MessageFactory, SemaphoreFactory, SlotFactory
 from tests.observability.mcp.asking import ask
 from tests.observability.reading import Scraped
 
@@ -73,11 +74,11 @@ def _written(parked: float, oldest: float, slots: float, at_limit: float) -> Num
 @pytest.mark.ci
 def test_all_views_show_the_same_limit_numbers(admin_client: Client) -> None:
     for key, capacity in (("a", 1), ("b", 2), ("c", 1)):
-        rows.a_limit(key, capacity)
-        rows.a_slot(rows.a_message().pk, key)
+        SemaphoreFactory(key=key, capacity=capacity)
+        SlotFactory(message_id=MessageFactory().pk, key=key)
     for nth in range(1_200):
-        rows.a_parked("a", parked_at=rows.now() - timedelta(minutes=150, seconds=nth / 100))
-    rows.a_parked("u", waits_for="key", semaphore=None, parked_at=rows.now() - timedelta(days=2))
+        BlockedExecutionFactory(key="a", parked_at=rows.now() - timedelta(minutes=150, seconds=nth / 100))
+    BlockedExecutionFactory(key="u", waits_for="key", semaphore=None, parked_at=rows.now() - timedelta(days=2))
     shown = {name: look(admin_client) for name, look in SHOWN.items()}
     assert set(shown.values()) == {shown["page"]}, shown
     assert shown["page"][0] == "1,200"

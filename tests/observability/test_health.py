@@ -15,8 +15,8 @@ from django.urls import reverse
 from django_pgbus.models import Worker
 from django_pgbus.observability import views
 from django_pgbus.postgres import Statement
-from tests.admin import rows
 from tests.admin.conftest import Login
+from tests.factories import WorkerFactory
 from tests.sessions import execute, sessions
 
 IN_TRANSACTIONS = pytest.mark.django_db(transaction=True)  # with the tables of accounts, whose middleware is asked
@@ -64,11 +64,11 @@ def test_an_asgi_server_gets_the_same_answers() -> None:
 
 @pytest.mark.django_db
 def test_no_worker_is_a_warning(monitor: Client) -> None:
-    rows.a_worker(state="draining")
+    WorkerFactory(state="draining")
     workers = {"beating": 0, "deaf": 0, "draining": 1, "silent": 0}
     expected = {"ok": True, "reasons": [], "warnings": ["no worker takes jobs"], "workers": workers}
     assert told(monitor) == (200, expected)
-    rows.a_worker()
+    WorkerFactory()
     expected = {"ok": True, "reasons": [], "warnings": [], "workers": {**workers, "beating": 1}}
     assert told(monitor) == (200, expected)
 
@@ -165,7 +165,7 @@ def test_the_health_urls_have_names() -> None:
 
 @pytest.mark.django_db
 def test_the_response_names_no_worker_or_host(monitor: Client) -> None:
-    rows.a_worker(name="of-anna", host="secret.example")
+    WorkerFactory(name="of-anna", host="secret.example")
     assert Worker.objects.count() == 1
     assert "anna" not in json.dumps(told(monitor)[1])
     assert "secret" not in json.dumps(told(monitor)[1])

@@ -16,7 +16,7 @@ from django.test.utils import CaptureQueriesContext
 from django_pgbus import __version__
 from django_pgbus.events.sweeps import sum_counts
 from django_pgbus.insights.sweeps import purge_hours, purge_totals, sum_minutes, sum_ten_minutes, sum_written
-from django_pgbus.models import Election, QueueState, Subscription
+from django_pgbus.models import Subscription
 from django_pgbus.observability import appsignal, metrics
 from django_pgbus.observability.metrics import SECTIONS
 from django_pgbus.plugins import families
@@ -24,8 +24,29 @@ from django_pgbus.plugins.families import Metric, Readings
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.stats import Count
 from tests.admin import rows
-from tests.admin.stream_rows import a_dead, a_failed, a_group, a_lease, a_stream
+from tests.admin.stream_rows import a_stream
 from tests.docs.pages import text_of
+from tests.factories import (
+    BatchFactory,
+    BlockedExecutionFactory,
+    ConsumerGroupFactory,
+    DeadEntryFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    ElectionFactory,
+    EventCountFactory,
+    FailedEntryFactory,
+    FinishedBatchFactory,
+    MessageFactory,
+    ProcessedEventFactory,
+    QueueStateFactory,
+    RangeLeaseFactory,
+    RunningMessageFactory,
+    SemaphoreFactory,
+    SlotFactory,
+    UniquenessKeyFactory,
+    WorkerFactory,
+)
 from tests.insights.rows import a_row
 from tests.observability.reading import Scraped
 from tests.queueing import COMMITTED
@@ -45,13 +66,13 @@ def ago(**time: float) -> Any:
 @pytest.mark.django_db
 def test_queue_metrics_are_correct() -> None:
     for _ in range(3):
-        rows.a_message(queue="mail", ready_at=ago(minutes=2))
-    rows.a_running(queue="mail")
-    rows.a_delayed(queue="mail")
-    rows.a_delayed(queue="mail", due_at=ago(seconds=90), reason="retry")
-    rows.a_delayed(queue="mail", reason="retry")
-    rows.a_dead_letter(queue="mail")
-    QueueState.objects.create(queue="paused", paused_at=rows.now(), paused_by="anna")
+        MessageFactory(queue="mail", ready_at=ago(minutes=2))
+    RunningMessageFactory(queue="mail")
+    DelayedFactory(queue="mail")
+    DelayedFactory(queue="mail", due_at=ago(seconds=90), reason="retry")
+    DelayedFactory(queue="mail", reason="retry")
+    DeadLetterFactory(queue="mail")
+    QueueStateFactory(queue="paused", paused_at=rows.now(), paused_by="anna")
     found = Scraped()
     expected = {
         "depth": 7,
@@ -71,7 +92,7 @@ def test_queue_metrics_are_correct() -> None:
 
 @pytest.mark.django_db
 def test_a_job_that_is_delayed_has_no_age() -> None:
-    rows.a_delayed(queue="mail", due_at=rows.now() + timedelta(days=1), enqueued_at=ago(days=1))
+    DelayedFactory(queue="mail", due_at=rows.now() + timedelta(days=1), enqueued_at=ago(days=1))
     found = Scraped()
     assert found.value("pgbus_queue_delayed", "mail") == 1
     assert found.value("pgbus_queue_oldest_claimable_age_seconds", "mail") == 0
@@ -80,7 +101,7 @@ def test_a_job_that_is_delayed_has_no_age() -> None:
 
 @pytest.mark.django_db
 def test_empty_tables_give_zero_values() -> None:
-    QueueState.objects.create(queue="idle")
+    QueueStateFactory(queue="idle")
     found = Scraped()
     for name in ("depth", "ready", "oldest_claimable_age_seconds", "oldest_due_age_seconds", "retrying", "workers"):
         assert found.value(f"pgbus_queue_{name}", "idle") == 0
@@ -104,14 +125,14 @@ def test_empty_tables_give_zero_values() -> None:
 @pytest.mark.django_db
 def test_limit_uniqueness_and_batch_metrics_are_correct() -> None:
     for key, capacity in (("a", 1), ("b", 2)):
-        rows.a_limit(key, capacity)
-        rows.a_slot(rows.a_message().pk, key)
-    rows.a_parked("a", parked_at=ago(minutes=9))
-    rows.a_parked("b", parked_at=ago(minutes=5))
-    rows.a_parked("u", waits_for="key", semaphore=None, parked_at=ago(hours=2))
-    rows.a_lock(17)
-    rows.a_batch(3, created_at=ago(minutes=7))
-    rows.a_finished_batch(3)
+        SemaphoreFactory(key=key, capacity=capacity)
+        SlotFactory(message_id=MessageFactory().pk, key=key)
+    BlockedExecutionFactory(key="a", parked_at=ago(minutes=9))
+    BlockedExecutionFactory(key="b", parked_at=ago(minutes=5))
+    BlockedExecutionFactory(key="u", waits_for="key", semaphore=None, parked_at=ago(hours=2))
+    UniquenessKeyFactory(message_id=17, key="order-17")
+    BatchFactory(total=3, created_at=ago(minutes=7))
+    FinishedBatchFactory(total=3)
     found = Scraped()
     assert found.value("pgbus_concurrency_blocked_executions") == 2
     assert found.value("pgbus_concurrency_blocked_oldest_age_seconds") == pytest.approx(9 * 60, abs=30)
@@ -127,13 +148,13 @@ def test_limit_uniqueness_and_batch_metrics_are_correct() -> None:
 @pytest.mark.django_db
 def test_event_metrics_are_correct() -> None:
     Subscription.objects.all().delete()
-    rows.a_message(**rows.event())
-    rows.a_delayed(**rows.event())
-    rows.a_dead_letter(**rows.event())
-    rows.a_claim(rows.a_running(**rows.event()))
+    MessageFactory(**rows.event())
+    DelayedFactory(**rows.event())
+    DeadLetterFactory(**rows.event())
+    ProcessedEventFactory(holder=RunningMessageFactory(**rows.event()))
     for amount in (2, 3):
-        rows.an_event_count("orders.lost", amount)
-        rows.an_event_count("shop.handlers.audit", amount * 10, "skipped", reason="completed")
+        EventCountFactory(name="orders.lost", amount=amount)
+        EventCountFactory(name="shop.handlers.audit", amount=amount * 10, status="skipped", reason="completed")
     found = Scraped()
     assert found.of("pgbus_event_copies") == {("ready",): 1, ("running",): 1, ("delayed",): 1, ("dead",): 1}
     assert found.of("pgbus_event_claims") == {("running",): 1, ("silent",): 0, ("completed",): 0}
@@ -150,10 +171,10 @@ def test_event_metrics_are_correct() -> None:
 @pytest.mark.django_db
 def test_stream_metrics_are_correct() -> None:
     stream = a_stream(entries=9)
-    group = a_group(stream, claimed=7, committed=4)
-    a_lease(group, 5, 7)
-    a_failed(group, 6)
-    a_dead(group, 3)
+    group = ConsumerGroupFactory(stream=stream, cursor__claimed=7, cursor__committed=4)
+    RangeLeaseFactory(group=group, low=5, high=7)
+    FailedEntryFactory(group=group, position=6)
+    DeadEntryFactory(group=group, position=3)
     found = Scraped()
     assert found.value("pgbus_stream_head", "ledger") == 9
     assert found.value("pgbus_stream_entries", "ledger") == 9
@@ -169,13 +190,13 @@ def test_stream_metrics_are_correct() -> None:
 
 @pytest.mark.django_db
 def test_worker_metrics_are_correct() -> None:
-    dispatcher = rows.a_worker(queues="mail: 4", capacity=4, running=3)
-    rows.a_worker(queues="mail: 4", capacity=4, running=0, listening=False, superseded=1)
-    rows.a_worker(queues="mail: 4", capacity=4, running=2, state="draining")
-    rows.a_worker(queues="*: 10", beat_at=ago(minutes=5))
-    Election.objects.create(office="dispatcher", worker=dispatcher.id, until=rows.now() + timedelta(seconds=30))
-    rows.a_message(queue="mail")
-    rows.a_message(queue="other")
+    dispatcher = WorkerFactory(queues="mail: 4", capacity=4, running=3)
+    WorkerFactory(queues="mail: 4", capacity=4, running=0, listening=False, superseded=1)
+    WorkerFactory(queues="mail: 4", capacity=4, running=2, state="draining")
+    WorkerFactory(queues="*: 10", beat_at=ago(minutes=5))
+    ElectionFactory(worker=dispatcher.id, until=rows.now() + timedelta(seconds=30))
+    MessageFactory(queue="mail")
+    MessageFactory(queue="other")
     found = Scraped()
     assert found.of("pgbus_workers") == {("beating",): 1, ("deaf",): 1, ("draining",): 1, ("silent",): 1}
     assert found.of("pgbus_worker_threads") == {("beating",): 4, ("deaf",): 4, ("draining",): 4, ("silent",): 10}
@@ -233,7 +254,7 @@ def test_counters_only_rise_while_sweeps_sum_them_up() -> None:
     for sweep in (sum_counts, sum_written, sum_minutes, sum_ten_minutes, purge_hours, purge_totals, sum_counts):
         for nth in range(7):
             a_row(f"{nth * 7} minutes", task="shop.pay", run=0.1 / (nth + 3), wait=0.7 / (nth + 1))
-            rows.an_event_count("shop.handlers.audit", nth + 1, "skipped", reason="completed")
+            EventCountFactory(name="shop.handlers.audit", amount=nth + 1, status="skipped", reason="completed")
         written = counted()
         sweep()
         assert counted() == written
@@ -245,7 +266,7 @@ def test_counters_only_rise_while_sweeps_sum_them_up() -> None:
 
 @COMMITTED
 def test_table_and_transaction_metrics_are_correct() -> None:
-    rows.a_message()
+    MessageFactory()
     with connection.cursor() as cursor:
         cursor.execute("VACUUM ANALYZE pgbus_messages")
     with sessions() as other:
@@ -272,7 +293,7 @@ def test_the_version_is_exported() -> None:
 def test_series_beyond_the_limit_are_counted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(families, "MAX_SERIES", 3)
     for name in "abcde":
-        rows.a_message(queue=name)
+        MessageFactory(queue=name)
     found = Scraped()
     assert list(found.of("pgbus_queue_depth")) == [("a",), ("b",), ("c",)]
     assert found.value("pgbus_series_left_out", "queues") == 2
@@ -284,7 +305,7 @@ def test_series_beyond_the_limit_are_counted(monkeypatch: pytest.MonkeyPatch) ->
 def test_a_capped_count_is_exported_and_flagged(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("django_pgbus.limits.uniqueness.stats.QUICK_COUNT_LIMIT", 2)
     for number in range(4):
-        rows.a_lock(number, key=f"u{number}")
+        UniquenessKeyFactory(message_id=number, key=f"u{number}")
     found = Scraped()
     assert found.value("pgbus_uniqueness_keys_held") == 2
     assert found.value("pgbus_scrape_lower_bounds", "pgbus_uniqueness_keys_held") == 1
@@ -300,13 +321,13 @@ def test_the_query_count_does_not_grow_with_the_rows() -> None:
 
     def more(number: int) -> None:
         for nth in range(number):
-            rows.a_message(queue=f"q{nth}")
-            rows.a_delayed(queue=f"q{nth}", reason="retry")
-            rows.a_parked(f"k{nth}")
-            rows.an_event_count(f"topic{nth}")
-            rows.a_batch()
+            MessageFactory(queue=f"q{nth}")
+            DelayedFactory(queue=f"q{nth}", reason="retry")
+            BlockedExecutionFactory(key=f"k{nth}")
+            EventCountFactory(name=f"topic{nth}")
+            BatchFactory()
             a_row(task=f"t{nth}")
-            rows.a_worker(queues=f"q{nth}: 3")
+            WorkerFactory(queues=f"q{nth}: 3")
 
     more(1)
     few = asked()
@@ -347,14 +368,14 @@ def test_the_guide_lists_every_metric() -> None:
 @COMMITTED
 def test_all_sections_see_the_same_instant(monkeypatch: pytest.MonkeyPatch) -> None:
     """A job that goes from the line to its parking place between two questions is counted once."""
-    QueueState.objects.create(queue="mail")
-    job = rows.a_message(queue="mail")
+    QueueStateFactory(queue="mail")
+    job = MessageFactory(queue="mail")
     sections = list(SECTIONS)
     with sessions() as worker:
 
         def moved(readings: Readings) -> None:
             worker.sql("DELETE FROM pgbus_messages WHERE id = %s", job.pk)
-            worker.do(rows.a_parked, "printer")
+            worker.do(lambda: BlockedExecutionFactory(key="printer"))
             SECTIONS[1].read(readings)
 
         sections[1] = replace(SECTIONS[1], read=moved)
@@ -373,7 +394,7 @@ def test_all_sections_see_the_same_instant(monkeypatch: pytest.MonkeyPatch) -> N
 @COMMITTED
 def test_a_scrape_cannot_write() -> None:
     with pytest.raises(InternalError, match="read-only"), metrics.open_snapshot():
-        rows.a_message()
+        MessageFactory()
 
 
 @COMMITTED
@@ -382,7 +403,7 @@ def test_a_scrape_leaves_the_session_unchanged() -> None:
     with connection.cursor() as cursor:
         cursor.execute("SELECT current_setting('statement_timeout'), current_setting('transaction_isolation')")
         assert cursor.fetchone() == ("0", "read committed")
-    rows.a_message()
+    MessageFactory()
 
 
 # --- what fails fails alone -------------------------------------------------------------------------------
@@ -474,13 +495,13 @@ def test_an_unreachable_database_is_reported(monkeypatch: pytest.MonkeyPatch, ca
 @pytest.mark.django_db
 def test_neither_arguments_nor_keys_are_exported() -> None:
     secret = f"patient-{uuid.uuid4()}"
-    job = rows.a_message(payload=rows.payload(secret))
-    rows.a_limit(secret, name=secret)
-    rows.a_slot(job.pk, secret)
-    rows.a_parked(secret, payload=rows.payload(secret))
-    rows.a_lock(job.pk, secret)
-    rows.a_dead_letter(payload=rows.payload(secret), errors=[rows.error(traceback=secret)])
-    rows.a_batch(description=secret, key=secret)
-    a_failed(a_group(a_stream(entries=1)), 1, key=secret, traceback=secret)
-    rows.an_event_count(f"orders.{secret}")
+    job = MessageFactory(payload=rows.payload(secret))
+    SemaphoreFactory(key=secret, name=secret)
+    SlotFactory(message_id=job.pk, key=secret)
+    BlockedExecutionFactory(key=secret, payload=rows.payload(secret))
+    UniquenessKeyFactory(message_id=job.pk, key=secret)
+    DeadLetterFactory(payload=rows.payload(secret), errors=[rows.error(traceback=secret)])
+    BatchFactory(description=secret, key=secret)
+    FailedEntryFactory(group=ConsumerGroupFactory(stream=a_stream(entries=1)), position=1, key=secret, traceback=secret)
+    EventCountFactory(name=f"orders.{secret}")
     assert secret not in repr(metrics.scrape())

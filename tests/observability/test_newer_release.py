@@ -7,7 +7,6 @@ import json
 import pytest
 from django.apps import apps
 from django.contrib import admin
-from django.contrib.auth import get_user_model
 from django.test import Client
 from django.urls import reverse
 
@@ -18,6 +17,20 @@ from django_pgbus.observability.metrics import scrape
 from django_pgbus.tasks.compat import TaskResultStatus
 from django_pgbus.testing import consume_stream, run_enqueued
 from tests.admin import rows
+from tests.factories import (
+    ArchivedFactory,
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    EventCountFactory,
+    FinishedBatchFactory,
+    MessageFactory,
+    ProcessedEventFactory,
+    SubscriptionFactory,
+    SuperuserFactory,
+    UniquenessKeyFactory,
+    WorkerFactory,
+)
 from tests.observability import secretive
 from tests.observability.mcp.asking import ask
 from tests.tasks.troubled import returns
@@ -38,14 +51,15 @@ JOB = {
 def jobs():
     """Return one job in each table. Every column with choices, in any table, holds an unknown value."""
     made = [
-        make(**JOB) for make in (rows.a_message, rows.a_delayed, rows.a_parked, rows.an_archived, rows.a_dead_letter)
+        make(**JOB)
+        for make in (MessageFactory, DelayedFactory, BlockedExecutionFactory, ArchivedFactory, DeadLetterFactory)
     ]
-    rows.a_worker()
-    rows.a_lock(made[0].pk)
-    rows.a_finished_batch(1)
-    rows.a_subscription()
-    rows.a_claim(rows.a_message(**rows.event()))
-    rows.an_event_count("orders.created")
+    WorkerFactory()
+    UniquenessKeyFactory(message_id=made[0].pk, key="order-17")
+    FinishedBatchFactory(total=1)
+    SubscriptionFactory()
+    ProcessedEventFactory(holder=MessageFactory(**rows.event()))
+    EventCountFactory(name="orders.created")
     stream = Stream("secretive")
     stream.ensure()
     stream.append({"token": secretive.SECRET, "in": {"cards": []}})
@@ -65,7 +79,7 @@ def test_results_can_be_read(jobs):
 
 
 def test_a_worker_runs_the_job():
-    job = rows.a_message(**JOB)
+    job = MessageFactory(**JOB)
     (result,) = run_enqueued()
     assert (result.id, result.return_value) == (str(job.pk), "fine")
 
@@ -82,7 +96,7 @@ def test_every_section_of_the_metrics_is_read(jobs):
 
 def test_every_page_opens(jobs, caplog):
     client = Client(raise_request_exception=False)
-    client.force_login(get_user_model().objects.create_superuser("ann"))
+    client.force_login(SuperuserFactory(username="ann"))
     paths = ["/admin/pgbus/"]
     for model in (model for model in admin.site._registry if model._meta.app_label == "pgbus"):
         paths.append(reverse(f"admin:pgbus_{model._meta.model_name}_changelist"))

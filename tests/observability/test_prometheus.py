@@ -17,7 +17,8 @@ from django_pgbus.observability.metrics import declared
 from django_pgbus.observability.prometheus import PgbusCollector, exposition
 from django_pgbus.plugins.families import MetricKind
 from tests.admin import rows
-from tests.admin.stream_rows import a_group, a_stream
+from tests.admin.stream_rows import a_stream
+from tests.factories import ConsumerGroupFactory, MessageFactory
 from tests.insights.rows import a_row
 from tests.observability.reading import METRICS
 
@@ -64,9 +65,9 @@ def test_the_format_follows_the_accept_header(monitor: Client, accept: str, kind
 @pytest.mark.django_db
 @pytest.mark.parametrize("accept", ["", OPEN])
 def test_every_family_is_exported_with_its_type(monitor: Client, accept: str) -> None:
-    rows.a_message()
+    MessageFactory()
     a_row()
-    a_group(a_stream(entries=2))
+    ConsumerGroupFactory(stream=a_stream(entries=2))
     found = parsed(monitor, accept)
     for family in declared():
         metric = family.metric
@@ -79,7 +80,7 @@ def test_every_family_is_exported_with_its_type(monitor: Client, accept: str) ->
 @pytest.mark.parametrize("accept", ["", OPEN])
 def test_label_values_are_exported_unchanged(monitor: Client, accept: str) -> None:
     for name in ODD:
-        rows.a_message(queue=name)
+        MessageFactory(queue=name)
         a_row(task=name)
     found = parsed(monitor, accept)
     assert {one.labels["queue"]: one.value for one in found["pgbus_queue_depth"].samples} == dict.fromkeys(ODD, 1)
@@ -109,7 +110,7 @@ def test_an_openmetrics_scrape_ends_with_eof(monitor: Client) -> None:
 
 @pytest.mark.django_db
 def test_a_project_can_serve_the_collector_at_its_own_url() -> None:
-    rows.a_message(queue="mail")
+    MessageFactory(queue="mail")
     registry = CollectorRegistry(auto_describe=True)
     registry.register(PgbusCollector())
     assert registry.get_sample_value("pgbus_queue_depth", {"queue": "mail"}) == 1

@@ -6,8 +6,8 @@ import pytest
 from django.utils import timezone
 
 from django_pgbus.schedules import stats
+from tests.factories import ScheduleFactory
 from tests.observability.reading import Scraped
-from tests.schedules.rows import schedule_row
 
 pytestmark = pytest.mark.django_db
 
@@ -15,9 +15,9 @@ LATENESS = "pgbus_schedule_lateness_seconds"
 
 
 def test_paused_removed_and_future_schedules_are_counted_but_not_late():
-    schedule_row("future")
-    schedule_row("paused", late=900, paused_at=timezone.now(), error="Error")
-    schedule_row("removed", late=900, paused_at=timezone.now(), removed_at=timezone.now(), declared_by=[])
+    ScheduleFactory(name="future")
+    ScheduleFactory(name="paused", late=900, paused_at=timezone.now(), error="Error")
+    ScheduleFactory(name="removed", late=900, paused_at=timezone.now(), removed_at=timezone.now(), declared_by=[])
 
     found = Scraped()
     assert found.value(LATENESS) == 0
@@ -25,10 +25,10 @@ def test_paused_removed_and_future_schedules_are_counted_but_not_late():
 
 
 def test_lateness_is_that_of_the_oldest_slot_even_if_its_retry_is_postponed():
-    schedule_row("late", late=600)
+    ScheduleFactory(name="late", late=600)
     assert 600 <= Scraped().value(LATENESS) < 7200
 
-    schedule_row("failing", late=7200, error="Error", due_at=timezone.now() + timedelta(seconds=10))
+    ScheduleFactory(name="failing", late=7200, error="Error", due_at=timezone.now() + timedelta(seconds=10))
     found = Scraped()
     assert found.value(LATENESS) >= 7200
     assert found.value("pgbus_schedule_count", "failing") == 1
@@ -37,7 +37,7 @@ def test_lateness_is_that_of_the_oldest_slot_even_if_its_retry_is_postponed():
 def test_counts_are_lower_bounds_beyond_the_limit(monkeypatch):
     monkeypatch.setattr(stats, "MAX_ROWS", 1)
     for number in range(3):
-        schedule_row(f"s{number}", late=600 * number)
+        ScheduleFactory(name=f"s{number}", late=600 * number)
 
     found = Scraped()
     assert found.value("pgbus_schedule_count", "active") == 2

@@ -16,7 +16,6 @@ from itertools import product
 from typing import Any
 
 import pytest
-from django.contrib.auth import get_user_model
 from django.core.management import call_command
 from django.test import Client
 from django.urls import reverse
@@ -35,6 +34,7 @@ from django_pgbus.models import (
 from django_pgbus.observability import appsignal
 from django_pgbus.observability.mcp.tools import TOOLS
 from django_pgbus.testing import consume_stream
+from tests.factories import SuperuserFactory
 from tests.observability import secretive
 from tests.observability.mcp.asking import ask
 from tests.observability.reading import METRICS, TOKEN
@@ -126,7 +126,7 @@ def test_the_secret_is_in_no_span(told: list[str], spans: Spans) -> None:
 @pytest.mark.ci
 def test_the_secret_is_on_no_page(told: list[str]) -> None:
     client = Client()
-    client.force_login(get_user_model().objects.create_superuser("ann"))
+    client.force_login(SuperuserFactory(username="ann"))
     for path in every_page_about_it():
         response = client.get(path, follow=True)
         assert response.status_code == 200, path

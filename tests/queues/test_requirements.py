@@ -15,7 +15,8 @@ from django_pgbus.reporting import health
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from tests.admin.markup import listed_ids
-from tests.doctor.support import findings, worker_row
+from tests.doctor.support import findings
+from tests.factories import IdleWorkerFactory
 from tests.jobs import noop
 from tests.queueing import COMMITTED, claim, dead_letter, put, state
 from tests.running import run_burst
@@ -54,7 +55,7 @@ def parked():
 def test_a_claim_parks_the_job_if_the_worker_lacks_a_feature(supported):
     [id] = requiring("warp", "teleport")
     [plain] = put()
-    worker = {} if supported is None else {"worker": worker_row(features=supported).id}
+    worker = {} if supported is None else {"worker": IdleWorkerFactory(features=supported).id}
 
     assert [delivery.id for delivery in claim(**worker)] == [plain]
     assert parked() == [(id, "feature", "default: teleport,warp", 0)]
@@ -64,7 +65,7 @@ def test_a_claim_parks_the_job_if_the_worker_lacks_a_feature(supported):
 def test_a_claim_returns_the_job_if_the_worker_has_every_feature():
     [id] = requiring("warp", "teleport")
 
-    assert [delivery.id for delivery in claim(worker=worker_row(features="other,teleport,warp").id)] == [id]
+    assert [delivery.id for delivery in claim(worker=IdleWorkerFactory(features="other,teleport,warp").id)] == [id]
 
 
 @pytest.mark.django_db
@@ -114,7 +115,7 @@ def test_code_that_lacks_the_feature_keeps_the_requirement_when_it_moves_the_job
     stored = Constraints(requires=frozenset({"teleport"}), rules=(limit,)).text()
     assert Message.objects.get().constraints == stored
 
-    dead_letter(*claim(worker=worker_row(features="teleport").id))
+    dead_letter(*claim(worker=IdleWorkerFactory(features="teleport").id))
     assert DeadLetter.objects.get().id == id
     lifecycle.redrive([id])
 
@@ -145,7 +146,7 @@ def test_a_parked_job_can_be_cancelled():
 @pytest.mark.needs_session("the doctor opens a connection of its own")
 @pytest.mark.django_db(transaction=True)
 def test_the_doctor_the_health_report_and_the_admin_show_the_waiting_job(admin_client):
-    worker_row()
+    IdleWorkerFactory()
     assert [one.grade for one in findings("features")] == [Grade.OK]
     [id] = requiring("teleport")
     claim()
@@ -156,5 +157,5 @@ def test_the_doctor_the_health_report_and_the_admin_show_the_waiting_job(admin_c
     assert listing in admin_client.get(reverse("admin:app_list", args=["pgbus"])).content.decode()
     assert listed_ids(admin_client, listing) == [id]
 
-    worker_row(features="teleport")
+    IdleWorkerFactory(features="teleport")
     assert [one.grade for one in findings("features")] == [Grade.WARN]

@@ -26,6 +26,7 @@ from django_pgbus.postgres.unpooled import unpooled
 from django_pgbus.queues import wake
 from tests.celery.conftest import celery_app  # noqa: F401
 from tests.celery.send_tasks import record
+from tests.factories import RateLimitFactory
 from tests.limits.constrained import alone, one, one_or_error, unique
 from tests.mutations import fails_if, without, without_code
 from tests.queueing import long_server_uptime  # noqa: F401
@@ -251,7 +252,7 @@ def test_a_session_that_ends_during_the_notification_does_not_raise(monkeypatch)
 
 
 def test_a_locked_rate_key_does_not_block_the_enqueue_or_its_notification():
-    RateLimit.objects.create(key="a")
+    RateLimitFactory(key="a")
     with notifying_once_per_job(), sessions() as other:
         other.open()
         other.sql("UPDATE pgbus_rate_limits SET wake_at = now()")

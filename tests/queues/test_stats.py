@@ -8,11 +8,20 @@ import pytest
 from django.db import connection
 
 from django_pgbus.jobs import recover
-from django_pgbus.models import Delayed, Level, QueueState
+from django_pgbus.models import Delayed
 from django_pgbus.queues import stats
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
+from tests.factories import (
+    ArchivedFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    LevelFactory,
+    MessageFactory,
+    QueueStateFactory,
+    RunningMessageFactory,
+)
 
 pytestmark = [pytest.mark.django_db]
 
@@ -23,12 +32,12 @@ def by_name() -> dict[str, stats.QueueStats]:
 
 def test_each_queue_has_its_own_numbers() -> None:
     for number in range(3):
-        rows.a_message(queue="a", priority=number)
-    rows.a_running(queue="a")
-    rows.a_running(queue="a", suspect=True)
-    rows.a_delayed(queue="a")
-    rows.a_delayed(queue="b")
-    rows.a_dead_letter(queue="b")
+        MessageFactory(queue="a", priority=number)
+    RunningMessageFactory(queue="a")
+    RunningMessageFactory(queue="a", suspect=True)
+    DelayedFactory(queue="a")
+    DelayedFactory(queue="b")
+    DeadLetterFactory(queue="b")
     found = by_name()
     assert (found["a"].ready, found["a"].running, found["a"].delayed, found["a"].dead) == (
         Count(3),
@@ -47,18 +56,18 @@ def test_an_empty_database_has_no_queue_stats() -> None:
 
 
 def test_names_come_from_every_table_that_has_them() -> None:
-    Level.objects.create(queue="used", priority=0, suspect=False)
-    QueueState.objects.create(queue="decided")
-    rows.a_message(queue="line")
-    rows.a_delayed(queue="later")
-    rows.a_dead_letter(queue="dead")
-    rows.an_archived(queue="finished")
+    LevelFactory(queue="used")
+    QueueStateFactory(queue="decided")
+    MessageFactory(queue="line")
+    DelayedFactory(queue="later")
+    DeadLetterFactory(queue="dead")
+    ArchivedFactory(queue="finished")
     assert stats.names() == ["dead", "decided", "later", "line", "used"] == list(by_name())
     assert stats.names(2) == ["dead", "decided"]
 
 
 def test_a_wait_counts_from_becoming_ready_and_not_from_the_enqueue() -> None:
-    delayed = rows.a_delayed(enqueued_at=rows.now() - timedelta(days=2), due_at=rows.now() - timedelta(seconds=1))
+    delayed = DelayedFactory(enqueued_at=rows.now() - timedelta(days=2), due_at=rows.now() - timedelta(seconds=1))
     recover.move_due(["default"])
     (queue,) = stats.queues()
     assert queue.ready == Count(1), delayed
@@ -67,7 +76,7 @@ def test_a_wait_counts_from_becoming_ready_and_not_from_the_enqueue() -> None:
 
 
 def test_the_wait_of_a_requeued_job_starts_again() -> None:
-    job = rows.a_running(ready_at=rows.now() - timedelta(hours=5))
+    job = RunningMessageFactory(ready_at=rows.now() - timedelta(hours=5))
     recover.requeue([(job.pk, job.delivery)])
     (queue,) = stats.queues()
     assert queue.oldest_ready is not None
@@ -75,16 +84,16 @@ def test_the_wait_of_a_requeued_job_starts_again() -> None:
 
 
 def test_the_oldest_job_is_the_one_that_has_waited_longest() -> None:
-    rows.a_message(ready_at=rows.now() - timedelta(hours=3))
-    rows.a_message(ready_at=rows.now() - timedelta(hours=4), priority=5)
-    rows.a_running(ready_at=rows.now() - timedelta(hours=9))
+    MessageFactory(ready_at=rows.now() - timedelta(hours=3))
+    MessageFactory(ready_at=rows.now() - timedelta(hours=4), priority=5)
+    RunningMessageFactory(ready_at=rows.now() - timedelta(hours=9))
     (queue,) = stats.queues()
     assert queue.oldest_ready == pytest.approx(4 * 3600, abs=60)
 
 
 def test_the_next_due_time_is_reported_in_seconds() -> None:
-    rows.a_delayed(due_at=rows.now() + timedelta(hours=2))
-    rows.a_delayed(due_at=rows.now() + timedelta(hours=1))
+    DelayedFactory(due_at=rows.now() + timedelta(hours=2))
+    DelayedFactory(due_at=rows.now() + timedelta(hours=1))
     (queue,) = stats.queues()
     assert queue.next_due == pytest.approx(3600, abs=60)
 
@@ -92,12 +101,12 @@ def test_the_next_due_time_is_reported_in_seconds() -> None:
 def test_counts_stop_at_the_limit_and_are_marked_as_capped(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stats, "MAX_COUNT", 3)
     for _ in range(3):
-        rows.a_dead_letter(queue="three")
-        rows.a_message(queue="three")
+        DeadLetterFactory(queue="three")
+        MessageFactory(queue="three")
     for _ in range(4):
-        rows.a_dead_letter(queue="four")
-        rows.a_message(queue="four")
-        rows.a_delayed(queue="four")
+        DeadLetterFactory(queue="four")
+        MessageFactory(queue="four")
+        DelayedFactory(queue="four")
     found = by_name()
     assert (found["three"].ready, found["three"].dead) == (Count(3), Count(3))
     assert (found["four"].ready, found["four"].dead, found["four"].delayed) == (Count(3, True),) * 3
@@ -106,9 +115,9 @@ def test_counts_stop_at_the_limit_and_are_marked_as_capped(monkeypatch: pytest.M
 def test_running_jobs_are_not_counted_as_ready_beyond_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stats, "MAX_COUNT", 5)
     for _ in range(2):
-        rows.a_running()
+        RunningMessageFactory()
     for _ in range(9):
-        rows.a_message()
+        MessageFactory()
     (queue,) = stats.queues()
     assert (queue.running, queue.ready) == (Count(2), Count(4, True))
 
@@ -117,13 +126,13 @@ def test_many_levels_share_one_scan_limit(monkeypatch: pytest.MonkeyPatch) -> No
     monkeypatch.setattr(stats, "ROW_BUDGET", 200)
     for queue in ("a", "b"):
         for _ in range(101):
-            rows.a_message(queue=queue)
+            MessageFactory(queue=queue)
     assert [str(queue.ready) for queue in stats.queues()] == ["100+", "100+"]
 
 
 def test_totals_leave_out_the_wait_in_paused_queues() -> None:
-    rows.a_message(queue="a", ready_at=rows.now() - timedelta(hours=1))
-    rows.a_message(queue="b", ready_at=rows.now() - timedelta(hours=9))
+    MessageFactory(queue="a", ready_at=rows.now() - timedelta(hours=1))
+    MessageFactory(queue="b", ready_at=rows.now() - timedelta(hours=9))
     lifecycle.pause_queue("b", "anna")
     total = stats.totals(stats.queues())
     assert total.ready == Count(2)
@@ -134,26 +143,30 @@ def test_totals_leave_out_the_wait_in_paused_queues() -> None:
 
 
 def test_jobs_ahead_are_counted_within_the_queue() -> None:
-    rows.a_message(queue="other", priority=9)
-    rows.a_running(priority=9)
-    rows.a_message(priority=9)
-    rows.a_message()
-    job = rows.a_message()
-    rows.a_message()
+    MessageFactory(queue="other", priority=9)
+    RunningMessageFactory(priority=9)
+    MessageFactory(priority=9)
+    MessageFactory()
+    job = MessageFactory()
+    MessageFactory()
     job.refresh_from_db()
     assert stats.ahead(job.queue, job.priority, job.suspect, job.position) == Count(2)
 
 
 def test_running_jobs_are_found_in_every_level() -> None:
     for _ in range(3):
-        rows.a_message()
-    running = [rows.a_running().pk, rows.a_running(queue="b", priority=3).pk, rows.a_running(suspect=True).pk]
+        MessageFactory()
+    running = [
+        RunningMessageFactory().pk,
+        RunningMessageFactory(queue="b", priority=3).pk,
+        RunningMessageFactory(suspect=True).pk,
+    ]
     assert sorted(stats.running_ids()) == sorted(running)
 
 
 def test_delayed_jobs_are_found_by_their_reason() -> None:
-    retry = [rows.a_delayed(reason="retry").pk, rows.a_delayed(reason="retry", queue="b").pk]
-    rows.a_delayed()
+    retry = [DelayedFactory(reason="retry").pk, DelayedFactory(reason="retry", queue="b").pk]
+    DelayedFactory()
     assert sorted(stats.soonest_ids("retry")) == sorted(retry)
     assert stats.soonest_ids("snoozed") == []
 

@@ -11,7 +11,8 @@ from django_pgbus.insights import sweeps
 from django_pgbus.insights.recording import RunOutcome, Tally
 from django_pgbus.insights.stats import Window, overall, totals
 from django_pgbus.models import RunCount
-from tests.insights.rows import a_delivery, a_row, in_spans, in_totals, rows, write
+from tests.factories import TimedDeliveryFactory
+from tests.insights.rows import a_row, in_spans, in_totals, rows, write
 from tests.queueing import COMMITTED
 from tests.sessions import TIMEOUT_SECONDS, sessions
 
@@ -82,7 +83,7 @@ def test_two_sweeps_of_the_same_rows_take_them_once():
 
 def a_tally():
     tally = Tally()
-    tally.add(a_delivery(), RunOutcome.SUCCEEDED, 0.1)
+    tally.add(TimedDeliveryFactory(), RunOutcome.SUCCEEDED, 0.1)
     return tally
 
 
@@ -93,7 +94,7 @@ def test_a_locked_table_is_not_waited_for_and_nothing_is_lost():
         person.sql("LOCK TABLE pgbus_run_counts IN ACCESS EXCLUSIVE MODE")
         with pytest.raises(OperationalError, match="lock timeout"):
             worker.do(tally.write)
-        tally.add(a_delivery(), RunOutcome.FAILED, 0.1)
+        tally.add(TimedDeliveryFactory(), RunOutcome.FAILED, 0.1)
         person.roll_back()
         assert worker.do(tally.write) == 1
         assert worker.sql("SHOW lock_timeout") == [("0",)], "it was for that transaction only"

@@ -19,6 +19,7 @@ from django_pgbus.releases.needs import Need
 from django_pgbus.reporting.health import health_report
 from django_pgbus.tasks.execution import runnable
 from django_pgbus.testing import run_enqueued
+from tests.factories import MessageFactory
 from tests.releases import stored
 from tests.releases.stored import declared
 from tests.running import run_burst
@@ -176,7 +177,7 @@ def test_an_event_waits_for_the_release_that_subscribes_to_its_topic():
     stored.start_worker("new", handler=declared(name, patterns=["waiting.*"], path=name))
     payload = json.dumps({"payload": 1, "headers": {}})
     for topic in ("waiting.old", "waiting.new"):
-        Message.objects.create(queue="@events", task=name, payload=payload, topic=topic, event_id=uuid.uuid4())
+        MessageFactory(queue="@events", task=name, payload=payload, topic=topic, event_id=uuid.uuid4())
     subscribe("waiting.old")(audit)
     try:
         run_burst("@events", declares=False)

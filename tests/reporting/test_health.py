@@ -16,7 +16,19 @@ from django_pgbus.reporting import health
 from django_pgbus.reporting.health import HealthReport, Status, age, health_report
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
-from tests.admin.stream_rows import a_dead, a_group, a_stream
+from tests.admin.stream_rows import a_stream
+from tests.factories import (
+    ArchivedFactory,
+    ConsumerGroupFactory,
+    DeadEntryFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    ElectionFactory,
+    MessageFactory,
+    RunningMessageFactory,
+    SubscriptionFactory,
+    WorkerFactory,
+)
 
 pytestmark = pytest.mark.django_db
 
@@ -29,14 +41,14 @@ def nobody_subscribed(db: None) -> None:
 @pytest.fixture
 def well() -> Worker:
     """A worker that beats, serves everything, and is the dispatcher."""
-    worker = rows.a_worker(running=0)
-    Election.objects.create(office="dispatcher", worker=worker.id, until=rows.now() + timedelta(minutes=1))
+    worker = WorkerFactory(running=0)
+    ElectionFactory(worker=worker.id)
     return worker
 
 
 def waits(seconds: float, **fields: Any) -> Message:
     """Return a ready job that has waited for so long."""
-    job = rows.a_message(**fields)
+    job = MessageFactory(**fields)
     Message.objects.filter(pk=job.pk).update(ready_at=rows.now() - timedelta(seconds=seconds))
     return job
 
@@ -60,7 +72,7 @@ def test_durations_have_two_units() -> None:
 
 
 def test_a_healthy_system_is_ok(well: Worker) -> None:
-    for make in (rows.a_message, rows.a_running, rows.a_delayed, rows.an_archived):
+    for make in (MessageFactory, RunningMessageFactory, DelayedFactory, ArchivedFactory):
         make()
     found = health_report()
     assert (found.status, found.reasons) == (Status.OK, ())
@@ -75,14 +87,14 @@ def test_a_job_that_was_just_enqueued_stalls_nothing(well: Worker) -> None:
 
 def test_the_wait_of_a_retry_counts_from_when_it_became_ready(well: Worker) -> None:
     long_ago = rows.now() - timedelta(hours=1)
-    rows.a_message(attempts=2, enqueued_at=long_ago)
-    rows.a_delayed(attempts=2, enqueued_at=long_ago, reason="retry")
+    MessageFactory(attempts=2, enqueued_at=long_ago)
+    DelayedFactory(attempts=2, enqueued_at=long_ago, reason="retry")
     assert health_report().status is Status.OK
 
 
 def test_workers_that_are_busy_stall_nothing(well: Worker) -> None:
     waits(200)
-    rows.a_running(well.id)
+    RunningMessageFactory(worker=well.id)
     assert health_report().status is Status.OK
     Message.objects.filter(leased_until__isnull=False).delete()
     Worker.objects.update(running=10)  # with the jobs of other queues
@@ -105,8 +117,8 @@ def test_jobs_without_any_worker_are_stalled() -> None:
     "fields", [{"state": "draining"}, {"lease": timedelta(seconds=-1)}, {"queues": "", "streams": "a/b"}]
 )
 def test_jobs_without_a_worker_for_their_queue_are_stalled(fields: dict[str, Any]) -> None:
-    rows.a_worker(**fields)
-    rows.a_message()
+    WorkerFactory(**fields)
+    MessageFactory()
     assert health_report().status is Status.STALLED
 
 
@@ -119,7 +131,7 @@ def test_idle_workers_that_claim_nothing_are_reported(well: Worker) -> None:
 
 
 def test_due_jobs_that_are_not_moved_are_reported(well: Worker) -> None:
-    rows.a_delayed(due_at=rows.now() - timedelta(seconds=90))
+    DelayedFactory(due_at=rows.now() - timedelta(seconds=90))
     assert 90 <= seconds_in(said(found := health_report()), "overdue by {}") < 105
     assert found.status is Status.STALLED
     Delayed.objects.update(due_at=rows.now() - timedelta(seconds=30))
@@ -144,7 +156,7 @@ def test_no_worker_and_no_jobs_is_reported() -> None:
 
 
 def test_an_unresponsive_worker_is_reported(well: Worker) -> None:
-    rows.a_worker(name="lost", lease=timedelta(seconds=-1))
+    WorkerFactory(name="lost", lease=timedelta(seconds=-1))
     assert seconds_in(degraded("unresponsive_workers", "1 worker", "lost"), "{} ago") < 15
 
 
@@ -167,20 +179,20 @@ def test_a_paused_queue_with_a_backlog_is_reported(well: Worker) -> None:
 
 def test_a_queue_without_a_worker_is_reported(well: Worker) -> None:
     Worker.objects.update(queues="mail: 4")
-    rows.a_message()
+    MessageFactory()
     degraded("unserved_queue", "default", "1 ready job")
 
 
 def test_a_queue_that_is_behind_is_reported(well: Worker) -> None:
     waits(301)
-    rows.a_running(well.id)
+    RunningMessageFactory(worker=well.id)
     assert 301 <= seconds_in(degraded("queue_behind", "default", "1 ready job"), "oldest for {}") < 316
 
 
 def test_dead_letters_are_reported(well: Worker) -> None:
-    rows.a_dead_letter()
+    DeadLetterFactory()
     degraded("recent_dead_letters", "1 dead letter needs")
-    rows.a_dead_letter()
+    DeadLetterFactory()
     DeadLetter.objects.update(died_at=rows.now() - timedelta(hours=2))
     degraded("dead_letters", "2 dead letters need")
     assert DeadLetter.objects.count() == 2
@@ -188,20 +200,20 @@ def test_dead_letters_are_reported(well: Worker) -> None:
 
 def test_handlers_with_an_unserved_queue_are_reported(well: Worker) -> None:
     for nth in range(5):
-        rows.a_subscription(handler=f"a.handler_{nth}", queue=f"@q{nth}")
+        SubscriptionFactory(handler=f"a.handler_{nth}", queue=f"@q{nth}")
     degraded("unserved_subscriptions", "@q0, @q1, @q2 and", "2 more")
 
 
 def test_stream_problems_are_reported(well: Worker) -> None:
     stream = a_stream(entries=3)
-    group = a_group(stream, claimed=3)
+    group = ConsumerGroupFactory(stream=stream, cursor__claimed=3)
     assert health_report().status is Status.OK
-    a_dead(group, 2)
+    DeadEntryFactory(group=group, position=2)
     degraded("dead_entries", "1 dead letter")
     group.paused_at = rows.now()
     group.save()
     degraded("paused_groups", "1 consumer group", "ledger/totals")
-    a_group(stream, "lost", claimed=99)
+    ConsumerGroupFactory(stream=stream, name="lost", cursor__claimed=99)
     degraded("halted_groups", "ledger/lost")
 
 
@@ -226,7 +238,7 @@ def test_a_part_that_cannot_be_read_is_reported(well: Worker, monkeypatch: pytes
 def test_reasons_are_sorted_by_severity_and_limited(well: Worker) -> None:
     Worker.objects.update(queues="mail: 4")
     for nth in range(60):
-        rows.a_message(queue=f"queue-{nth:02}")
+        MessageFactory(queue=f"queue-{nth:02}")
     waits(61, queue="mail")
     found = health_report()
     assert found.status is Status.STALLED

@@ -11,8 +11,8 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.queues.models import Message
 from django_pgbus.reporting import inputs
 from django_pgbus.reporting.filters import JobFilter
-from tests.admin import rows
 from tests.cli.terminal import pgbus
+from tests.factories import DeadLetterFactory, MessageFactory
 
 LANGUAGES = ("en", "de", "fr")
 
@@ -71,7 +71,7 @@ def test_a_name_is_resolved_only_if_it_is_clear():
 
 @pytest.mark.django_db
 def test_a_filter_is_corrected_from_recent_jobs():
-    rows.a_dead_letter(task="shop.tasks.charge", queue="payments", errors=[{"exception": "builtins.KeyError"}])
+    DeadLetterFactory(task="shop.tasks.charge", queue="payments", errors=[{"exception": "builtins.KeyError"}])
     assert inputs.corrected(JobFilter(queue="Payments", exception="keyerror"))[0] == JobFilter(
         queue="payments", exception="KeyError"
     )
@@ -83,9 +83,9 @@ def test_a_filter_is_corrected_from_recent_jobs():
 
 @pytest.mark.django_db
 def test_a_name_in_another_case_changes_no_job_and_gets_a_hint(admin_client):
-    kept = rows.a_message(queue="mail")
+    kept = MessageFactory(queue="mail")
     assert "'mail'" in pgbus("cancel", "--queue", "Mail", "--yes").err
-    rows.a_message(queue="Mail")
+    MessageFactory(queue="Mail")
     pgbus("cancel", "--queue", " Mail ", "--yes")
     assert [job.pk for job in Message.objects.all()] == [kept.pk]
     errors = reverse("admin:pgbus_error_changelist")

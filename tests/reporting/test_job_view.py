@@ -17,6 +17,15 @@ from django_pgbus.reporting.job import read_job
 from django_pgbus.tasks.masking import MASK
 from tests.admin import rows
 from tests.cli.terminal import document
+from tests.factories import (
+    ArchivedFactory,
+    BatchFactory,
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    MessageFactory,
+    RunningMessageFactory,
+)
 from tests.jobs import option_tasks
 from tests.queueing import claim_one
 
@@ -83,7 +92,7 @@ def failing(fields):
 @pytest.mark.parametrize("case", CASES)
 def test_the_payload_and_the_traceback_are_masked(case, render):
     fields, masked, traceback = CASES[case]
-    job = rows.a_dead_letter(**failing(fields))
+    job = DeadLetterFactory(**failing(fields))
     view = read_job(job.pk)
     assert (view.document, view.attempts[0].traceback) == (masked, traceback)
 
@@ -99,16 +108,18 @@ def test_the_payload_and_the_traceback_are_masked(case, render):
     assert answer.failed_attempts[0].traceback == (MASK if case.startswith("missing") else traceback)
 
 
-@pytest.mark.parametrize("make", [rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.an_archived])
+@pytest.mark.parametrize(
+    "make", [MessageFactory, RunningMessageFactory, DelayedFactory, BlockedExecutionFactory, ArchivedFactory]
+)
 def test_a_job_is_masked_in_every_state(make, render):
     page, _, _ = render(make(**failing(CASES["positional argument"][0])))
     assert SCRUBBED in page
 
 
 def test_lists_mask_the_summary_of_the_last_error(admin_client):
-    batch = rows.a_batch(len(CASES))
+    batch = BatchFactory(total=len(CASES))
     for fields, _, _ in CASES.values():
-        rows.a_dead_letter(**failing(fields), batch_id=batch.pk)
+        DeadLetterFactory(**failing(fields), batch_id=batch.pk)
     urls = [reverse(f"admin:pgbus_{name}_changelist") for name in ("message", "deadletter", "subscription", "error")]
     for url in (*urls, reverse("admin:pgbus_batch_change", args=[batch.pk])):
         page = admin_client.get(url, follow=True).content.decode()
@@ -121,7 +132,7 @@ def test_lists_mask_the_summary_of_the_last_error(admin_client):
     [("positional argument", {"used": MASK, "for": OPEN}), ("missing task", MASK), ("malformed payload", MASK)],
 )
 def test_the_result_is_masked(case, masked, render):
-    job = rows.an_archived(**CASES[case][0], result=json.dumps({"used": SECRET, "for": OPEN}))
+    job = ArchivedFactory(**CASES[case][0], result=json.dumps({"used": SECRET, "for": OPEN}))
     assert read_job(job.pk).result == masked
 
     page, shown, answer = render(job)
@@ -133,7 +144,7 @@ def test_the_result_is_masked(case, masked, render):
 @pytest.mark.parametrize("secret", ['a "quoted" key', "two\nlines\n", "back\\slash", 918273645])
 def test_a_result_is_masked_before_it_is_escaped_or_shortened(secret):
     result = json.dumps({"used": secret, "list": ["x" * 19_950, secret], f"of {secret}": 1})
-    job = rows.an_archived(task=f"{HERE}.guarded", payload=rows.payload(1, secret), result=result)
+    job = ArchivedFactory(task=f"{HERE}.guarded", payload=rows.payload(1, secret), result=result)
     text = formatting.pretty(read_job(job.pk).result)
     assert str(secret)[:6] not in text
     assert json.dumps(secret)[1:6] not in text
@@ -141,7 +152,7 @@ def test_a_result_is_masked_before_it_is_escaped_or_shortened(secret):
 
 @pytest.mark.parametrize(("case", "masked"), [("positional argument", SCRUBBED), ("missing task", MASK)])
 def test_the_progress_message_is_masked(case, masked, render, admin_client):
-    job = rows.a_message(**CASES[case][0])
+    job = MessageFactory(**CASES[case][0])
     reporting.write({claim_one(): ProgressReport(1, 2, ERROR)})
     assert read_job(job.pk).progress.message == masked
 
@@ -153,21 +164,21 @@ def test_the_progress_message_is_masked(case, masked, render, admin_client):
 
 
 def test_a_malformed_payload_is_hidden_even_if_nothing_is_sensitive(render):
-    job = rows.a_dead_letter(task=f"{HERE}.plain", payload=MALFORMED)
+    job = DeadLetterFactory(task=f"{HERE}.plain", payload=MALFORMED)
     view = read_job(job.pk)
     assert (view.document, view.attempts[0].traceback) == (MASK, rows.TRACEBACK)
     render(job)
 
 
 def test_text_in_place_of_an_exception_class_is_dropped(render):
-    job = rows.a_dead_letter(errors=[rows.error(exception=f"it said {SECRET}")])
+    job = DeadLetterFactory(errors=[rows.error(exception=f"it said {SECRET}")])
     assert read_job(job.pk).attempts[0].exception == ""
     render(job)
     assert SECRET not in f"{document('jobs')} {document('errors')}"
 
 
 def test_attempts_are_listed_newest_first():
-    job = rows.a_message(errors=[rows.error(attempt=number) for number in (1, 2, 3)])
+    job = MessageFactory(errors=[rows.error(attempt=number) for number in (1, 2, 3)])
     attempts = read_job(job.pk).attempts
     assert [attempt.number for attempt in attempts] == [3, 2, 1]
     assert attempts[0].failed_at is not None

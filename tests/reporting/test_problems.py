@@ -17,7 +17,17 @@ from django_pgbus.reporting import health
 from django_pgbus.reporting.health import Status, health_report
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
-from tests.admin.stream_rows import a_dead, a_group, a_stream
+from tests.admin.stream_rows import a_stream
+from tests.factories import (
+    ConsumerGroupFactory,
+    DeadEntryFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    ElectionFactory,
+    MessageFactory,
+    SubscriptionFactory,
+    WorkerFactory,
+)
 
 pytestmark = [pytest.mark.django_db]
 
@@ -28,8 +38,8 @@ def well(db: None, monkeypatch: pytest.MonkeyPatch) -> Worker:
     monkeypatch.setattr(health, "tables", list)  # Earlier tests leave dead rows, which would add a warning.
     Subscription.objects.all().delete()
     StreamLog.objects.all().delete()
-    worker = rows.a_worker(queues="*, @*: 5", running=0)
-    Election.objects.create(office="dispatcher", worker=worker.id, until=rows.now() + timedelta(minutes=1))
+    worker = WorkerFactory(queues="*, @*: 5", running=0)
+    ElectionFactory(worker=worker.id)
     return worker
 
 
@@ -42,7 +52,7 @@ def only_streams_are_followed() -> None:
 
 
 def a_silent_worker() -> None:
-    rows.a_worker(lease=timedelta(seconds=-1))
+    WorkerFactory(lease=timedelta(seconds=-1))
 
 
 def a_deaf_worker() -> None:
@@ -51,36 +61,36 @@ def a_deaf_worker() -> None:
 
 def a_queue_that_nobody_serves() -> None:
     Worker.objects.update(queues="mail: 4")
-    rows.a_message(queue="imports")
+    MessageFactory(queue="imports")
 
 
 def a_paused_queue() -> None:
-    rows.a_message(queue="imports")
+    MessageFactory(queue="imports")
     lifecycle.pause_queue("imports")
 
 
 def a_paused_queue_of_delayed_jobs() -> None:
-    rows.a_delayed(queue="imports")
+    DelayedFactory(queue="imports")
     lifecycle.pause_queue("imports")
 
 
 def a_subscription_that_nobody_serves() -> None:
     Worker.objects.update(queues="mail: 4")
-    rows.a_subscription(queue="@ledger")
+    SubscriptionFactory(queue="@ledger")
 
 
 def a_group_that_refuses() -> None:
-    a_group(a_stream(entries=3), "lost", claimed=99)
+    ConsumerGroupFactory(stream=a_stream(entries=3), name="lost", cursor__claimed=99)
 
 
 def a_paused_group() -> None:
-    group = a_group(a_stream(entries=3), claimed=3)
+    group = ConsumerGroupFactory(stream=a_stream(entries=3), cursor__claimed=3)
     group.paused_at = rows.now()
     group.save()
 
 
 def a_dead_entry() -> None:
-    a_dead(a_group(a_stream(entries=3), claimed=3), 2)
+    DeadEntryFactory(group=ConsumerGroupFactory(stream=a_stream(entries=3), cursor__claimed=3), position=2)
 
 
 def told_by_both(client: Client) -> tuple[dict[str, str], dict[str, str]]:
@@ -99,16 +109,16 @@ def test_health_report_and_overview_agree_that_all_is_well(admin_client: Client)
 
 
 def idle_workers() -> None:
-    rows.a_message(queue="imports", ready_at=rows.now() - timedelta(minutes=2))
+    MessageFactory(queue="imports", ready_at=rows.now() - timedelta(minutes=2))
 
 
 def overdue_jobs() -> None:
-    rows.a_delayed(queue="imports", due_at=rows.now() - timedelta(minutes=2))
+    DelayedFactory(queue="imports", due_at=rows.now() - timedelta(minutes=2))
 
 
 def a_paused_queue_of_events_that_nobody_serves() -> None:
     a_subscription_that_nobody_serves()
-    rows.a_message(queue="@ledger")
+    MessageFactory(queue="@ledger")
     lifecycle.pause_queue("@ledger")
 
 
@@ -129,9 +139,9 @@ def a_paused_queue_of_events_that_nobody_serves() -> None:
         (a_group_that_refuses, "halted_groups", "ledger/lost"),
         (a_paused_group, "paused_groups", "ledger/totals"),
         (a_dead_entry, "dead_entries", "1 dead letter"),
-        (rows.a_dead_letter, "recent_dead_letters", "1 dead letter"),
-        (lambda: rows.a_dead_letter(died_at=rows.now() - timedelta(days=1)), "dead_letters", "1 dead letter"),
-        (lambda: rows.a_message(task=rows.GONE), "unknown_task", rows.GONE),
+        (DeadLetterFactory, "recent_dead_letters", "1 dead letter"),
+        (lambda: DeadLetterFactory(died_at=rows.now() - timedelta(days=1)), "dead_letters", "1 dead letter"),
+        (lambda: MessageFactory(task=rows.GONE), "unknown_task", rows.GONE),
         (lambda: Election.objects.all().delete(), "no_dispatcher", "dispatcher"),
     ],
 )

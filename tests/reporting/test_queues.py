@@ -9,28 +9,28 @@ from django.urls import reverse
 
 from django_pgbus.observability.mcp.tools.health import QUEUE_STATES, pgbus_queue
 from django_pgbus.tasks import lifecycle
-from tests.admin import rows
+from tests.factories import DeadLetterFactory, DelayedFactory, MessageFactory, RunningMessageFactory, WorkerFactory
 
 pytestmark = pytest.mark.django_db
 
 
 def paused_job():
-    rows.a_message()
+    MessageFactory()
     lifecycle.pause_queue("default")
 
 
 @pytest.mark.parametrize(
     ("make", "served", "status"),
     [
-        (rows.a_message, True, "working"),
-        (rows.a_delayed, True, "idle"),
-        (rows.a_running, False, "no_worker"),
-        (rows.a_dead_letter, False, "empty_no_worker"),
+        (MessageFactory, True, "working"),
+        (DelayedFactory, True, "idle"),
+        (RunningMessageFactory, False, "no_worker"),
+        (DeadLetterFactory, False, "empty_no_worker"),
         (paused_job, False, "paused"),
     ],
 )
 def test_every_interface_shows_the_same_state(admin_client, make, served, status):
-    rows.a_worker(queues="default: 1" if served else "mail: 1")
+    WorkerFactory(queues="default: 1" if served else "mail: 1")
     make()
     output = StringIO()
     call_command("pgbus", "status", "--json", stdout=output)

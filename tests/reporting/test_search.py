@@ -18,10 +18,26 @@ from django_pgbus.reporting.search import Count, JobFilter, argument_previews, c
 from django_pgbus.tasks import payload
 from tests.admin import rows
 from tests.cli.terminal import document
+from tests.factories import (
+    ArchivedFactory,
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    MessageFactory,
+    ReceiveStepFactory,
+    RunningMessageFactory,
+)
 
 pytestmark = [pytest.mark.django_db]
 
-MAKERS = (rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.an_archived, rows.a_dead_letter)
+MAKERS = (
+    MessageFactory,
+    RunningMessageFactory,
+    DelayedFactory,
+    BlockedExecutionFactory,
+    ArchivedFactory,
+    DeadLetterFactory,
+)
 NOOP = "tests.jobs.noop"
 SHIP = f"{__name__}.ship"
 NO_RESTRICTIONS = dict.fromkeys(["line_ids", "delayed_ids", "parked_ids", "done_ids", "dead_ids"])
@@ -33,7 +49,7 @@ def ship(order_id, note=None):
     pass
 
 
-def job(*args, make=rows.a_message, **kwargs):
+def job(*args, make=MessageFactory, **kwargs):
     return make(task=NOOP, payload=payload.encode(args, kwargs))
 
 
@@ -62,8 +78,8 @@ def small_steps(monkeypatch):
 
 @pytest.mark.parametrize("limit", [1, 5, 50])
 def test_a_number_finds_the_job_with_that_id_first_and_then_the_arguments(limit):
-    exact = rows.a_message(id=987_654_321_042, task=NOOP, payload=payload.encode([987_654_321_042], {}))
-    newer = rows.a_message(id=exact.pk + 1, task=NOOP, payload=exact.payload)
+    exact = MessageFactory(id=987_654_321_042, task=NOOP, payload=payload.encode([987_654_321_042], {}))
+    newer = MessageFactory(id=exact.pk + 1, task=NOOP, payload=exact.payload)
     made = [job(value, make=make).pk for make in MAKERS for value in (exact.pk, f"order-{exact.pk}")]
     job("other")
     assert ids(text=str(exact.pk), limit=limit) == [exact.pk, newer.pk, *reversed(made)]
@@ -97,10 +113,10 @@ def test_values_are_found_as_they_were_passed(value, searched):
 
 @pytest.mark.usefixtures("small_steps")
 def test_escaped_and_malformed_payloads_do_not_stop_a_search():
-    wanted = rows.a_message(task=NOOP, payload='{"args": ["M\\u00fcller", "\\u0000"], "kwargs": {}}')
+    wanted = MessageFactory(task=NOOP, payload='{"args": ["M\\u00fcller", "\\u0000"], "kwargs": {}}')
     for stored in ("7", "[]", '{"args": 1}', '"\\ud800"'):
-        rows.a_delayed(task=NOOP, payload=stored, errors=[{"failed_at": "2030-13-45T00:00:00+00:00"}])
-        rows.a_delayed(task=NOOP, payload=stored, errors="text")
+        DelayedFactory(task=NOOP, payload=stored, errors=[{"failed_at": "2030-13-45T00:00:00+00:00"}])
+        DelayedFactory(task=NOOP, payload=stored, errors="text")
     assert ids(text="müller", since=parse_time("1d")) == [wanted.pk]
 
 
@@ -108,14 +124,14 @@ def test_escaped_and_malformed_payloads_do_not_stop_a_search():
 def test_the_structure_of_payloads_and_tracebacks_does_not_match(searched):
     stored = payload.encode([ORDER], {})[:-1] + ',"context":{"tenant":"x"}}'
     trace = 'Traceback (most recent call last):\n  File "a.py", line 4711, in f\n    f(*args)\nKeyError: no such row'
-    made = rows.a_dead_letter(id=10**12, task=NOOP, payload=stored, errors=[rows.error(traceback=trace)])
+    made = DeadLetterFactory(id=10**12, task=NOOP, payload=stored, errors=[rows.error(traceback=trace)])
     assert ids(text=searched) == []
     assert ids(text="No such ROW") == [made.pk]
 
 
 def test_events_match_by_payload_topic_id_and_own_headers():
     stored = '{"payload": {"order": "A-17"}, "headers": {"correlation_id": "req-x", "traceparent": "00-feed"}}'
-    made = rows.a_message(**{**rows.event(topic="orders.created"), "payload": stored, "event_id": ORDER})
+    made = MessageFactory(**{**rows.event(topic="orders.created"), "payload": stored, "event_id": ORDER})
     for searched in ("a-17", "ORDERS.c", "req-x", str(ORDER)):
         assert ids(text=searched) == [made.pk]
     for searched in ("feed", "traceparent", "headers", "aaaa"):
@@ -142,9 +158,9 @@ def test_a_search_can_be_limited_to_one_state(nth, state):
 
 def test_exact_filters_do_not_match_longer_names():
     worker = uuid4()
-    wanted = rows.a_dead_letter(task="a.send", worker=worker, errors=[{"exception": "a.b.Error"}])
-    rows.a_dead_letter(task="a.send_more", errors=[{"exception": "a.b.Error"}, {"exception": "a.b.KeyError"}])
-    rows.a_message(worker=worker)  # It ran there before, and is now waiting.
+    wanted = DeadLetterFactory(task="a.send", worker=worker, errors=[{"exception": "a.b.Error"}])
+    DeadLetterFactory(task="a.send_more", errors=[{"exception": "a.b.Error"}, {"exception": "a.b.KeyError"}])
+    MessageFactory(worker=worker)  # It ran there before, and is now waiting.
     for conditions in ({"task": "a.send"}, {"exception": "Error"}, {"exception": "a.b.Error"}, {"worker": str(worker)}):
         assert ids(**conditions) == [wanted.pk]
 
@@ -155,20 +171,20 @@ def test_a_period_applies_to_when_the_job_entered_its_state():
     for hours in (1, 3, 5):
         at = now - timedelta(hours=hours)
         made[hours] = [
-            rows.a_message(ready_at=at).pk,
-            rows.a_running(claimed_at=at).pk,
-            rows.a_delayed(enqueued_at=at).pk,
-            rows.a_delayed(errors=[{"failed_at": at.isoformat()}]).pk,
-            rows.a_parked(parked_at=at).pk,
-            rows.an_archived(finished_at=at).pk,
-            rows.a_dead_letter(died_at=at).pk,
+            MessageFactory(ready_at=at).pk,
+            RunningMessageFactory(claimed_at=at).pk,
+            DelayedFactory(enqueued_at=at).pk,
+            DelayedFactory(errors=[{"failed_at": at.isoformat()}]).pk,
+            BlockedExecutionFactory(parked_at=at).pk,
+            ArchivedFactory(finished_at=at).pk,
+            DeadLetterFactory(died_at=at).pk,
         ][::-1]
     assert ids(since=parse_time("2h")) == made[1]
     assert ids(since=parse_time("4h"), until=parse_time("120m")) == made[3]
     assert ids(until=parse_time((now - timedelta(hours=4)).isoformat())) == made[5]
 
 
-@pytest.mark.parametrize(("make", "column"), [(rows.an_archived, "finished_at"), (rows.a_dead_letter, "died_at")])
+@pytest.mark.parametrize(("make", "column"), [(ArchivedFactory, "finished_at"), (DeadLetterFactory, "died_at")])
 def test_a_period_reads_only_its_own_rows_unless_there_are_too_many(make, column, monkeypatch):
     recent = make()
     for _ in range(5):
@@ -182,14 +198,14 @@ def test_a_period_reads_only_its_own_rows_unless_there_are_too_many(make, column
 
 @pytest.mark.usefixtures("small_steps")
 def test_a_scan_of_a_period_survives_deleted_and_moved_jobs():
-    moves = rows.a_message()
-    letters = [rows.a_dead_letter() for _ in range(7)]
+    moves = MessageFactory()
+    letters = [DeadLetterFactory() for _ in range(7)]
     kept = [letter.pk for letter in letters[:3]]
     running = scan.Scan(JobFilter(since=parse_time("1h")))
     assert len(running.run(2, 60)) == 2
     for letter in letters[3:5]:
         letter.delete()
-    moved = rows.an_archived(id=moves.pk)
+    moved = ArchivedFactory(id=moves.pk)
     moves.delete()
     assert running.run(50, 60) == [*kept[::-1], moved.pk]
 
@@ -241,9 +257,9 @@ def test_invalid_arguments_are_rejected_before_any_query(django_assert_num_queri
 
 def test_previews_are_one_masked_line_per_job(django_assert_num_queries):
     made = [
-        job(42, user="Zoë\n\u202e", make=rows.an_archived),
-        rows.a_dead_letter(task="tests.jobs.login", payload=payload.encode(["ann"], {"token": "hunter2"})),
-        rows.a_delayed(task="gone.task", payload=payload.encode(["hunter2"], {})),
+        job(42, user="Zoë\n\u202e", make=ArchivedFactory),
+        DeadLetterFactory(task="tests.jobs.login", payload=payload.encode(["ann"], {"token": "hunter2"})),
+        DelayedFactory(task="gone.task", payload=payload.encode(["hunter2"], {})),
         job("x" * 500),
     ]
     with django_assert_num_queries(1):
@@ -267,7 +283,7 @@ def test_keys_are_found(make):
 
 @pytest.mark.parametrize("failures", [1, 2])
 def test_a_step_that_times_out_is_retried_once_with_fewer_rows(failures):
-    made, slowed = rows.a_message(), []
+    made, slowed = MessageFactory(), []
 
     def time_out(execute, sql, params, many, context):
         if "max_bytes" in sql and len(slowed) < failures:
@@ -285,21 +301,21 @@ def test_a_step_that_times_out_is_retried_once_with_fewer_rows(failures):
 
 
 def test_finished_jobs_are_told_apart_by_outcome():
-    succeeded, discarded, skipped = (rows.an_archived(outcome=one).pk for one in ("succeeded", "discarded", "skipped"))
+    succeeded, discarded, skipped = (ArchivedFactory(outcome=one).pk for one in ("succeeded", "discarded", "skipped"))
     assert ids(states=["succeeded"]) == [succeeded]
     assert ids(states=["discarded", "skipped"]) == [skipped, discarded]
 
 
 def test_a_name_matches_topics_and_fetches_no_payload():
-    rows.a_message()
-    copy = rows.a_message(**rows.event(topic="orders.created"))
+    MessageFactory()
+    copy = MessageFactory(**rows.event(topic="orders.created"))
     assert ids(name="ORDERS.c") == [copy.pk]
     (row,) = scan.Scan(JobFilter(name="ORDERS.c"))._candidates(0, stats.MAX_JOB_ID, 9, NO_RESTRICTIONS)
     assert (row.payload, row.errors) == (None, None)
 
 
 def test_a_job_that_left_its_state_during_the_search_is_not_listed(monkeypatch):
-    moved, stays = rows.a_message(), rows.a_message()
+    moved, stays = MessageFactory(), MessageFactory()
     read = stats.jobs
 
     def later(*asked):
@@ -345,8 +361,8 @@ def test_text_copied_from_a_jobs_page_matches(searched):
 
 
 def test_a_name_with_a_value_is_found_in_messages_too():
-    wanted = rows.a_dead_letter(task=NOOP, errors=[rows.error(traceback="KeyError: no order_id=42.")])
-    rows.a_dead_letter(task=NOOP, errors=[rows.error(traceback="KeyError: no order_id=421.")])
+    wanted = DeadLetterFactory(task=NOOP, errors=[rows.error(traceback="KeyError: no order_id=42.")])
+    DeadLetterFactory(task=NOOP, errors=[rows.error(traceback="KeyError: no order_id=421.")])
     assert ids(text="order_id=42") == ids(text="no order_id=42") == [wanted.pk]
     for odd in ('"a": "\\ud800"', '"\\u0000"', '""', "{}", '"a": ' + "[" * 990):
         assert ids(text=odd) == []
@@ -362,7 +378,7 @@ def fetched(searched):
 @pytest.mark.usefixtures("small_steps")
 def test_a_positional_argument_is_found_by_its_name():
     def ship(*args, **kwargs):
-        return rows.a_message(task=SHIP, payload=payload.encode(args, kwargs)).pk
+        return MessageFactory(task=SHIP, payload=payload.encode(args, kwargs)).pk
 
     wanted = [ship(4711), ship(order_id=4711), ship("4711", "x")][::-1]
     by_uuid, as_note = ship(ORDER, ["a", "b"]), ship(1, 4711)
@@ -376,7 +392,7 @@ def test_a_positional_argument_is_found_by_its_name():
 @pytest.mark.usefixtures("small_steps")
 def test_all_words_must_match_in_any_order_and_quotes_make_a_phrase():
     error = [rows.error(traceback="OSError: card was refused")]
-    both = rows.a_dead_letter(task=NOOP, payload=payload.encode([], {"user": "Ann Lee", "n": 7}), errors=error).pk
+    both = DeadLetterFactory(task=NOOP, payload=payload.encode([], {"user": "Ann Lee", "n": 7}), errors=error).pk
     apart = job("Lee", "Ann", n=70).pk
     job("Ann"), job("Lee"), job("other")
     assert ids(text="lee  ann") == fetched("lee ann") == [apart, both]
@@ -388,9 +404,9 @@ def test_all_words_must_match_in_any_order_and_quotes_make_a_phrase():
 @pytest.mark.usefixtures("small_steps")
 @pytest.mark.parametrize("key", ["tenant=7, eu", "a\x1b[2J\u202eb\nc", "long-" * 60])
 def test_a_key_is_found_as_a_page_shows_it(key):
-    wanted = rows.a_message(task=NOOP, constraints=rows.constraints(unique=key))
-    waiting = job(make=rows.a_delayed)
-    rows.a_receive(waiting.pk, key)
+    wanted = MessageFactory(task=NOOP, constraints=rows.constraints(unique=key))
+    waiting = job(make=DelayedFactory)
+    ReceiveStepFactory(job_id=waiting.pk, key=key)
     job("other"), job("other")
     assert ids(text=formatting.shortened(key, 80)) == [waiting.pk, wanted.pk]
 

@@ -10,6 +10,14 @@ from django_pgbus.reporting import scan, search_text
 from django_pgbus.reporting.search import JobFilter, argument_previews, count, find, matching_ids
 from tests.admin import rows
 from tests.admin.rows import GONE, GONE_HANDLER, TASK
+from tests.factories import (
+    ArchivedFactory,
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    MessageFactory,
+    ReceiveStepFactory,
+)
 
 pytestmark = [pytest.mark.django_db]
 
@@ -35,7 +43,7 @@ def jobs(monkeypatch):
     event = stored(payload={"order": "visible", "deep": [{"token": SECRET}]}, headers={"token": SECRET})
     call = stored(args=["visible", SECRET], kwargs={})
     made = []
-    for make in (rows.a_message, rows.a_dead_letter):
+    for make in (MessageFactory, DeadLetterFactory):
         made += [
             make(task=CHARGE, payload=call, **leaky),
             make(task=CHARGE, payload=stored(args=["visible"], kwargs={"token": {SECRET: [SECRET]}}), **leaky),
@@ -46,16 +54,16 @@ def jobs(monkeypatch):
             make(task=GONE_HANDLER, topic="log/group", payload=stored(position=1, at=1, payload=SECRET), **leaky),
             make(task=TASK, payload=stored(args=["visible"], kwargs={}, context={"a": SECRET}, trace={"b": SECRET})),
         ]
-    made.append(rows.a_parked(task=CHARGE, payload=call, **{**leaky, "key": f"shop:{SECRET[:9]}"}))
-    made.append(rows.an_archived(task=CHARGE, payload=call, result=json.dumps(SECRET)))
+    made.append(BlockedExecutionFactory(task=CHARGE, payload=call, **{**leaky, "key": f"shop:{SECRET[:9]}"}))
+    made.append(ArchivedFactory(task=CHARGE, payload=call, result=json.dumps(SECRET)))
     # The message keys quote an argument, and the value of a sensitive step.
     for args in (["visible", SECRET], ["visible"]):
-        made.append(rows.a_delayed(task=FULFIL, payload=stored(args=args, kwargs={})))
-        rows.a_receive(made[-1].pk, f"paid:{SECRET}")
-    rows.a_receive(made[-1].pk, "", name="login", kind="step", state="done", value=json.dumps(SECRET))
+        made.append(DelayedFactory(task=FULFIL, payload=stored(args=args, kwargs={})))
+        ReceiveStepFactory(job_id=made[-1].pk, key=f"paid:{SECRET}")
+    ReceiveStepFactory(job_id=made[-1].pk, key="", name="login", kind="step", state="done", value=json.dumps(SECRET))
     # The task declares nothing sensitive, but its parent has passed it a secret.
     call = stored(args=[SECRET], kwargs={})
-    made.append(rows.a_message(task=SHIP, payload=f'{{"options":{{"sensitive":["*"]}},{call[1:]}'))
+    made.append(MessageFactory(task=SHIP, payload=f'{{"options":{{"sensitive":["*"]}},{call[1:]}'))
     return made
 
 

@@ -14,6 +14,7 @@ from django_pgbus.plugins.findings import Grade
 from django_pgbus.schedules import doctor, history, store
 from django_pgbus.schedules.clock import rewind
 from django_pgbus.schedules.loop import Scheduler
+from tests.factories import ScheduleVersionFactory
 from tests.running import a_plan
 from tests.schedules import support
 from tests.schedules.rows import no_schedules_in_code
@@ -109,7 +110,7 @@ def test_the_doctor_reports_a_wrong_clock_until_a_worker_has_recovered():
             return [finding.where for finding in doctor.check() if finding.grade == Grade.WARN]
 
     schedule("one", plain, every=86400)
-    ScheduleVersion.objects.create(fingerprint="stopped", expires_at=timezone.now() + YEAR)
+    ScheduleVersionFactory(fingerprint="stopped", expires_at=timezone.now() + YEAR)
     assert warnings() == ["one"]
     scheduler = Scheduler(a_plan(), [])
     scheduler.connected()

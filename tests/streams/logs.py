@@ -8,8 +8,9 @@ from typing import Any
 import pytest
 
 from django_pgbus import Stream
-from django_pgbus.models import ConsumerGroup, Cursor, StreamLog
+from django_pgbus.models import ConsumerGroup, StreamLog
 from django_pgbus.streams import logs, partitions, stream
+from tests.factories import ConsumerGroupFactory, CursorFactory
 from tests.sessions import execute
 
 
@@ -64,7 +65,7 @@ def age(log: Stream, seconds: float, upto: int = 1 << 40) -> None:
 
 def group(log: Stream, name: str = "readers", committed: int | None = 0) -> ConsumerGroup:
     """Create a consumer group. It gets a cursor unless `committed` is None."""
-    row = ConsumerGroup.objects.create(stream=StreamLog.objects.get(name=log.name), name=name, handler="h")
+    row = ConsumerGroupFactory(stream=StreamLog.objects.get(name=log.name), name=name, handler="h", cursor=None)
     if committed is not None:
-        Cursor.objects.create(group=row, claimed=committed, committed=committed, fence=1, epoch="e")
+        CursorFactory(group=row, claimed=committed, committed=committed, fence=1, epoch="e")
     return row

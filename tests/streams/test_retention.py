@@ -10,12 +10,13 @@ from django.utils import timezone
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.models import ConsumerGroup, Cursor, EntryException, StreamLog
+from django_pgbus.models import ConsumerGroup, Cursor, StreamLog
 from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
 from django_pgbus.streams import partitions, sweeps
 from django_pgbus.streams.logs_sql import log_table
 from tests.events.test_publishing import heard
+from tests.factories import EntryExceptionFactory, StreamLogFactory
 from tests.sessions import execute, sessions, until
 from tests.streams.logs import age, declared, group, made, numbers, payloads, tables  # noqa: F401
 
@@ -93,7 +94,7 @@ def test_an_operator_can_allow_dropping_unhandled_entries():
 def test_a_dead_letter_does_not_prevent_retention():
     log = filled()
     readers = group(log, committed=35)
-    EntryException.objects.create(group=readers, position=3, status="dead", payload='{"a": 1}')
+    EntryExceptionFactory(group=readers, position=3, status="dead", payload='{"a": 1}')
     assert sweeps.drop_old_partitions() == 3
 
 
@@ -305,7 +306,7 @@ def test_an_old_entry_behind_a_young_one_goes_too():
 
 def test_streams_without_a_log_do_not_disturb_the_sweep():
     log = filled()
-    StreamLog.objects.create(name="broken", partition_size=10, retention=timedelta(0))
+    StreamLogFactory(name="broken", partition_size=10, retention=timedelta(0))
     assert sweeps.make_partitions_ahead() >= 0
     assert sweeps.drop_old_partitions() == 3
     assert sweeps.trim_tail() == 6

@@ -20,7 +20,7 @@ from django_pgbus.streams import doctor, groups, metrics, stats
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from django_pgbus.tasks.execution import backoff
 from django_pgbus.testing import consume_stream
-from tests.admin.rows import a_worker as a_worker_row
+from tests.factories import WorkerFactory
 from tests.running import a_worker, run_burst
 from tests.sessions import TIMEOUT_SECONDS, execute, until
 from tests.streams.following import a_group, a_stream
@@ -301,7 +301,7 @@ def test_operators_see_the_backoff():
     Service(1)
     consume_stream("ledger")
     execute("UPDATE pgbus_stream_groups SET backoff_since = backoff_since - interval '1 minute'")
-    a_worker_row(streams="ledger/totals")
+    WorkerFactory(streams="ledger/totals")
     stream = stats.named("ledger")
     (group,) = stream.groups
     assert (status_of(group, followed=True), blockers(group)) == (GroupStatus.BACKING_OFF, [])

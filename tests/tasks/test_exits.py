@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import time
-from datetime import UTC, datetime
 
 import pytest
 
@@ -12,10 +10,10 @@ from django_pgbus import Snooze, signals, task
 from django_pgbus.exceptions import TaskTimeout
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import Archived
-from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks.compat import task_finished, task_started
 from django_pgbus.tasks.execution.executor import Committed, Executor, JobRun
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from tests.factories import DeliveryFactory
 from tests.queueing import COMMITTED, claim_one
 
 asked = []
@@ -122,18 +120,10 @@ RECEIVER = ("receiver of a signal", SystemExit)
 
 
 def prepared(name, attempts=1, arguments=()):
-    delivery = Delivery(
-        position=1,
-        id=1,
-        level=Level("default", 0),
-        delivery=1,
+    delivery = DeliveryFactory(
         attempts=attempts,
         task=f"{__name__}.{name}",
-        backend="default",
         payload=json.dumps({"args": list(arguments), "kwargs": {}}),
-        errors=None,
-        enqueued_at=datetime.now(UTC),
-        confirmed_at=time.monotonic(),
     )
     return Executor(worker="w", watch=TimeoutWatch()).prepare(delivery)
 

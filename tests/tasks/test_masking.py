@@ -7,11 +7,11 @@ import sys
 
 import pytest
 
-from django_pgbus.models import Message
 from django_pgbus.tasks.compat import task_backends, task_finished
 from django_pgbus.tasks.masking import MASK, masked, scrubbed
 from django_pgbus.testing import run_enqueued
 from tests import jobs
+from tests.factories import MessageFactory
 from tests.tasks.examples import add, import_order, login
 
 
@@ -43,9 +43,7 @@ def test_masking_leaves_the_arguments_unchanged():
 
 @pytest.mark.django_db
 def test_a_task_whose_code_is_gone_shows_no_argument():
-    stored = Message.objects.create(
-        queue="q", task="nowhere.gone", payload='{"args": ["s3cret"], "kwargs": {"a": "s3cret"}}'
-    )
+    stored = MessageFactory(queue="q", task="nowhere.gone", payload='{"args": ["s3cret"], "kwargs": {"a": "s3cret"}}')
     result = task_backends["default"].get_result(str(stored.id))
     assert masked(result.task, result.args, result.kwargs) == ([MASK], {"a": MASK})
     assert "s3cret" not in repr(result)

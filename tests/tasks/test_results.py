@@ -10,7 +10,7 @@ from uuid import UUID
 
 import pytest
 
-from django_pgbus.models import Archived, DeadLetter, Delayed, Message
+from django_pgbus.models import Message
 from django_pgbus.tasks.compat import (
     InvalidTask,
     TaskResultDoesNotExist,
@@ -19,6 +19,7 @@ from django_pgbus.tasks.compat import (
     task_backends,
 )
 from django_pgbus.tasks.lookup import is_missing
+from tests.factories import ArchivedFactory, DeadLetterFactory, DelayedFactory, MessageFactory
 from tests.tasks.examples import add, import_order
 
 pytestmark = pytest.mark.django_db
@@ -56,7 +57,7 @@ def result_of(stored):
 
 
 def test_a_ready_job_has_a_result():
-    result = result_of(Message.objects.create(**row(priority=3, queue="mail")))
+    result = result_of(MessageFactory(**row(priority=3, queue="mail")))
     assert result.status == TaskResultStatus.READY
     assert not result.is_finished
     assert (result.args, result.kwargs) == ([1], {"b": 2})
@@ -68,16 +69,14 @@ def test_a_ready_job_has_a_result():
 
 
 def test_a_scheduled_job_has_a_result():
-    result = result_of(Delayed.objects.create(**row(due_at=THIRD)))
+    result = result_of(DelayedFactory(**row(due_at=THIRD)))
     assert result.status == TaskResultStatus.READY
     assert result.attempts == 0
 
 
 def test_a_job_waiting_for_its_next_attempt_has_a_result():
     result = result_of(
-        Delayed.objects.create(
-            **row(due_at=THIRD, reason="retry", attempts=2, errors=[failure(1), failure(2, SECOND, WORKER)])
-        )
+        DelayedFactory(**row(due_at=THIRD, reason="retry", attempts=2, errors=[failure(1), failure(2, SECOND, WORKER)]))
     )
     assert result.status == TaskResultStatus.READY
     assert result.worker_ids == [str(EARLIER), str(WORKER)]
@@ -88,7 +87,7 @@ def test_a_job_waiting_for_its_next_attempt_has_a_result():
 
 def test_a_running_job_has_a_result():
     result = result_of(
-        Message.objects.create(
+        MessageFactory(
             **row(attempts=2, errors=[failure(1)], leased_until=THIRD, claimed_at=SECOND, worker=WORKER, started=True)
         )
     )
@@ -99,7 +98,7 @@ def test_a_running_job_has_a_result():
 
 def test_a_successful_job_has_a_result():
     result = result_of(
-        Archived.objects.create(
+        ArchivedFactory(
             **row(
                 outcome="succeeded",
                 result="[1, 2]",
@@ -120,7 +119,7 @@ def test_a_successful_job_has_a_result():
 
 def test_a_dead_letter_has_a_result():
     result = result_of(
-        DeadLetter.objects.create(
+        DeadLetterFactory(
             **row(
                 reason="exhausted",
                 attempts=2,
@@ -142,8 +141,15 @@ def test_a_dead_letter_has_a_result():
 @pytest.mark.parametrize("attempts", [0, 1])
 def test_a_discarded_job_has_a_result(attempts):
     result = result_of(
-        Archived.objects.create(
-            **row(outcome="discarded", attempts=attempts, worker=WORKER if attempts else None, finished_at=THIRD)
+        ArchivedFactory(
+            **row(
+                outcome="discarded",
+                result=None,
+                started_at=None,
+                attempts=attempts,
+                worker=WORKER if attempts else None,
+                finished_at=THIRD,
+            )
         )
     )
     assert result.status == TaskResultStatus.FAILED
@@ -151,7 +157,7 @@ def test_a_discarded_job_has_a_result(attempts):
 
 
 def test_a_result_is_gone_after_retention():
-    stored = Archived.objects.create(**row(outcome="succeeded", result="null"))
+    stored = ArchivedFactory(**row(outcome="succeeded", result="null", attempts=0, worker=None, started_at=None))
     result = result_of(stored)
     stored.delete()
     with pytest.raises(TaskResultDoesNotExist):
@@ -161,7 +167,7 @@ def test_a_result_is_gone_after_retention():
 def test_refresh_follows_the_task():
     result = add.enqueue(1, b=2)
     Message.objects.all().delete()
-    Archived.objects.create(
+    ArchivedFactory(
         **row(id=int(result.id), outcome="succeeded", result="3", attempts=1, worker=WORKER, started_at=FIRST)
     )
     result.refresh()
@@ -176,16 +182,18 @@ def test_refresh_follows_the_task():
 @pytest.mark.parametrize("attempts", [1, 10, 12])
 def test_worker_ids_has_an_entry_for_each_attempt_even_if_its_error_is_dropped(attempts):
     errors = [failure(n) for n in range(1, attempts + 1)][-10:]
-    result = result_of(DeadLetter.objects.create(**row(reason="exhausted", attempts=attempts, errors=errors)))
+    result = result_of(
+        DeadLetterFactory(**row(reason="exhausted", attempts=attempts, errors=errors, worker=None, started_at=None))
+    )
     assert result.attempts == attempts
     assert result.worker_ids == [""] * (attempts - len(errors)) + [str(EARLIER)] * len(errors)
 
 
 def test_after_a_redrive_attempts_count_anew():
     history = [failure(1), failure(2)]
-    waiting = result_of(Message.objects.create(**row(attempts=0, errors=history)))
+    waiting = result_of(MessageFactory(**row(attempts=0, errors=history)))
     running = result_of(
-        Message.objects.create(**row(attempts=1, errors=history, leased_until=THIRD, claimed_at=THIRD, worker=WORKER))
+        MessageFactory(**row(attempts=1, errors=history, leased_until=THIRD, claimed_at=THIRD, worker=WORKER))
     )
     assert waiting.worker_ids == []
     assert running.worker_ids == [str(WORKER)]
@@ -193,7 +201,7 @@ def test_after_a_redrive_attempts_count_anew():
 
 
 def test_a_run_whose_worker_was_lost_has_no_name():
-    result = result_of(Message.objects.create(**row(attempts=1, errors=[failure(1, worker=None)])))
+    result = result_of(MessageFactory(**row(attempts=1, errors=[failure(1, worker=None)])))
     assert result.worker_ids == [""]
 
 
@@ -202,7 +210,7 @@ def test_a_run_whose_worker_was_lost_has_no_name():
 
 @pytest.mark.parametrize("path", ["nowhere.tasks.gone", "tests.tasks.examples.gone", "tests.tasks.examples.not_a_task"])
 def test_a_task_whose_code_is_gone_can_still_be_read(path):
-    stored = Message.objects.create(**row(task=path, queue="imports", priority=-3))
+    stored = MessageFactory(**row(task=path, queue="imports", priority=-3))
     result, again = result_of(stored), result_of(stored)
     assert is_missing(result.task)
     assert result.task.module_path == path
@@ -217,7 +225,7 @@ def test_a_task_whose_code_is_gone_can_still_be_read(path):
 
 
 def test_the_placeholder_of_a_missing_task_can_be_neither_called_nor_enqueued():
-    stand_in = result_of(Message.objects.create(**row(task="nowhere.tasks.gone"))).task
+    stand_in = result_of(MessageFactory(**row(task="nowhere.tasks.gone"))).task
     with pytest.raises(ImportError, match=r"nowhere.tasks.gone cannot be imported"):
         stand_in.call(1)
     with pytest.raises(InvalidTask, match=r"nowhere.tasks.gone, but would find nothing"):
@@ -228,17 +236,17 @@ def test_the_placeholder_of_a_missing_task_can_be_neither_called_nor_enqueued():
 def test_a_module_that_breaks_on_import_does_not_break_the_result(breaks, tmp_path, monkeypatch):
     (tmp_path / "breaks_loudly.py").write_text(f"raise {breaks}\n")
     monkeypatch.syspath_prepend(tmp_path)
-    assert is_missing(result_of(Message.objects.create(**row(task="breaks_loudly.add"))).task)
+    assert is_missing(result_of(MessageFactory(**row(task="breaks_loudly.add"))).task)
 
 
 def test_arguments_that_cannot_be_read_give_none():
-    result = result_of(Message.objects.create(**row(payload='"poison"')))
+    result = result_of(MessageFactory(**row(payload='"poison"')))
     assert (result.args, result.kwargs) == ([], {})
     assert result.status == TaskResultStatus.READY
 
 
 def test_a_result_can_be_read_although_the_settings_no_longer_allow_its_task(settings):
-    stored = Message.objects.create(**row(queue="closed", backend="former"))
+    stored = MessageFactory(**row(queue="closed", backend="former"))
     settings.TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": ["default"]}}
     result = result_of(stored)
     assert result.task.queue_name == "closed"
@@ -257,7 +265,7 @@ def test_results_can_be_pickled():
 def test_without_use_tz_times_are_naive(settings):
     settings.USE_TZ = False
     settings.TIME_ZONE = "UTC"
-    stored = Delayed.objects.create(**row(due_at=THIRD.replace(tzinfo=None), attempts=1, errors=[failure(1)]))
+    stored = DelayedFactory(**row(due_at=THIRD.replace(tzinfo=None), attempts=1, errors=[failure(1)]))
     result = result_of(stored)
     assert result.enqueued_at.tzinfo is None
     assert result.started_at == FIRST.replace(tzinfo=None)

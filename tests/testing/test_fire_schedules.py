@@ -11,7 +11,8 @@ from django.utils import timezone
 from django_pgbus import current_slot, pause_schedule, recurring, resume_schedule, schedule, task
 from django_pgbus.schedules import firing
 from django_pgbus.testing import PgbusTestMixin, afire_schedules, fire_schedules, run_enqueued
-from tests.schedules.rows import no_schedules_in_code, schedule_row
+from tests.factories import ScheduleFactory
+from tests.schedules.rows import no_schedules_in_code
 
 pytestmark = pytest.mark.django_db
 
@@ -99,7 +100,7 @@ def test_slots_during_a_pause_are_not_enqueued():
 )
 def test_a_broken_schedule_raises_each_time_after_the_others_have_fired(broken, error, monkeypatch):
     monkeypatch.setattr(firing, "MAX_SCHEDULES", 1)
-    schedule_row("broken", **broken)
+    ScheduleFactory(name="broken", **broken)
     schedule("daily", report_slot, **DAILY)
     for _ in range(2):
         with pytest.raises(error):

@@ -21,6 +21,7 @@ from django_pgbus.testing import (
     deliver_published,
     published,
 )
+from tests.factories import QueueStateFactory
 from tests.testing import streams
 
 
@@ -71,7 +72,7 @@ class Handling(_Declared, PgbusTestMixin, TestCase):
         assert cursor("batch") == (0, 0)
 
     def test_a_handler_that_is_not_synchronous_is_in_the_same_transaction(self) -> None:
-        QueueState.objects.create(queue="here")
+        QueueStateFactory(queue="here")
         self.append(1, 2)
         assert consume_stream("helped", "keyed") == 2
         assert streams.seen == [("keyed", 1, 1), ("keyed", 2, 1)]

@@ -17,11 +17,11 @@ from django_pgbus.worker.reports import Reporter, ReportReader, Reports
 from django_pgbus.worker.supervisor import child as read_pacing
 from django_pgbus.worker.supervisor.child import Child, ReadPacing
 from django_pgbus.worker.supervisor.child_state import ChildState
-from tests.insights.rows import a_delivery
+from tests.factories import TimedDeliveryFactory
 
 
 def job(**fields):
-    delivery = a_delivery()
+    delivery = TimedDeliveryFactory()
     for name, value in fields.items():
         setattr(delivery, name, value)
     return delivery

@@ -6,19 +6,18 @@ import asyncio
 import threading
 import time
 import uuid
-from datetime import UTC, datetime
 
 import pytest
 from asgiref.sync import SyncToAsync
 
 from django_pgbus import signals, task
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
-from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks.compat import task_finished, task_started
 from django_pgbus.tasks.execution.executor import Executor, Requeued, Success
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.queue_group import QueueGroup
+from tests.factories import DeliveryFactory
 from tests.processes.harness import until
 from tests.running import a_plan
 
@@ -48,21 +47,9 @@ async def stops_the_loop():
     await asyncio.sleep(0)
 
 
-def delivery(name="anote", **args):
-    return Delivery(
-        position=1,
-        id=1,
-        level=Level("default", 0),
-        delivery=1,
-        attempts=1,
-        task=f"tests.jobs.{name}",
-        backend="default",
-        payload='{"args": [1], "kwargs": {}}',
-        errors=None,
-        enqueued_at=datetime.now(UTC),
-        confirmed_at=time.monotonic(),
-        **args,
-    )
+class CoroutineDeliveryFactory(DeliveryFactory):
+    task = "tests.jobs.anote"
+    payload = '{"args": [1], "kwargs": {}}'
 
 
 @pytest.fixture
@@ -94,7 +81,7 @@ def put(pool, job):
 def test_a_run_that_is_cancelled_before_its_first_step_is_handed_back(pool, outcomes):
     blocked = threading.Event()
     pool._ensure_loop().call_soon_threadsafe(blocked.wait, 10)
-    job = delivery()
+    job = CoroutineDeliveryFactory()
     put(pool, job)
     job.hand_back = True
     pool.cancel_all()  # both wait for the loop, and come in one turn of it
@@ -116,7 +103,7 @@ def test_a_run_cancelled_during_its_receivers_has_one_outcome(pool, outcomes, si
 
     signal.connect(receiver)
     try:
-        job = delivery()
+        job = CoroutineDeliveryFactory()
         put(pool, job)
         assert heard.wait(10)
         job.hand_back = True
@@ -139,7 +126,7 @@ def test_a_failure_reported_during_cancellation_stays_a_failure(pool, outcomes, 
         return tell(self, run, error)
 
     monkeypatch.setattr(Executor, "_outcome_of_exception", slowly)
-    job = delivery("sleeps_for_ever")
+    job = CoroutineDeliveryFactory(task="tests.jobs.sleeps_for_ever")
     job.payload = '{"args": [], "kwargs": {}}'
     put(pool, job)
     assert heard.wait(10)
@@ -190,14 +177,14 @@ def announced():
 
 def own(name, payload):
     """Return a delivery of a task of this module."""
-    job = delivery()
+    job = CoroutineDeliveryFactory()
     job.task, job.payload = f"{__name__}.{name}", payload
     return job
 
 
 def runs_the_next(pool, outcomes):
     outcomes.clear()
-    put(pool, delivery())
+    put(pool, CoroutineDeliveryFactory())
     until(lambda: outcomes)
     return isinstance(outcomes[0], Success)
 
@@ -248,7 +235,7 @@ def test_a_receiver_that_exits_leaves_a_success_a_success(pool, outcomes, announ
     receiver = aexit_now if is_async else exit_now
     signal.connect(receiver)
     try:
-        put(pool, delivery())
+        put(pool, CoroutineDeliveryFactory())
         until(lambda: not pool.pending)
     finally:
         signal.disconnect(receiver)

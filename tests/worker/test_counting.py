@@ -22,7 +22,8 @@ from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
 from tests import jobs
 from tests.events import sample_handlers
-from tests.insights.rows import NUMBERS, a_delivery
+from tests.factories import TimedDeliveryFactory
+from tests.insights.rows import NUMBERS
 from tests.queueing import COMMITTED, claim, claim_one, put, requeue
 from tests.running import a_worker, run_burst
 from tests.sessions import execute, until
@@ -138,7 +139,7 @@ def test_a_job_without_attempts_left_counts_as_dead_without_a_run():
 
 
 def outcome(kind, **fields):
-    return kind(delivery=a_delivery(), ran_for=0.1, **fields)
+    return kind(delivery=TimedDeliveryFactory(), ran_for=0.1, **fields)
 
 
 ENDED = {"error": None, "ended": 0.0}

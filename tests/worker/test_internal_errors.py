@@ -7,7 +7,6 @@ import json
 import pkgutil
 import time
 from dataclasses import replace
-from datetime import UTC, datetime
 from itertools import product
 
 import pytest
@@ -16,7 +15,7 @@ from django_pgbus import task
 from django_pgbus.jobs import end
 from django_pgbus.jobs.outcomes import Cancelled, Success
 from django_pgbus.models import Archived, DeadLetter, Message
-from django_pgbus.queues.message import Delivery, Level, Stop
+from django_pgbus.queues.message import Stop
 from django_pgbus.tasks import tracing
 from django_pgbus.tasks.execution.executor import Executor, JobRun, Requeued, Superseded
 from django_pgbus.tasks.execution.outcomes import outcome_if_cancelled
@@ -25,6 +24,7 @@ from django_pgbus.tasks.execution.timeouts import Aborted, TimeoutWatch
 from django_pgbus.tasks.middleware import Middleware
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.reports import Reporter
+from tests.factories import DeliveryFactory
 from tests.queueing import COMMITTED, claim, holding, put, state
 from tests.running import a_worker
 from tests.sessions import until
@@ -215,13 +215,8 @@ def test_an_outcome_that_cannot_be_written_does_not_hold_up_the_others(monkeypat
     assert not held
 
 
-def a_delivery(path="gone.task", **fields):
-    payload = '{"args": [], "kwargs": {}}'
-    return Delivery(1, 1, Level("default", 0), 1, 1, path, "default", payload, None, datetime.now(UTC), 0.0, **fields)
-
-
 def test_a_crashed_job_whose_task_is_gone_fails_with_the_import_error():
-    outcome = Executor(worker="w", watch=TimeoutWatch()).prepare(a_delivery(started=True))
+    outcome = Executor(worker="w", watch=TimeoutWatch()).prepare(DeliveryFactory(task="gone.task", started=True))
     assert outcome.reason == "retry"
     assert json.loads(outcome.error)["exception"] == "builtins.ImportError"
 
@@ -235,7 +230,7 @@ def test_a_job_that_only_older_workers_have_claimed_still_runs_once(earlier, run
 
     def claimed(path, attempts):
         payload = '{"args": [false], "kwargs": {}}'
-        return replace(a_delivery(path), payload=payload, attempts=attempts, errors=json.dumps(errors))
+        return replace(DeliveryFactory(task=path), payload=payload, attempts=attempts, errors=json.dumps(errors))
 
     for attempt, ending in enumerate(earlier.split(), 1):
         if ending == "missing":
@@ -248,7 +243,9 @@ def test_a_job_that_only_older_workers_have_claimed_still_runs_once(earlier, run
 
 @pytest.mark.parametrize(("superseded", "discard", "hand_back"), list(product([False, True], repeat=3)))
 def test_a_lost_lease_outranks_a_cancellation_which_outranks_a_shutdown(superseded, discard, hand_back):
-    job = a_delivery(superseded=superseded, discard=discard, cancel_seen=discard, hand_back=hand_back)
+    job = DeliveryFactory(
+        task="gone.task", superseded=superseded, discard=discard, cancel_seen=discard, hand_back=hand_back
+    )
     ranks = [
         (superseded, Stop.LEASE_LOST, Superseded, "TaskSuperseded"),
         (discard, Stop.CANCELLED, Cancelled, "JobCancelled"),

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import time
 import uuid
-from datetime import timedelta
 
 import pytest
 from django.db import connection
-from django.utils import timezone
 
 from django_pgbus.queues import sweeps
 from django_pgbus.queues.models import Delayed, Message
@@ -16,6 +14,7 @@ from django_pgbus.worker import sql as worker_sql
 from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
+from tests.factories import RunningMessageFactory, from_now
 from tests.jobs import noop
 from tests.limits.constrained import enqueue, one, parked
 from tests.races.guards import skipping_promotion_check
@@ -40,21 +39,17 @@ def make(repairs, ending, held, **given):
     return repair
 
 
-def leased(**fields):
-    soon = timezone.now() + timedelta(minutes=5)
-    row = {
-        "queue": "q",
-        "task": noop.module_path,
-        "payload": '{"args": [], "kwargs": {}}',
-        "delivery": 1,
-        "attempts": 1,
-        "claimed_at": timezone.now(),
-    }
-    return Message.objects.create(**{**row, "leased_until": soon, "worker": uuid.uuid4(), **fields})
+class LeasedMessageFactory(RunningMessageFactory):
+    queue = "q"
+    task = noop.module_path
+    payload = '{"args": [], "kwargs": {}}'
+    started = False
+    claimed_at = from_now()
+    leased_until = from_now(minutes=5)
 
 
 def test_jobs_of_a_dead_process_are_suspects_and_only_the_started_keep_their_attempt(repairs):
-    started, buffered, superseded = leased(), leased(), leased(delivery=9)
+    started, buffered, superseded = LeasedMessageFactory(), LeasedMessageFactory(), LeasedMessageFactory(delivery=9)
 
     make(
         repairs,
@@ -75,7 +70,7 @@ def test_jobs_of_a_dead_process_are_suspects_and_only_the_started_keep_their_att
 
 
 def test_jobs_of_a_stopped_process_are_requeued_without_an_attempt(repairs):
-    job = leased()
+    job = LeasedMessageFactory()
 
     make(repairs, ExitReason.STOPPED, [HeldJob(job.id, 1, True, False)])
 
@@ -86,7 +81,7 @@ def test_jobs_of_a_stopped_process_are_requeued_without_an_attempt(repairs):
 @pytest.mark.parametrize("ending", [ExitReason.DIED, ExitReason.TIMED_OUT])
 def test_unreported_claims_of_a_dead_process_are_requeued_too(repairs, ending):
     worker = uuid.uuid4()
-    unreported, of_another = leased(worker=worker), leased()
+    unreported, of_another = LeasedMessageFactory(worker=worker), LeasedMessageFactory()
     sweeps.find_levels()
 
     make(repairs, ending, [], worker=worker)
@@ -99,7 +94,7 @@ def test_unreported_claims_of_a_dead_process_are_requeued_too(repairs, ending):
 
 
 def test_a_hard_timeout_is_a_failed_attempt_of_its_job_alone(repairs):
-    stuck, other = leased(), leased()
+    stuck, other = LeasedMessageFactory(), LeasedMessageFactory()
 
     make(
         repairs,
@@ -116,7 +111,7 @@ def test_a_hard_timeout_is_a_failed_attempt_of_its_job_alone(repairs):
 
 @pytest.mark.needs_session("it knows sessions by their names")
 def test_between_repairs_no_connection_is_held(repairs):
-    make(repairs, ExitReason.STOPPED, [HeldJob(leased().id, 1, True, False)])
+    make(repairs, ExitReason.STOPPED, [HeldJob(LeasedMessageFactory().id, 1, True, False)])
     deadline = time.monotonic() + 10
     while True:
         with connection.cursor() as cursor:
@@ -129,8 +124,8 @@ def test_between_repairs_no_connection_is_held(repairs):
 
 @pytest.mark.needs_session("it knows sessions by their names")
 def test_a_connection_that_was_cut_is_opened_anew(repairs):
-    make(repairs, ExitReason.STOPPED, [HeldJob(leased().id, 1, True, False)])
-    job = leased()
+    make(repairs, ExitReason.STOPPED, [HeldJob(LeasedMessageFactory().id, 1, True, False)])
+    job = LeasedMessageFactory()
     with connection.cursor() as cursor:
         cursor.execute(
             "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'pgbus supervisor'"

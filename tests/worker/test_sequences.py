@@ -18,6 +18,7 @@ from django_pgbus.streams import logs
 from django_pgbus.worker import sequences
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from django_pgbus.workflows import chain, get_chain
+from tests.factories import SubscriptionFactory
 from tests.queueing import claim, complete, put
 from tests.sessions import execute, sessions
 from tests.streams.logs import declared, group, made, payloads  # noqa: F401
@@ -79,23 +80,19 @@ def migrate():
     emit_post_migrate_signal(0, False, "default", plan=[])
 
 
-def subscribe(**fields):
-    return Subscription.objects.create(**{"handler": "h", "pattern": "a", "queue": "@events", "regex": "^a$", **fields})
-
-
 @pytest.mark.parametrize("repair", [sweep, migrate])
 def test_copied_rows_get_no_duplicates(repair):
     log = made()
     log.append_many([1, 2, 3])
     put(3)
-    row = subscribe()
+    row = SubscriptionFactory(handler="h")
     last = Message.objects.latest("id")
     for name in ("pgbus_task_id", "pgbus_position", "pgbus_subscriptions_id_seq", f"pgbus_stream_{log.id()}_position"):
         execute("SELECT setval(%s, 1, false)", [name])
     repair()
     new = Message.objects.get(id=put()[0])
     assert (new.id, new.position) == (last.id + 1, last.position + 1)
-    assert subscribe(pattern="b").id > row.id
+    assert SubscriptionFactory(handler="h", pattern="b").id > row.id
     assert log.append("d") == 4
     assert sequences.advance_all() == 0
 
@@ -157,13 +154,13 @@ def test_jobs_enqueued_after_loaddata_get_new_ids(fixture_file):
 
 def test_loaddata_replaces_what_migrate_created_under_other_ids(fixture_file):
     log = made(partition_size=10)
-    stream, subscription = log.id(), subscribe().id
+    stream, subscription = log.id(), SubscriptionFactory(handler="h").id
     group(log, committed=45)
     execute("UPDATE pgbus_stream_cursors SET pending_head = 50, pending_xid = pg_current_xact_id()")
     call_command("dumpdata", "pgbus", output=fixture_file, verbosity=0)
     empty_database()
     made()
-    subscribe()
+    SubscriptionFactory(handler="h")
     call_command("loaddata", fixture_file, verbosity=0)
     assert (StreamLog.objects.get().id, Subscription.objects.get(handler="h").id) == (stream, subscription)
     assert Cursor.objects.get().pending_xid is None

@@ -7,10 +7,11 @@ from typing import Any
 
 import pytest
 
-from django_pgbus.models import Election, Worker
+from django_pgbus.models import Worker
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health
 from tests.admin import rows
+from tests.factories import ElectionFactory, WorkerFactory
 
 pytestmark = pytest.mark.django_db
 
@@ -28,13 +29,13 @@ pytestmark = pytest.mark.django_db
     ],
 )
 def test_health_is_the_worst_condition_that_applies(fields: dict[str, Any], health: Health, takes_jobs: bool) -> None:
-    rows.a_worker(**fields)
+    WorkerFactory(**fields)
     (worker,) = stats.workers()
     assert (worker.health, worker.takes_jobs) == (health, takes_jobs)
 
 
 def test_heartbeat_age_is_measured_by_the_database_clock() -> None:
-    rows.a_worker()
+    WorkerFactory()
     Worker.objects.update(beat_at=rows.now() - timedelta(minutes=10))
     (worker,) = stats.workers()
     assert worker.silent_for == pytest.approx(600, abs=60)
@@ -53,15 +54,15 @@ def test_heartbeat_age_is_measured_by_the_database_clock() -> None:
     ],
 )
 def test_the_workers_of_a_queue_are_listed(queues: str, queue: str, serves: bool) -> None:
-    rows.a_worker(queues=queues)
-    rows.a_worker(name="stopping", state="draining")
+    WorkerFactory(queues=queues)
+    WorkerFactory(name="stopping", state="draining")
     found = stats.serving(queue, stats.workers())
     assert [worker.name for worker in found] == (["shop-1"] if serves else [])
 
 
 def test_the_dispatcher_is_known() -> None:
-    worker = rows.a_worker()
-    election = Election.objects.create(office="dispatcher", worker=worker.id, until=rows.now() + timedelta(hours=1))
+    worker = WorkerFactory()
+    election = ElectionFactory(worker=worker.id, until=rows.now() + timedelta(hours=1))
     assert [found.dispatcher for found in stats.workers()] == [True]
     election.until = rows.now() - timedelta(hours=1)
     election.save()

@@ -30,7 +30,7 @@ from tests.queueing import COMMITTED
 from tests.running import a_plan, a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, until
 from tests.streams.following import a_group, a_stream, empty_registries
-from tests.worker.test_coroutines import delivery
+from tests.worker.test_coroutines import CoroutineDeliveryFactory
 
 pytestmark = [
     COMMITTED,
@@ -187,7 +187,7 @@ def worker():
         ended[name] = outcome, observer.submit(running, name).result(TIMEOUT_SECONDS)
 
     def start(function, what, name):
-        job = delivery()
+        job = CoroutineDeliveryFactory()
         job.task, job.payload = function.module_path, f'{{"args": ["{what}", "{name}"], "kwargs": {{}}}}'
         names[job] = name
         group.put([job])

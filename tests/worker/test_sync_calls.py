@@ -16,7 +16,7 @@ from django_pgbus.tasks.execution.executor import Requeued
 from tests.queueing import state
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, until
-from tests.worker.test_coroutines import delivery, outcomes, pool, put  # noqa: F401
+from tests.worker.test_coroutines import CoroutineDeliveryFactory, outcomes, pool, put  # noqa: F401
 
 inside, gate, awaited = threading.Event(), threading.Event(), threading.Event()
 timed_out = []
@@ -54,7 +54,7 @@ async def blocks_for_too_long(number):
 
 
 def started(pool, name):  # noqa: F811
-    job = delivery()
+    job = CoroutineDeliveryFactory()
     job.task = f"{__name__}.{name}"
     put(pool, job)
     return job

@@ -9,9 +9,10 @@ import pytest
 from django.utils import timezone
 
 from django_pgbus import GiveUp, workflows
-from django_pgbus.models import Archived, BlockedExecution, StoredStep, WorkflowWait
+from django_pgbus.models import Archived, StoredStep, WorkflowWait
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from django_pgbus.workflows import sweeps
+from tests.factories import BlockedExecutionFactory, WorkflowWaitFactory
 from tests.sessions import execute
 from tests.workflows.scripted import run_to_end, scripted, stored
 
@@ -46,7 +47,7 @@ def add_step(job):
 )
 def test_retention_deletes_the_steps_and_the_wait_of_a_job(sweep, workflow, table, column):
     old, recent = run_to_end(workflow), run_to_end(workflow)
-    WorkflowWait.objects.create(job_id=old.id, step="a", key="k", delivery=1)
+    WorkflowWaitFactory(job_id=old.id, step="a", key="k", delivery=1)
     execute(f"UPDATE pgbus_{table} SET {column} = now() - interval '1 year' WHERE id = %s", [int(old.id)])
 
     with mock.patch.object(sweeps, "STEPS_PER_STATEMENT", 2):
@@ -59,7 +60,9 @@ def test_the_orphan_sweep_pages_through_the_jobs_and_keeps_those_in_any_table():
     deleted = run_to_end(three_steps)
     kept = [int(run_to_end(workflow).id) for workflow in (three_steps, gives_up)]
     waiting = [scripted.enqueue(), scripted.using(run_after=timezone.now() + timedelta(days=1)).enqueue()]
-    parked = BlockedExecution.objects.create(queue="default", task="t", payload="{}", waits_for="key", key="k")
+    parked = BlockedExecutionFactory(
+        queue="default", task="t", payload="{}", waits_for="key", key="k", semaphore=None, constraints=None
+    )
     for id in (*(int(job.id) for job in waiting), parked.id):
         add_step(id)
         kept.append(id)

@@ -13,9 +13,15 @@ from django.db import connection, transaction
 
 from django_pgbus.models import StreamLog
 from django_pgbus.streams import partitions
-from tests.admin import rows as a_row
-from tests.admin.rows import GONE, HANDLER, TASK, TRACEBACK
-from tests.admin.stream_rows import a_dead, a_failed, a_group, a_stream, a_waiting
+from tests.admin.rows import GONE, HANDLER, TASK, TRACEBACK, now
+from tests.admin.stream_rows import a_stream
+from tests.factories import (
+    ConsumerGroupFactory,
+    DeadEntryFactory,
+    EntryExceptionFactory,
+    FailedEntryFactory,
+    SubscriptionFactory,
+)
 
 QUEUES: Final = 100
 WORKERS: Final = 20
@@ -365,19 +371,21 @@ def _streams(rows: int, params: dict[str, Any], cursor: Any) -> None:
         partitions.attach(ledger.pk, size, number)
     claimed = rows // 2
     open = rows // 4  # positions that are claimed and not done with
-    behind = a_group(ledger, "totals", claimed=claimed, committed=claimed - open)
-    a_group(ledger, "mail", claimed=rows // 4, paused_at=a_row.now())
-    a_group(ledger, "done", claimed=rows)
+    behind = ConsumerGroupFactory(
+        stream=ledger, name="totals", cursor__claimed=claimed, cursor__committed=claimed - open
+    )
+    ConsumerGroupFactory(stream=ledger, name="mail", cursor__claimed=rows // 4, paused_at=now())
+    ConsumerGroupFactory(stream=ledger, name="done", cursor__claimed=rows)
     for statement in OF_A_LOG:
         cursor.execute(statement.format(log=ledger.pk, group=behind.pk, claimed=claimed, step=open // 25), params)
-    a_failed(behind, claimed - open + 1)
-    a_waiting(behind, claimed - open + 2)
-    a_dead(behind, 5)
+    FailedEntryFactory(group=behind, position=claimed - open + 1)
+    EntryExceptionFactory(group=behind, position=claimed - open + 2, key="order-17")
+    DeadEntryFactory(group=behind, position=5)
     for number in range(20):
-        a_group(a_stream(f"small_{number}", entries=3), "totals", claimed=2)
+        ConsumerGroupFactory(stream=a_stream(f"small_{number}", entries=3), name="totals", cursor__claimed=2)
 
 
 def _subscriptions() -> None:
     for topic in TOPICS:
         for handler in (HANDLER, *(f"shop.handlers.h{number}" for number in range(1, 4))):
-            a_row.a_subscription(topic, handler)
+            SubscriptionFactory(pattern=topic, handler=handler)

@@ -7,6 +7,7 @@ import pytest
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.tools import TOOLS
 from tests.admin import rows
+from tests.factories import DeadLetterFactory, DelayedFactory
 
 pytestmark = pytest.mark.django_db
 
@@ -19,9 +20,9 @@ def ask(**given):
 @pytest.mark.parametrize(("allowed", "asked"), [(True, True), (True, False), (False, True)])
 def test_the_message_is_shown_only_if_payloads_are_allowed_and_requested(settings, allowed, asked):
     settings.PGBUS = {**getattr(settings, "PGBUS", {}), "MCP_PAYLOADS": allowed}
-    rows.a_dead_letter()
-    newest = rows.a_dead_letter()
-    rows.a_delayed(reason="retry", errors=[rows.error()])
+    DeadLetterFactory()
+    newest = DeadLetterFactory()
+    DelayedFactory(reason="retry", errors=[rows.error()])
     (group,) = ask(state="dead", since="1h", exception="BrokenRow", include_payload=asked)["groups"]
     assert (group["count"], group["sample_id"], group["location"]) == (2, newest.pk, "shop/rows.py:77 in validate")
     assert ("1997-02-30" in group["message"]) == (allowed and asked)

@@ -20,9 +20,9 @@ from mcp.client.streamable_http import streamable_http_client
 
 from django_pgbus.observability.mcp.asgi import with_mcp
 from django_pgbus.observability.mcp.tools import TOOLS
-from tests.admin import rows
 from tests.admin.conftest import Places
 from tests.docs.pages import blocks_of
+from tests.factories import MessageFactory
 from tests.observability.mcp.test_tools import questions
 from tests.queueing import COMMITTED
 
@@ -148,7 +148,7 @@ def test_the_server_is_off_until_a_token_is_set(application: Any, settings: Any)
     ],
 )
 def test_a_request_without_the_token_is_refused(application: Any, header: str | None) -> None:
-    rows.a_message(queue="hidden")
+    MessageFactory(queue="hidden")
     given = {} if header is None else {"Authorization": header.encode("latin-1")}
     answered = post(application, given)  # type: ignore[arg-type]
     assert answered.status_code == 401
@@ -161,7 +161,7 @@ def test_a_request_without_the_token_is_refused(application: Any, header: str | 
 
 
 def test_with_the_token_the_answer_is_one_json_document(application: Any) -> None:
-    rows.a_message(queue="reports")
+    MessageFactory(queue="reports")
     answered = post(application, {"Authorization": f"bearer {TOKEN}"})
     assert answered.status_code == 200
     assert answered.headers["Content-Type"] == "application/json"

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from django_pgbus.observability.mcp import server
-from tests.admin import rows
+from tests.factories import MessageFactory
 from tests.observability.mcp.asking import ask, refusal
 
 IDS: list[Any] = [
@@ -111,7 +111,7 @@ def test_an_invalid_event_id_is_refused(id: str) -> None:
 @pytest.mark.usefixtures("mcp_on_test_connection")
 @pytest.mark.parametrize("text", ["%", "_", "\\", "'", "%s", "{}", "💥", "İ"])
 def test_special_characters_in_a_string_are_treated_as_text(text: str) -> None:
-    rows.a_message(queue="default")
+    MessageFactory(queue="default")
     for tool in ("pgbus_queues", "pgbus_jobs", "pgbus_events", "pgbus_streams"):
         ask(tool, text=text)
     assert ask("pgbus_locks", key=text)["locks"] == []

@@ -15,7 +15,7 @@ from django_pgbus.observability.mcp.server import reading
 from django_pgbus.observability.mcp.tool import Tool
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.tasks import lifecycle
-from tests.admin import rows
+from tests.factories import MessageFactory
 from tests.observability.mcp.asking import ask, refusal
 from tests.queueing import COMMITTED
 from tests.sessions import execute, until
@@ -26,7 +26,7 @@ READ_ONLY_TRANSACTION = "25006"
 
 
 def writes_by_the_orm() -> None:
-    rows.a_message()
+    MessageFactory()
 
 
 def writes_by_a_verb() -> None:
@@ -43,14 +43,14 @@ def takes_an_id() -> None:
 
 def turns_it_off_and_writes() -> None:
     execute("SELECT set_config('transaction_read_only', 'off', true)")
-    rows.a_message()
+    MessageFactory()
 
 
 @pytest.mark.parametrize(
     "attempt", [writes_by_the_orm, writes_by_a_verb, locks_a_row, takes_an_id, turns_it_off_and_writes]
 )
 def test_postgresql_refuses_writes(attempt: Callable[[], None]) -> None:
-    rows.a_message()
+    MessageFactory()
     with pytest.raises(DatabaseError) as refused, reading():
         attempt()
     # 25001: it cannot be turned off once anything was asked
@@ -61,7 +61,7 @@ def test_postgresql_refuses_writes(attempt: Callable[[], None]) -> None:
 def test_a_tool_that_writes_gets_a_clear_error(monkeypatch: pytest.MonkeyPatch, caplog: Any) -> None:
     def pgbus_writes() -> int:
         """Write."""
-        return int(rows.a_message().pk)
+        return int(MessageFactory().pk)
 
     monkeypatch.setitem(server.TOOLS, "pgbus_writes", Tool.of(pgbus_writes))
     assert refusal("pgbus_writes") == "The database query failed with InternalError. See the server log for details."
@@ -100,9 +100,9 @@ def test_a_tool_uses_a_dedicated_connection_and_closes_it() -> None:
 
 def test_a_tool_does_not_affect_the_callers_transaction() -> None:
     with transaction.atomic():
-        rows.a_message()
+        MessageFactory()
         assert ask("pgbus_jobs")["jobs"] == []  # not committed
-        rows.a_message()  # and this transaction may go on writing
+        MessageFactory()  # and this transaction may go on writing
     assert len(ask("pgbus_jobs")["jobs"]) == 2
 
 

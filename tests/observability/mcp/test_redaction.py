@@ -13,7 +13,20 @@ import pytest
 
 from django_pgbus.observability.mcp.tools import TOOLS
 from tests.admin import rows
-from tests.admin.stream_rows import a_dead, a_failed, a_group, a_stream, append
+from tests.admin.stream_rows import a_stream, append
+from tests.factories import (
+    ArchivedFactory,
+    BatchFactory,
+    BlockedExecutionFactory,
+    ConsumerGroupFactory,
+    DeadEntryFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    FailedEntryFactory,
+    MessageFactory,
+    RunningMessageFactory,
+    WorkerFactory,
+)
 from tests.observability.mcp.asking import ask
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("mcp_on_test_connection")]
@@ -72,28 +85,28 @@ def planted() -> Planted:
     partly = rows.payload({"id": OPEN}, NEVER, cards=[NEVER, {"no": NUMBER}], note=[OPEN])
     result = json.dumps({"said": OPEN, "list": [NEVER, NUMBER], NEVER: f"told {NEVER}"})
     jobs = [
-        rows.a_message(task=f"{HERE}.plain", payload=bare, errors=errors(OPEN_TRACE)),
-        rows.a_running(task=f"{HERE}.plain", payload=bare, errors=errors(OPEN_TRACE)),
-        rows.a_delayed(task=f"{HERE}.guarded", payload=partly, errors=errors(), reason="retry", attempts=1),
-        rows.a_parked(task=f"{HERE}.guarded", payload=partly, errors=errors()),
-        rows.an_archived(task=f"{HERE}.guarded", payload=partly, result=result, errors=errors()),
-        rows.a_dead_letter(task=f"{HERE}.guarded", payload=partly, errors=errors()),
-        rows.a_dead_letter(task="shop.tasks.renamed", payload=partly, errors=errors()),
-        rows.a_message(task=f"{HERE}.guarded", payload=json.dumps({"odd": [OPEN, NEVER, NUMBER]}), errors=errors()),
+        MessageFactory(task=f"{HERE}.plain", payload=bare, errors=errors(OPEN_TRACE)),
+        RunningMessageFactory(task=f"{HERE}.plain", payload=bare, errors=errors(OPEN_TRACE)),
+        DelayedFactory(task=f"{HERE}.guarded", payload=partly, errors=errors(), reason="retry", attempts=1),
+        BlockedExecutionFactory(task=f"{HERE}.guarded", payload=partly, errors=errors()),
+        ArchivedFactory(task=f"{HERE}.guarded", payload=partly, result=result, errors=errors()),
+        DeadLetterFactory(task=f"{HERE}.guarded", payload=partly, errors=errors()),
+        DeadLetterFactory(task="shop.tasks.renamed", payload=partly, errors=errors()),
+        MessageFactory(task=f"{HERE}.guarded", payload=json.dumps({"odd": [OPEN, NEVER, NUMBER]}), errors=errors()),
     ]
     body = {"name": OPEN, "list": [OPEN], "token": NEVER, "in": {"cards": [NEVER, NUMBER]}}
     for path in (f"{HERE}.heard", "shop.handlers.renamed"):
         of_event = rows.event(body, {"token": NEVER, "trace": OPEN}, task=path, topic="secrets.told", event_id=EVENT)
-        jobs.append(rows.a_message(**of_event, errors=errors()))
+        jobs.append(MessageFactory(**of_event, errors=errors()))
     routed = json.dumps({"position": 7, "at": 1, "payload": body})
-    jobs.append(rows.a_message(task=f"{HERE}.followed", topic="secret-log/guarded", payload=routed, errors=errors()))
+    jobs.append(MessageFactory(task=f"{HERE}.followed", topic="secret-log/guarded", payload=routed, errors=errors()))
     stream = a_stream("secret-log")
     append(stream, body, body, body)
     for name, path in (("guarded", f"{HERE}.followed"), ("renamed", "shop.consumers.renamed")):
-        group = a_group(stream, name, claimed=3, handler=path)
-        a_dead(group, 2, body, traceback=TRACE)
-        a_failed(group, 3, traceback=TRACE)
-    rows.a_batch(1, properties=json.dumps(body))
+        group = ConsumerGroupFactory(stream=stream, name=name, cursor__claimed=3, handler=path)
+        DeadEntryFactory(group=group, position=2, body=body, traceback=TRACE)
+        FailedEntryFactory(group=group, position=3, traceback=TRACE)
+    BatchFactory(total=1, properties=json.dumps(body))
     given: dict[str, dict[str, Any]] = {
         "pgbus_queue": {"name": "default"},
         "pgbus_stream": {"name": "secret-log"},
@@ -117,7 +130,7 @@ def test_payloads_are_hidden_unless_allowed_and_requested(
 
 
 def test_a_hidden_payload_comes_with_the_reason() -> None:
-    id = rows.a_message().pk
+    id = MessageFactory().pk
     assert "include_payload=true" in ask("pgbus_job", id=id)["redaction"]
     assert 'PGBUS["MCP_PAYLOADS"] is False' in ask("pgbus_job", id=id, include_payload=True)["redaction"]
 
@@ -126,21 +139,21 @@ def test_an_event_is_masked_for_all_its_handlers_sensitive_keys(settings: Any) -
     settings.PGBUS = {"MCP_PAYLOADS": True}
     body = {"name": OPEN, "token": NEVER}
     for path in ("overheard", "heard"):
-        rows.a_message(**rows.event(body, task=f"{HERE}.{path}", event_id=EVENT))
+        MessageFactory(**rows.event(body, task=f"{HERE}.{path}", event_id=EVENT))
     told = json.loads(ask("pgbus_event", id=str(EVENT), include_payload=True)["payload"])
     assert told["payload"] == {"name": OPEN, "token": "********"}
 
 
 def test_names_and_keys_are_shown() -> None:
     """They are what explains; a secret has no place in them, and the guide says so."""
-    rows.a_worker(name="worker-of-anna")
-    rows.a_parked(key="customer-17")
+    WorkerFactory(name="worker-of-anna")
+    BlockedExecutionFactory(key="customer-17")
     assert "worker-of-anna" in json.dumps(ask("pgbus_workers"))
     assert "customer-17" in json.dumps(ask("pgbus_concurrency"))
 
 
 def test_an_error_class_is_shown_only_if_it_is_a_valid_class_name() -> None:
-    letter = rows.a_dead_letter(errors=[rows.error(exception=f"it said {OPEN}")])
+    letter = DeadLetterFactory(errors=[rows.error(exception=f"it said {OPEN}")])
     assert OPEN not in json.dumps(
         [ask("pgbus_job", id=letter.pk), ask("pgbus_dead_letters"), ask("pgbus_why", id=letter.pk)]
     )
@@ -148,7 +161,7 @@ def test_an_error_class_is_shown_only_if_it_is_a_valid_class_name() -> None:
 
 def test_a_long_payload_is_cut(settings: Any) -> None:
     settings.PGBUS = {"MCP_PAYLOADS": True}
-    told = ask("pgbus_job", id=rows.a_message(payload=rows.payload("x" * 100_000)).pk, include_payload=True)
+    told = ask("pgbus_job", id=MessageFactory(payload=rows.payload("x" * 100_000)).pk, include_payload=True)
     assert len(told["payload"]) < 5_000
     assert "(truncated;" in told["payload"]
 
@@ -160,6 +173,6 @@ def test_a_long_payload_is_cut(settings: Any) -> None:
 def test_any_stored_payload_can_be_requested(settings: Any, payload: str, path: str) -> None:
     settings.PGBUS = {"MCP_PAYLOADS": True}
     broken: list[Any] = [7, None, {}, {"traceback": 7, "attempt": "x", "failed_at": "never"}]
-    job = rows.an_archived(task=path, payload=payload, result=payload, errors=broken)
+    job = ArchivedFactory(task=path, payload=payload, result=payload, errors=broken)
     told = ask("pgbus_job", id=job.pk, include_payload=True)
     json.dumps(told, ensure_ascii=False).encode()

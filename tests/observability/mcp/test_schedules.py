@@ -12,10 +12,11 @@ from django_pgbus.observability.mcp.payloads import MASK, REDACTED
 from django_pgbus.observability.mcp.tools import TOOLS
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.testing import fire_schedules
+from tests.factories import ScheduleFactory
 from tests.jobs import noop
 from tests.observability.mcp.asking import ask, refusal
 from tests.observability.secretive import CORE, SECRET, waits
-from tests.schedules.rows import no_schedules_in_code, schedule_row
+from tests.schedules.rows import no_schedules_in_code
 
 pytestmark = pytest.mark.django_db(transaction=True)
 
@@ -25,9 +26,9 @@ def names(**given):
 
 
 def test_filters_and_pages():
-    schedule_row("Digest-1")
-    schedule_row("digest-2", paused_at=timezone.now())
-    schedule_row("100%", error="Error")
+    ScheduleFactory(name="Digest-1")
+    ScheduleFactory(name="digest-2", paused_at=timezone.now())
+    ScheduleFactory(name="100%", error="Error")
 
     assert names(name="DIGEST") == ["digest-2", "Digest-1"]
     assert names(name="%") == names(state="failing") == ["100%"]

@@ -7,6 +7,7 @@ from datetime import timedelta
 import pytest
 
 from tests.admin import rows
+from tests.factories import DeadLetterFactory
 from tests.observability.mcp.asking import ask, refusal
 from tests.queueing import COMMITTED
 
@@ -19,10 +20,10 @@ def ids(tool, **given):
 
 @pytest.mark.parametrize("tool", ["pgbus_jobs", "pgbus_dead_letters"])
 def test_filters_are_exact(tool):
-    old = rows.a_dead_letter(
+    old = DeadLetterFactory(
         task="a.send", died_at=rows.now() - timedelta(days=1), errors=[rows.error(exception="a.Bad")]
     )
-    new = rows.a_dead_letter(task="a.send_more")
+    new = DeadLetterFactory(task="a.send_more")
     assert ids(tool, text="SEND") == [new.pk, old.pk]
     for given in ({"task": "a.send"}, {"exception": "Bad"}, {"until": "1h"}, {"worker": str(old.worker)}):
         assert ids(tool, **given) == [old.pk]
@@ -31,7 +32,7 @@ def test_filters_are_exact(tool):
 
 @pytest.mark.parametrize("tool", ["pgbus_jobs", "pgbus_dead_letters"])
 def test_arguments_are_searched_only_if_the_server_allows_payloads(tool, settings):
-    made = rows.a_dead_letter(task="tests.admin.tasks.charge", payload=rows.payload("order-x", "hunter2"))
+    made = DeadLetterFactory(task="tests.admin.tasks.charge", payload=rows.payload("order-x", "hunter2"))
     assert refusal(tool, search="order-x") == refusal(tool, search="order-y")
     assert ids(tool, text="order-x") == []
     settings.PGBUS = {**getattr(settings, "PGBUS", {}), "MCP_PAYLOADS": True}

@@ -26,6 +26,7 @@ from django_pgbus.observability.mcp import asgi
 from django_pgbus.observability.mcp.tools import TOOLS
 from tests.admin import rows
 from tests.admin.conftest import Places
+from tests.factories import MessageFactory
 from tests.observability.mcp.test_tools import questions
 from tests.processes.harness import MANAGE, ROOT, TIMEOUT_SECONDS, subprocess_database_settings
 from tests.queueing import COMMITTED
@@ -58,7 +59,7 @@ def run(talk: Any) -> Any:
 
 @pytest.mark.parametrize("mode", ["auto", "legacy"])
 def test_every_tool_is_listed_and_answers(places: Places, tmp_path: Path, mode: Any) -> None:
-    rows.a_message(**rows.event(event_id="0192b3f4-0000-7000-8000-0123456789ab"))
+    MessageFactory(**rows.event(event_id="0192b3f4-0000-7000-8000-0123456789ab"))
 
     async def talk() -> dict[str, Any]:
         with (tmp_path / "stderr").open("w") as errors, anyio.fail_after(TIMEOUT_SECONDS):
@@ -77,7 +78,7 @@ def test_every_tool_is_listed_and_answers(places: Places, tmp_path: Path, mode: 
 
 @pytest.mark.release
 def test_only_the_protocol_goes_to_stdout_whatever_is_printed(tmp_path: Path) -> None:
-    job = rows.a_message(task="tests.observability.mcp.noisy.loud", payload=rows.payload("hunter2"))
+    job = MessageFactory(task="tests.observability.mcp.noisy.loud", payload=rows.payload("hunter2"))
     lines = [
         {"jsonrpc": "2.0", "id": 1, "method": "initialize", "params": INITIALIZE},
         {"jsonrpc": "2.0", "method": "notifications/initialized"},

@@ -20,6 +20,19 @@ from django_pgbus.reporting import job_status
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.conftest import Places
+from tests.factories import (
+    ArchivedFactory,
+    BatchFactory,
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    EventCountFactory,
+    LeasedSlotFactory,
+    MessageFactory,
+    ProcessedEventFactory,
+    SemaphoreFactory,
+    UniquenessKeyFactory,
+    WorkerFactory,
+)
 from tests.insights.rows import a_row
 from tests.observability.mcp.asking import ask, refusal
 from tests.queueing import COMMITTED
@@ -43,7 +56,7 @@ def questions(places: Places) -> dict[str, dict[str, Any]]:
 
 def test_every_tool_answers_as_its_schema_says(places: Places) -> None:
     jsonschema = pytest.importorskip("jsonschema")
-    rows.a_message(**rows.event(event_id=EVENT))
+    MessageFactory(**rows.event(event_id=EVENT))
     for name, given in questions(places).items():
         jsonschema.validate(given, TOOLS[name].input_schema)
         jsonschema.validate(ask(name, **given), TOOLS[name].output_schema)
@@ -71,10 +84,10 @@ def test_the_text_is_the_structured_answer(places: Places) -> None:
 
 def test_concurrency_matches_the_stats(places: Places, monkeypatch: pytest.MonkeyPatch) -> None:
     for nth in range(4):
-        rows.a_parked("printer", priority=nth)
-    rows.a_limit("scanner", capacity=3)
-    rows.a_beating_slot(places.running.pk, "scanner")
-    rows.a_parked("of-a-key", waits_for="key", semaphore=None)
+        BlockedExecutionFactory(key="printer", priority=nth)
+    SemaphoreFactory(key="scanner", capacity=3)
+    LeasedSlotFactory(message_id=places.running.pk, key="scanner")
+    BlockedExecutionFactory(key="of-a-key", waits_for="key", semaphore=None)
     seen: dict[str, Any] = {}
     for name in ("totals", "busiest"):
         real = getattr(concurrency_stats, name)
@@ -112,18 +125,16 @@ def test_a_key_is_found_by_its_original_text_and_by_its_hash(places: Places) -> 
 
 
 def test_locks_list_their_waiting_jobs(places: Places) -> None:
-    rows.a_parked("order-17", waits_for="key", semaphore=None)
+    BlockedExecutionFactory(key="order-17", waits_for="key", semaphore=None)
     (lock,) = ask("pgbus_locks")["locks"]
     assert lock["waiting"] == {"number": 1, "more": False}
-    UniquenessKey.objects.create(
-        key="nightly", message_id=places.batch.pk, strategy="until_finished", queue="default", name=""
-    )
+    UniquenessKeyFactory(key="nightly", message_id=places.batch.pk, strategy="until_finished", name="")
     assert ask("pgbus_locks", key="nightly")["locks"][0]["holder_kind"] == "batch"
 
 
 def test_queues_say_who_serves_them_and_who_paused_them(places: Places) -> None:
     lifecycle.pause_queue("default", by="anna")
-    rows.a_message(queue="reports")
+    MessageFactory(queue="reports")
     told = {queue["name"]: queue for queue in ask("pgbus_queues")["queues"]}
     assert (told["default"]["state"], told["default"]["paused_by"]) == ("paused", "anna")
     assert told["default"]["paused_at"].endswith("Z")
@@ -143,8 +154,8 @@ def test_workers_report_their_health(places: Places) -> None:
 
 
 def test_batches_report_their_progress(places: Places) -> None:
-    batch = rows.a_batch(4, 2, 1, description="nightly", key="nightly")
-    rows.a_message(batch_id=batch.pk)
+    batch = BatchFactory(total=4, succeeded=2, failed=1, description="nightly", key="nightly")
+    MessageFactory(batch_id=batch.pk)
     told = ask("pgbus_batches", id=batch.pk)["batches"][0]
     assert (told["percent"], told["outstanding"]["number"], told["places"]["ready"]["number"]) == (75, 1, 1)
     first = ask("pgbus_batches", limit=1)
@@ -154,12 +165,12 @@ def test_batches_report_their_progress(places: Places) -> None:
 
 
 def test_events_report_the_state_of_each_copy(places: Places) -> None:
-    ready = rows.a_message(**rows.event(event_id=EVENT))
-    done = rows.an_archived(
+    ready = MessageFactory(**rows.event(event_id=EVENT))
+    done = ArchivedFactory(
         **rows.event(event_id=EVENT, task="tests.admin.handlers.receipt"), outcome="skipped", note="completed"
     )
-    rows.a_claim(ready)
-    rows.an_event_count("orders.lost")
+    ProcessedEventFactory(holder=ready)
+    EventCountFactory(name="orders.lost")
     told = ask("pgbus_event", id=str(EVENT))
     assert [(copy["job"], copy["state"]) for copy in told["copies"]] == [(ready.pk, "ready"), (done.pk, "skipped")]
     assert told["claims"][0]["state"] == "running"
@@ -204,14 +215,14 @@ def test_jobs_are_listed_in_any_state(places: Places) -> None:
 
 def test_paging_returns_each_job_exactly_once(places: Places) -> None:
     for _ in range(5):
-        rows.a_message()
-        rows.a_dead_letter()
+        MessageFactory()
+        DeadLetterFactory()
     seen: list[int] = []
     before = None
     while True:
         page = ask("pgbus_jobs", limit=3, before=before)
         seen += [job["id"] for job in page["jobs"]]
-        rows.a_message()  # what comes meanwhile moves nothing
+        MessageFactory()  # what comes meanwhile moves nothing
         if (before := page["next"]) is None:
             break
     assert seen == sorted(seen, reverse=True)
@@ -257,7 +268,7 @@ def counted(monkeypatch: pytest.MonkeyPatch) -> Any:
 
 @pytest.mark.ci
 def test_two_thousand_rows_cost_as_many_queries_as_a_few(places: Places, counted: Any) -> None:
-    rows.a_message(**rows.event(event_id=EVENT))
+    MessageFactory(**rows.event(event_id=EVENT))
     few = {name: counted(name, given)[0] for name, given in questions(places).items()}
     Message.objects.bulk_create(
         [Message(queue=f"queue-{n % 200}", task=rows.TASK, payload=rows.payload("x" * 500)) for n in range(2_000)]
@@ -277,7 +288,7 @@ def test_two_thousand_rows_cost_as_many_queries_as_a_few(places: Places, counted
     rows_of_events = [Message(**{**rows.event(), "payload": rows.payload()}) for _ in range(2_000)]
     Message.objects.bulk_create(rows_of_events)
     for n in range(200):
-        rows.a_worker(name=f"worker-{n}")
+        WorkerFactory(name=f"worker-{n}")
     for name, given in questions(places).items():
         queries, size = counted(name, given)
         # The first page of jobs now has no parked job, so its stopped keys are not read.

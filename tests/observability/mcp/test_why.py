@@ -14,6 +14,20 @@ from django_pgbus.observability.mcp.tools import why as mcp_actions
 from django_pgbus.reporting import job_status
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
+from tests.factories import (
+    ArchivedFactory,
+    BatchFactory,
+    BlockedExecutionFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    LeasedSlotFactory,
+    MessageFactory,
+    RunningMessageFactory,
+    SemaphoreFactory,
+    SlotFactory,
+    UniquenessKeyFactory,
+    WorkerFactory,
+)
 from tests.observability.mcp.asking import ask
 from tests.queueing import COMMITTED
 from tests.sessions import sessions
@@ -30,8 +44,8 @@ def why(job: Any) -> Any:
 
 
 def test_explains_a_ready_job_that_is_next() -> None:
-    rows.a_worker()
-    told = why(rows.a_message())
+    WorkerFactory()
+    told = why(MessageFactory())
     assert told["answer"].startswith(str(job_status.WAITING_FOR_WORKER))
     assert (told["waits"], told["ahead"], told["next_attempt"], told["max_attempts"]) == (
         True,
@@ -43,18 +57,18 @@ def test_explains_a_ready_job_that_is_next() -> None:
 
 
 def test_explains_a_ready_job_behind_others() -> None:
-    rows.a_worker()
+    WorkerFactory()
     for _ in range(3):
-        rows.a_message()
-    assert why(rows.a_message())["ahead"]["number"] == 3
-    rows.a_message(priority=9, queue="other")
-    assert why(rows.a_message(queue="other"))["ahead"]["number"] == 1
+        MessageFactory()
+    assert why(MessageFactory())["ahead"]["number"] == 3
+    MessageFactory(priority=9, queue="other")
+    assert why(MessageFactory(queue="other"))["ahead"]["number"] == 1
 
 
 def test_explains_a_paused_queue() -> None:
-    rows.a_worker()
+    WorkerFactory()
     lifecycle.pause_queue("default", by="anna")
-    told = why(rows.a_message())
+    told = why(MessageFactory())
     assert told["standing"] == "queue paused"
     assert told["answer"].startswith(job_status.PAUSED % {"queue": "default"})
     assert "was paused by anna at" in told["answer"]
@@ -62,23 +76,23 @@ def test_explains_a_paused_queue() -> None:
 
 
 def test_explains_a_queue_without_a_worker() -> None:
-    assert "No worker is running." in why(rows.a_message())["answer"]
-    rows.a_worker(queues="mail: 4")
-    told = why(rows.a_message())
+    assert "No worker is running." in why(MessageFactory())["answer"]
+    WorkerFactory(queues="mail: 4")
+    told = why(MessageFactory())
     assert told["answer"].startswith(job_status.NOT_SERVED % {"queue": "default"})
     assert "manage.py runworker --queues default" in told["answer"]
 
 
 def test_explains_a_queued_suspect_and_a_queued_retry() -> None:
-    rows.a_worker()
-    told = why(rows.a_message(suspect=True, attempts=2))
+    WorkerFactory()
+    told = why(MessageFactory(suspect=True, attempts=2))
     assert told["answer"].startswith(str(job_status.RERUN_IN_ISOLATION))
     assert (told["next_attempt"], told["max_attempts"]) == (3, 5)
 
 
 def test_explains_a_running_job() -> None:
-    worker = rows.a_worker()
-    told = why(rows.a_running(worker.id))
+    worker = WorkerFactory()
+    told = why(RunningMessageFactory(worker=worker.id))
     assert told["standing"] == "running"
     assert "lease expires" in told["answer"]
     assert (told["next_attempt"], told["max_attempts"]) == (1, 5)
@@ -87,12 +101,12 @@ def test_explains_a_running_job() -> None:
         "shop-1",
         ["Requeue", "Cancel"],
     )
-    assert why(rows.a_running(worker.id, discard_requested=True))["may_press"] == ["Cancel"]
+    assert why(RunningMessageFactory(worker=worker.id, discard_requested=True))["may_press"] == ["Cancel"]
 
 
 def test_explains_an_unresponsive_worker() -> None:
-    rows.a_worker()
-    job = rows.a_running(leased_until=rows.now() - timedelta(minutes=2))
+    WorkerFactory()
+    job = RunningMessageFactory(leased_until=rows.now() - timedelta(minutes=2))
     told = why(job)
     assert told["standing"] == "worker unresponsive"
     assert told["answer"].startswith(job_status.LEASE_EXPIRED % {"worker": job.worker})
@@ -100,15 +114,15 @@ def test_explains_an_unresponsive_worker() -> None:
 
 
 def test_explains_an_unresponsive_worker_without_a_replacement() -> None:
-    job = rows.a_running(leased_until=rows.now() - timedelta(minutes=2))
+    job = RunningMessageFactory(leased_until=rows.now() - timedelta(minutes=2))
     told = why(job)
     assert told["answer"].startswith(job_status.LEASE_EXPIRED_UNSERVED % {"worker": job.worker, "queue": "default"})
     assert "Start a worker: manage.py runworker" in told["answer"]
 
 
 def test_a_job_marked_for_discard_does_not_rerun_after_its_worker_is_unresponsive() -> None:
-    rows.a_worker()
-    job = rows.a_running(leased_until=rows.now() - timedelta(minutes=2), discard_requested=True)
+    WorkerFactory()
+    job = RunningMessageFactory(leased_until=rows.now() - timedelta(minutes=2), discard_requested=True)
     told = why(job)
     assert told["answer"].startswith(job_status.LEASE_EXPIRED_DISCARDED % {"worker": job.worker})
 
@@ -117,8 +131,8 @@ def test_a_job_marked_for_discard_does_not_rerun_after_its_worker_is_unresponsiv
 
 
 def test_explains_a_job_that_is_not_due() -> None:
-    rows.a_worker()
-    told = why(rows.a_delayed())
+    WorkerFactory()
+    told = why(DelayedFactory())
     assert told["standing"] == "scheduled"
     assert re.search("2 h 0|1 h 59", told["answer"])
     assert told["due_in_seconds"] == pytest.approx(7200, abs=60)
@@ -126,34 +140,36 @@ def test_explains_a_job_that_is_not_due() -> None:
 
 
 def test_explains_a_retry() -> None:
-    rows.a_worker()
-    told = why(rows.a_delayed(reason="retry", attempts=2, due_at=rows.now() + timedelta(seconds=50)))
+    WorkerFactory()
+    told = why(DelayedFactory(reason="retry", attempts=2, due_at=rows.now() + timedelta(seconds=50)))
     assert told["standing"] == "retrying"
     assert (told["next_attempt"], told["max_attempts"]) == (3, 5)
 
 
 def test_explains_snoozed_and_overdue_jobs() -> None:
     past = rows.now() - timedelta(minutes=3)
-    assert why(rows.a_delayed(due_at=past))["standing"] == "overdue"
-    rows.a_worker()
-    assert why(rows.a_delayed(due_at=past))["standing"] == "due"
-    assert "3 min" in why(rows.a_delayed(due_at=past))["answer"]
-    assert why(rows.a_delayed(reason="snoozed"))["standing"] == "snoozed"
+    assert why(DelayedFactory(due_at=past))["standing"] == "overdue"
+    WorkerFactory()
+    assert why(DelayedFactory(due_at=past))["standing"] == "due"
+    assert "3 min" in why(DelayedFactory(due_at=past))["answer"]
+    assert why(DelayedFactory(reason="snoozed"))["standing"] == "snoozed"
 
 
 # --- parked --------------------------------------------------------------------------------------------
 
 
 def test_explains_a_job_parked_behind_the_holders_of_a_limit() -> None:
-    rows.a_worker()
-    rows.a_limit("printer", capacity=2)
-    running, ready = rows.a_running(), rows.a_message()
-    rows.a_beating_slot(running.pk, "printer")
-    rows.a_slot(ready.pk, "printer", ordinal=2)
-    rows.a_parked("printer", due_at=rows.now() + timedelta(hours=1))  # waits for its time first
-    rows.a_parked("printer", waits_for="key", semaphore=None)  # and this one for another thing of that name
-    first, second = rows.a_parked("printer"), rows.a_parked("printer")
-    urgent = rows.a_parked("printer", priority=5)
+    WorkerFactory()
+    SemaphoreFactory(key="printer", capacity=2)
+    running, ready = RunningMessageFactory(), MessageFactory()
+    LeasedSlotFactory(message_id=running.pk, key="printer")
+    SlotFactory(message_id=ready.pk, key="printer", ordinal=2)
+    BlockedExecutionFactory(key="printer", due_at=rows.now() + timedelta(hours=1))  # waits for its time first
+    BlockedExecutionFactory(
+        key="printer", waits_for="key", semaphore=None
+    )  # and this one for another thing of that name
+    first, second = BlockedExecutionFactory(key="printer"), BlockedExecutionFactory(key="printer")
+    urgent = BlockedExecutionFactory(key="printer", priority=5)
     told = why(second)
     assert [(one["job"], one["lease"]) for one in told["waits_for_limit"]["holders"]] == [
         (running.pk, "beating"),
@@ -170,19 +186,19 @@ def test_explains_a_job_parked_behind_the_holders_of_a_limit() -> None:
 
 @pytest.mark.usefixtures("long_up")
 def test_explains_a_job_parked_behind_an_unresponsive_holder() -> None:
-    rows.a_worker()
-    rows.a_limit("printer")
-    holder = rows.a_running(leased_until=rows.now() - timedelta(minutes=20))
-    rows.a_slot(holder.pk, "printer", leased_until=rows.now() - timedelta(minutes=5))
-    told = why(rows.a_parked("printer"))
+    WorkerFactory()
+    SemaphoreFactory(key="printer")
+    holder = RunningMessageFactory(leased_until=rows.now() - timedelta(minutes=20))
+    SlotFactory(message_id=holder.pk, key="printer", leased_until=rows.now() - timedelta(minutes=5))
+    told = why(BlockedExecutionFactory(key="printer"))
     assert "1 slot holder" in told["answer"]
     assert told["waits_for_limit"]["silent"] == 1
 
 
 @COMMITTED
 def test_explains_a_job_parked_behind_a_locked_semaphore() -> None:
-    rows.a_limit("printer")
-    job = rows.a_parked("printer")
+    SemaphoreFactory(key="printer")
+    job = BlockedExecutionFactory(key="printer")
     with sessions(1) as other:
         other.open()
         other.sql("SELECT key FROM pgbus_semaphores WHERE key = 'printer' FOR UPDATE")
@@ -191,15 +207,17 @@ def test_explains_a_job_parked_behind_a_locked_semaphore() -> None:
 
 
 def test_explains_a_job_parked_beside_a_free_slot() -> None:
-    rows.a_limit("printer")
-    assert why(rows.a_parked("printer"))["waits_for_limit"]["value"]["number"] == 0
+    SemaphoreFactory(key="printer")
+    assert why(BlockedExecutionFactory(key="printer"))["waits_for_limit"]["value"]["number"] == 0
 
 
 def test_explains_a_job_parked_behind_a_uniqueness_key() -> None:
-    rows.a_worker()
-    holder = rows.a_running(constraints=rows.constraints(unique="order-17"))
-    rows.a_lock(holder.pk)
-    job = rows.a_parked("order-17", waits_for="key", semaphore=None, constraints=rows.constraints(unique="order-17"))
+    WorkerFactory()
+    holder = RunningMessageFactory(constraints=rows.constraints(unique="order-17"))
+    UniquenessKeyFactory(message_id=holder.pk, key="order-17")
+    job = BlockedExecutionFactory(
+        key="order-17", waits_for="key", semaphore=None, constraints=rows.constraints(unique="order-17")
+    )
     told = why(job)
     assert f"job {holder.pk} (running)" in told["answer"]
     assert told["waits_for_key"]["holder"] == holder.pk
@@ -213,16 +231,16 @@ def test_explains_a_job_parked_behind_a_uniqueness_key() -> None:
 
 
 def test_explains_a_job_parked_behind_a_batch() -> None:
-    batch = rows.a_batch(1)
-    rows.a_lock(batch.pk, "nightly", strategy="until_finished")
-    job = rows.a_parked("nightly", waits_for="key", semaphore=None)
+    batch = BatchFactory(total=1)
+    UniquenessKeyFactory(message_id=batch.pk, key="nightly", strategy="until_finished")
+    job = BlockedExecutionFactory(key="nightly", waits_for="key", semaphore=None)
     assert why(job)["waits_for_key"]["holder_kind"] == "batch"
     assert why(job)["waits_for_key"]["holder"] == batch.pk
 
 
 def test_explains_a_job_parked_until_it_is_due() -> None:
-    rows.a_worker()
-    told = why(rows.a_parked(due_at=rows.now() + timedelta(hours=1)))
+    WorkerFactory()
+    told = why(BlockedExecutionFactory(due_at=rows.now() + timedelta(hours=1)))
     assert told["standing"] == "not due yet"
     assert told["ahead"] is None
     assert told["may_press"] == ["Run now", "Cancel"]
@@ -230,7 +248,7 @@ def test_explains_a_job_parked_until_it_is_due() -> None:
 
 def test_explains_a_parked_job_in_a_paused_queue() -> None:
     lifecycle.pause_queue("default")
-    told = why(rows.a_parked())
+    told = why(BlockedExecutionFactory())
     assert told["answer"].startswith(job_status.PARKED_IN_PAUSED_QUEUE % {"queue": "default"})
     assert told["may_press"][0] == "Resume"
 
@@ -238,7 +256,7 @@ def test_explains_a_parked_job_in_a_paused_queue() -> None:
 # --- code, and the end ---------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("make", [rows.a_message, rows.a_delayed, rows.a_parked])
+@pytest.mark.parametrize("make", [MessageFactory, DelayedFactory, BlockedExecutionFactory])
 def test_explains_a_missing_task(make: Any) -> None:
     told = why(make(task=rows.GONE))
     assert f"task {rows.GONE}" in told["answer"]
@@ -246,13 +264,13 @@ def test_explains_a_missing_task(make: Any) -> None:
 
 
 def test_explains_a_missing_event_handler() -> None:
-    told = why(rows.a_message(**rows.event(task=rows.GONE_HANDLER)))
+    told = why(MessageFactory(**rows.event(task=rows.GONE_HANDLER)))
     assert f"cannot import the event handler {rows.GONE_HANDLER}" in told["answer"]
-    assert why(rows.a_message(**rows.event()))["max_attempts"] == 4
+    assert why(MessageFactory(**rows.event()))["max_attempts"] == 4
 
 
 def test_explains_a_dead_letter() -> None:
-    told = why(rows.a_dead_letter())
+    told = why(DeadLetterFactory())
     assert told["answer"].startswith(job_status.DEAD_LETTER_REASONS["exhausted"])
     assert "after 5 attempts." in told["answer"]
     assert "Its last error was shop.rows.BrokenRow." in told["answer"]
@@ -260,9 +278,9 @@ def test_explains_a_dead_letter() -> None:
 
 
 def test_explains_a_dead_letter_whose_key_is_held() -> None:
-    holder = rows.a_message()
-    rows.a_lock(holder.pk)
-    told = why(rows.a_dead_letter(constraints=rows.constraints(unique="order-17")))
+    holder = MessageFactory()
+    UniquenessKeyFactory(message_id=holder.pk, key="order-17")
+    told = why(DeadLetterFactory(constraints=rows.constraints(unique="order-17")))
     assert f"job {holder.pk} (in line)" in told["answer"]
 
 
@@ -278,24 +296,26 @@ def test_explains_a_dead_letter_whose_key_is_held() -> None:
     ],
 )
 def test_explains_a_finished_job(fields: dict[str, Any], text: str) -> None:
-    told = why(rows.an_archived(**fields))
+    told = why(ArchivedFactory(**fields))
     assert text in told["answer"]
     assert "The job ended" in told["answer"]
     assert (told["waits"], told["may_press"], told["next_attempt"]) == (False, [], None)
 
 
 @pytest.mark.parametrize("broken", ["[]", '{"unique": 7}', '{"limit": {}}', '"x"', "7"])
-@pytest.mark.parametrize("make", [rows.a_message, rows.a_delayed, rows.a_parked, rows.an_archived, rows.a_dead_letter])
+@pytest.mark.parametrize(
+    "make", [MessageFactory, DelayedFactory, BlockedExecutionFactory, ArchivedFactory, DeadLetterFactory]
+)
 def test_explains_malformed_constraints(make: Any, broken: str) -> None:
     assert why(make(constraints=broken))["answer"]
 
 
 def test_an_explanation_reads_a_bounded_number_of_rows() -> None:
-    rows.a_limit("printer", capacity=500)
+    SemaphoreFactory(key="printer", capacity=500)
     Message.objects.bulk_create([Message(queue="default", task=rows.TASK, payload="{}") for _ in range(100)])
     for nth, id in enumerate(Message.objects.values_list("id", flat=True), 1):
-        rows.a_slot(id, "printer", ordinal=nth)
-    told = why(rows.a_parked("printer"))
+        SlotFactory(message_id=id, key="printer", ordinal=nth)
+    told = why(BlockedExecutionFactory(key="printer"))
     assert len(told["waits_for_limit"]["holders"]) == 20
     assert "and 80 more" in told["answer"]
     assert not DeadLetter.objects.exists()
