@@ -13,9 +13,10 @@ Set up a development environment and run a command in it. Needs only Python 3.11
     python3 dev.py tox    [arguments of tox]
 
 Dependencies are installed into `.venv` (or the folder in PGBUS_VENV) on first use, and again after pyproject.toml changes.
+They are not pinned, unless PGBUS_CONSTRAINTS names a constraints file, as it does in `.ci/run`.
 `test --all` also installs the libraries of the test site, as does any command if PGBUS_SITE=1 is set.
 `--free-threaded` makes `test`, `bench` or `run` use Python 3.14 without the GIL: `python3.14t`, or else conda-forge's build.
-`test --all` ends with `test --free-threaded`, if there is such a Python and you pass no other argument.
+`test --all` ends with the tests that stay in one process on that Python, if it exists and you pass no other argument.
 If this Python was built without optimization and micromamba or conda is available, `.venv` uses conda-forge's faster build.
 
 Set DATABASE_URL or PGBUS_PG_BIN to use your own PostgreSQL. Otherwise this script uses the first that is available:
@@ -39,6 +40,7 @@ import sysconfig
 ROOT = os.path.dirname(os.path.abspath(__file__))
 VENV = os.path.abspath(os.environ.get("PGBUS_VENV") or os.path.join(ROOT, ".venv"))
 PYTHON = os.path.join(VENV, "bin", "python")
+CONSTRAINTS = os.environ.get("PGBUS_CONSTRAINTS")
 OLDEST = (3, 11)
 NEWER = ("python3.14", "python3.13", "python3.12", "python3.11")
 PIP = "pip>=25.1"  # the first version that supports dependency groups
@@ -46,11 +48,12 @@ CONDAS = ("micromamba", "mamba", "conda")
 POSTGRES = "postgresql=18"
 FREE_THREADED = "--free-threaded"
 FREE_THREADED_PYTHON, FREE_THREADED_PACKAGE = "python3.14t", "python-freethreading=3.14"
+IN_ONE_PROCESS = "not (processes or mutation)"
 GIL_CHECK = "import sys, psycopg, django_pgbus; sys.exit('Expected the GIL to be off.' if sys._is_gil_enabled() else 0)"
 ROOT_POSTGRES_PREFIX = "/var/cache/django-pgbus"
 OLDEST_POSTGRES = 15
 MAX_TEST_PROCESSES = 6  # Each test process runs a separate PostgreSQL server.
-UNPACKED_PROGRAMS = (".venv-nats/trixie", ".venv-nginx")  # `.ci/run --install` puts nats-server and nginx here.
+UNPACKED_PROGRAMS = (".venv-nats/trixie", ".venv-nginx", ".venv-redis")  # `.ci/run --install` puts programs here.
 SYSTEM_POSTGRES = (
     "/usr/lib/postgresql/*/bin/initdb",
     "/usr/pgsql-*/bin/initdb",
@@ -115,7 +118,8 @@ def main(arguments):
         steps[0] += parallel_options(arguments[1:])
     if arguments == ["test", "--all"] and python == PYTHON:
         if any(map(shutil.which, CONDAS)) or runs(FREE_THREADED_PYTHON):
-            return run_all([[*steps[0], "--all"], [sys.executable, "dev.py", "test", FREE_THREADED]], environment)
+            without_gil = [sys.executable, "dev.py", "test", FREE_THREADED, "-m", IN_ONE_PROCESS]
+            return run_all([[*steps[0], "--all"], without_gil], environment)
         print("Skipping the free-threaded tests, which need {} or micromamba.".format(FREE_THREADED_PYTHON))
     if len(steps) == 1:
         sys.stdout.flush()
@@ -237,16 +241,17 @@ def install(extras, group):
     if not os.access(VENV, os.W_OK):
         sys.exit("{} belongs to another user. Delete it, or set PGBUS_VENV to a folder of yours.".format(VENV))
     update_pip()
+    pins = ["--constraint", os.path.abspath(CONSTRAINTS)] if CONSTRAINTS else []
     # Compiling every module takes longer than the rest of the installation, and most are never imported.
-    pip("install", "--no-compile", "-e", ".[{}]".format(extras), "--group", group)
+    pip("install", "--no-compile", "-e", ".[{}]".format(extras), "--group", group, *pins)
     with open(stamp, "w") as file:
         file.write(wanted)
 
 
 def fingerprint(extras):
     """Return a hash of the inputs of an installation, to detect when it must be repeated."""
-    with open(os.path.join(ROOT, "pyproject.toml"), "rb") as file:
-        return hashlib.sha256(file.read() + extras.encode() + ROOT.encode()).hexdigest()
+    inputs = [read(os.path.join(ROOT, "pyproject.toml")), CONSTRAINTS and read(CONSTRAINTS), extras, ROOT]
+    return hashlib.sha256(repr(inputs).encode()).hexdigest()
 
 
 def read(path):

@@ -182,3 +182,20 @@ def replaceable_notify():
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(wake.Coalescer, "is_calm", lambda *args: wake.notify is notify and is_calm(*args))
         yield
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _own_tasks(request):
+    """Hide the tasks of other folders' tests. Each worker would otherwise describe and store the hundreds of them."""
+    from django_pgbus.tasks.task import task_modules
+
+    visible = (request.module.__package__, "tests.jobs")
+    hidden = {
+        path: module
+        for path, module in task_modules.items()
+        if module.startswith("tests.") and not module.startswith(visible)
+    }
+    for path in hidden:
+        del task_modules[path]
+    yield
+    task_modules.update(hidden)

@@ -10,7 +10,7 @@ Settings for the test project, also used by mypy and Sphinx. These environment v
     PGBUS_TEST_THEME                  An admin theme to install: unfold, jazzmin or grappelli.
     PGBUS_TEST_SERVER_SIDE_BINDING=1  Enable psycopg's server-side parameter binding.
     PGBUS_TEST_POOL=1                 Enable psycopg's connection pool.
-    PGBUS_TEST_ORDERS                 Path to the file of 6,919 real orders, for a slow test of the demo.
+    PGBUS_TEST_ORDERS                 Path to the file of 6,919 real orders, for a release test of the demo.
     PGBUS_TEST_DIRECT_URL             The server behind the transaction pooler at DATABASE_URL (see tools/pooler).
 """
 

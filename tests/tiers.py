@@ -1,26 +1,37 @@
 """
-The three test tiers, as a pytest plugin.
+The three fixed test tiers, as a pytest plugin. Each command also runs the tiers above it.
 
-    default   unmarked tests and the first case of sampled tests; property tests run few examples from a fixed seed
-    CI        the default tier, then the tests marked extended, mutation, processes or browser, except those in
-              areas that the change does not touch (tests/areas.py)
-    --all     every test, including those marked slow; property tests run at full depth from a new seed
+    quick     python3 dev.py test          the tests in quick.txt, except those marked `ci`, `mutation` or `release`
+    ci        .ci/run                      every test that is in neither of the other tiers
+    release   python3 dev.py test --all    tests marked `release`, and the browser; property tests run at full depth
 
-A run that names files or passes `-m` gets the tests it asks for, except that slow tests always need `--all`.
+A run that names files, or passes `-k` or `-m`, gets the matching tests of the first two tiers. If only release tests
+match, it gets those.
 """
 
 from __future__ import annotations
 
 import os
 import secrets
+import subprocess
+import sys
+import threading
+import time
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 from hypothesis import settings
 
-from tests.areas import AREAS
-
-LATER_TIERS = frozenset({"ci", "mutation", "processes", "browser", "release"})
+ROOT = Path(__file__).parents[1]
+QUICK = [line for line in (ROOT / "tests" / "quick.txt").read_text().splitlines() if line.startswith("tests/")]
+QUICK_FILES = frozenset(ROOT / entry.partition("::")[0] for entry in QUICK)
+POLLING_MODULES = frozenset({"tests.waiting", "tests.sessions"})  # They sleep only until a condition is true.
+THE_REST = """
+That was the quick tier. To run the rest:
+  python3 dev.py test tests/limits   one folder or file, with its CI tests
+  .ci/run                            everything that a change must pass
+  python3 dev.py test --all          every test, as before a release"""
 LONG_TIMEOUT_SECONDS = 300
 FULL_DEPTH = "PGBUS_TEST_FULL_DEPTH"  # In the environment, so that xdist workers and nested runs inherit it.
 
@@ -36,8 +47,8 @@ def examples(*, full: int, quick: int = 10) -> int:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--all", action="store_true", help="Run slow tests too, and property tests at full depth.")
-    parser.addoption("--areas", help="Of the areas in tests/areas.py, run only these. Separate names with commas.")
+    parser.addoption("--all", action="store_true", help="Run every tier, and property tests at full depth.")
+    parser.addoption("--areas", help="Has no effect, because the tiers are fixed.")
 
 
 @pytest.hookimpl(tryfirst=True)  # Hypothesis reads its seed option in its own pytest_configure.
@@ -54,28 +65,76 @@ def pytest_report_header(config: pytest.Config) -> str | None:
     return f"To repeat the property tests of this run, pass --hypothesis-seed={seed}" if seed else None
 
 
+def is_quick_run(config: pytest.Config) -> bool:
+    names_files = config.args_source is pytest.Config.ArgsSource.ARGS
+    return not (config.option.all or config.option.markexpr or config.option.keyword or names_files)
+
+
+def tier_of(item: pytest.Item) -> str:
+    markers = {mark.name for mark in item.iter_markers()}
+    if "release" in markers or item.nodeid.startswith("tests/browser/"):
+        return "release"
+    file = item.nodeid.partition("::")[0]
+    function = item.nodeid.partition("[")[0]
+    is_listed = file in QUICK or function in QUICK
+    return "quick" if is_listed and markers.isdisjoint({"ci", "mutation"}) else "ci"
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Import only the quick tier's files in a quick run, because each process needs many seconds to import them all."""
+    if is_quick_run(config) and not any(file.is_relative_to(collection_path) for file in QUICK_FILES):
+        return True
+    return None
+
+
 @pytest.hookimpl(wrapper=True)  # After pytest-django has sorted the tests.
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]):
-    mark_further_cases(items)  # Before pytest applies `-m`.
+    for item in items:
+        item.add_marker(tier_of(item))  # Before pytest applies `-m`.
     result = yield
-    if not config.option.all:
-        deselect_later_tiers(config, items)
-        deselect_other_areas(config, items)
+    if is_quick_run(config):
+        deselect(config, items, lambda item: tier_of(item) != "quick")
+    elif not config.option.all and any(tier_of(item) != "release" for item in items):
+        deselect(config, items, lambda item: tier_of(item) == "release")
     start_with_process_tests(items, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")))
-    allow_slow_tests_more_time(items)
+    allow_release_tests_more_time(items)
     return result
 
 
-def mark_further_cases(items: list[pytest.Item]) -> None:
-    """Move all but the first case of each test marked `sampled` from the default tier to the CI tier."""
-    seen = set()
-    for item in items:
-        marks = {mark.name for mark in item.iter_markers()}
-        if "sampled" in marks and not marks & LATER_TIERS:
-            test = item.nodeid.partition("[")[0]
-            if test in seen:
-                item.add_marker(pytest.mark.extended)
-            seen.add(test)
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Item):
+    """Fail a quick test that sleeps or starts a worker or process, because the machine's speed could decide its result."""
+    is_real_worker_run = item.nodeid.startswith("tests/processes/")  # It only waits for a burst to end.
+    if tier_of(item) != "quick" or is_real_worker_run:
+        return (yield)
+    from django_pgbus.worker.process import WorkerProcess
+
+    used = set()
+
+    def watched(function, description):
+        def call(*args, **kwargs):
+            is_polling = sys._getframe(1).f_globals["__name__"] in POLLING_MODULES
+            if not is_polling and threading.current_thread() is threading.main_thread():
+                used.add(description)
+            return function(*args, **kwargs)
+
+        return call
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(time, "sleep", watched(time.sleep, "sleeps"))
+        patch.setattr(WorkerProcess, "__init__", watched(WorkerProcess.__init__, "starts a worker"))
+        patch.setattr(subprocess.Popen, "__init__", watched(subprocess.Popen.__init__, "starts a process"))
+        result = yield
+    if used:
+        pytest.fail(f"This test is in the quick tier, but it {' and '.join(sorted(used))}. Mark it `ci`.")
+    return result
+
+
+def pytest_unconfigure(config: pytest.Config) -> None:
+    """Print how to run the other tiers, below pytest's own last line."""
+    reporter = config.pluginmanager.get_plugin("terminalreporter")
+    if reporter and reporter.stats.get("passed") and is_quick_run(config) and not hasattr(config, "workerinput"):
+        reporter.write_line(THE_REST)
 
 
 def start_with_process_tests(items: list[pytest.Item], workers: int) -> None:
@@ -105,8 +164,8 @@ def start_with_process_tests(items: list[pytest.Item], workers: int) -> None:
         start += (total - start) // (workers - number)
 
 
-def allow_slow_tests_more_time(items: list[pytest.Item]) -> None:
-    """Raise the default timeout for slow tests, which can reach it while they share the cores with tests of processes."""
+def allow_release_tests_more_time(items: list[pytest.Item]) -> None:
+    """Raise the default timeout for release tests, which can reach it while they share the cores with real processes."""
     for item in items:
         if item.get_closest_marker("release") and not timeout_of(item):
             item.add_marker(pytest.mark.timeout(LONG_TIMEOUT_SECONDS))
@@ -115,26 +174,6 @@ def allow_slow_tests_more_time(items: list[pytest.Item]) -> None:
 def timeout_of(item: pytest.Item) -> float:
     mark = item.get_closest_marker("timeout")
     return mark.args[0] if mark else 0
-
-
-def deselect_later_tiers(config: pytest.Config, items: list[pytest.Item]) -> None:
-    chosen_by_hand = config.option.markexpr or config.args_source is pytest.Config.ArgsSource.ARGS
-    excluded = {"release"} if chosen_by_hand else LATER_TIERS
-    deselect(config, items, lambda item: any(mark.name in excluded for mark in item.iter_markers()))
-
-
-def deselect_other_areas(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if config.option.areas is None:
-        return
-    chosen = [name for name in config.option.areas.split(",") if name]
-    if not set(chosen) <= set(AREAS):
-        raise pytest.UsageError(f"--areas takes names from {', '.join(AREAS)}; got {config.option.areas!r}.")
-    deselect(config, items, lambda item: is_in_other_area(item, chosen))
-
-
-def is_in_other_area(item: pytest.Item, chosen: list[str]) -> bool:
-    markers = {mark.name for mark in item.iter_markers()}
-    return any(area.contains(item.nodeid, markers) for name, area in AREAS.items() if name not in chosen)
 
 
 def deselect(config: pytest.Config, items: list[pytest.Item], is_unwanted: Callable[[pytest.Item], bool]) -> None:

@@ -37,7 +37,7 @@ from tests.factories import (
 )
 from tests.sessions import exceed_statement_timeout
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 
 JOBS = "admin:pgbus_message_changelist"
 SECOND = timedelta(seconds=1)
@@ -246,7 +246,6 @@ def test_a_key_is_shown_only_to_users_who_may_view_locks(places: Places, login: 
 
 
 @pytest.mark.parametrize("query", [{}, {"q": "import"}, {"q": "k1"}, {"q": "17"}])
-@pytest.mark.ci
 def test_the_query_count_does_not_grow_with_the_rows(
     query: dict[str, str], admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -49,7 +49,7 @@ from tests.jobs import noop
 from tests.limits.constrained import one
 from tests.queueing import claim, complete, dead_letter, fail, long_server_uptime  # noqa: F401
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 MODEL = "batch"
 
 
@@ -373,7 +373,6 @@ def queries(client: Client, *addresses: str) -> list[int]:
     return numbers
 
 
-@pytest.mark.ci
 def test_as_many_queries_for_two_hundred_batches_and_members_as_for_one(admin_client: Client) -> None:
     batch = BatchFactory(total=1, callbacks=rows.callbacks())
     members = a_member_everywhere(batch)

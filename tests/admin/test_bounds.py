@@ -20,7 +20,7 @@ from tests.sessions import exceed_statement_timeout
 from tools.scale import measure
 from tools.scale.pages import Page
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 
 WORK = "'tests.admin.tasks.import_order', 'default', '{\"args\": [1], \"kwargs\": {}}'::json"
 SEED = [

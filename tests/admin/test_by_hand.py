@@ -14,7 +14,7 @@ from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows.models import WorkflowMessage
 from tests.admin.workflow_jobs import CARD, fulfil, label, naps
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 ENQUEUE = "/admin/pgbus/message/enqueue/"
 
 

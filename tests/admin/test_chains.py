@@ -18,7 +18,7 @@ from tests.cli.terminal import pgbus
 from tests.sessions import execute
 from tests.workflows.chained import add, call_api, echo, log_in, repeat
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 SECRET = "hunter2-secret"
 
 

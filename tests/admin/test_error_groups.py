@@ -21,7 +21,7 @@ from django_pgbus.tasks.masking import MASK
 from tests.admin import rows
 from tests.factories import DeadLetterFactory, DelayedFactory, RunCountFactory
 
-pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals"), pytest.mark.ci]
+pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals")]
 
 URL = "/admin/pgbus/error/"
 CHARGE = "tests.admin.tasks.charge"

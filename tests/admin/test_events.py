@@ -53,7 +53,7 @@ from tests.queueing import complete
 from tools.scale.measure import visit
 from tools.scale.pages import Page
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 PAGE = "admin:pgbus_subscription_changelist"
 RECEIPT = "tests.admin.handlers.receipt"
 SECRET = "tok_live_31337"

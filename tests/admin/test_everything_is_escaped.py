@@ -26,7 +26,7 @@ from tools.scale import pages
 from tools.scale.pages import Examples, Page, every_page
 from tools.scale.seed import seed
 
-pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300), pytest.mark.ci]
+pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300)]
 
 ROWS: Final = 200
 ANN: Final = """<b title="'a&b">"""  # a person, who is named on every page
@@ -228,7 +228,6 @@ def test_markup_in_query_parameters_is_escaped(client: Client) -> None:
             harmless(client, f"{path}?{asked}", status={200, 400})
 
 
-@pytest.mark.ci
 @pytest.mark.usefixtures("short_lists")
 # An action refuses a queue or schedule name with control characters, so it must also run without them.
 @pytest.mark.parametrize(

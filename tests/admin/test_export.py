@@ -73,7 +73,6 @@ def test_secrets_formulas_and_control_characters_are_made_harmless():
     assert text.replace("\r\n", "").isprintable()
 
 
-@pytest.mark.ci
 def test_the_download_has_the_jobs_of_the_list(places, admin_client):
     other = DeadLetterFactory(queue="mail")
     assert ids(download(admin_client, state="dead")) == [other.pk, places.dead.pk]
@@ -83,7 +82,6 @@ def test_the_download_has_the_jobs_of_the_list(places, admin_client):
     assert ids(download(admin_client)) == ids(page.context["rows"])
 
 
-@pytest.mark.ci
 def test_a_user_lists_and_downloads_only_the_tables_that_they_may_view(places, login):
     client = login("view_deadletter")
     assert ids(client.get(reverse("admin:pgbus_message_changelist")).context["rows"]) == [places.dead.pk]
@@ -92,7 +90,6 @@ def test_a_user_lists_and_downloads_only_the_tables_that_they_may_view(places, l
     assert client.get(reverse("admin:pgbus_delayed_changelist", query={"export": "csv"})).status_code == 403
 
 
-@pytest.mark.ci
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.parametrize("server", ["wsgi", "asgi"])
 def test_a_download_reads_one_batch_at_a_time_outside_a_transaction(server, admin_client, small_batches):

@@ -15,8 +15,6 @@ from tests.admin.crawling import crawl
 from tests.events import examples
 from tests.observability.mcp.asking import ask
 
-pytestmark = pytest.mark.ci
-
 DEEP = reduce(lambda inner, _: [inner], range(95), [])
 VALUE = {"huge": 10**4000, "float": 1e308, "tiny": 5e-324, "deep": DEEP, "": "\\u0000 \\ud800 \uffff\u2028\x01%s{}"}
 QUEUES = ("a/b?c#d%00", "..", "_2F'\"<ü>\u202e", "q" * 200)

@@ -19,7 +19,7 @@ from tests.admin.conftest import Login
 from tests.admin.test_markup import EVIL, harmless
 from tests.factories import RunCountFactory
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 CHARGE = "tests.admin.tasks.charge"
 
 
@@ -170,7 +170,6 @@ def test_the_page_requires_its_view_permission(login: Login) -> None:
     assert Client().get(address()).status_code == 302
 
 
-@pytest.mark.ci
 def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client) -> None:
     def asked() -> int:
         ContentType.objects.clear_cache()

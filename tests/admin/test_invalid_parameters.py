@@ -13,7 +13,7 @@ from django.urls import reverse
 from django_pgbus.admin.common.params import parse_timestamp
 from tests.admin.conftest import Places
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 
 QUERIES = [
     *(("message", name) for name in ("q", "below", "queue", "batch", "event", "kind", "state")),
@@ -27,7 +27,7 @@ QUERIES = [
 
 @pytest.mark.parametrize(
     "given",
-    ["a%00b", *(pytest.param(text, marks=pytest.mark.ci) for text in ("%00", "%5Cud800", "9" * 30))],
+    ["a%00b", "%00", "%5Cud800", "9" * 30],
 )
 def test_a_string_that_postgresql_cannot_store_causes_no_server_error(
     given: str, places: Places, admin_client: Client

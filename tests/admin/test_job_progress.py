@@ -14,7 +14,7 @@ from django_pgbus.queues import stats
 from django_pgbus.queues.message import ProgressReport
 from tests.queueing import claim_one, complete, dead_letter, put
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 MESSAGE = "<b>rows</b>"
 
 

@@ -25,7 +25,7 @@ from tests.factories import (
     WorkerFactory,
 )
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 
 JOBS = "admin:pgbus_message_changelist"
 CHARGE = "tests.admin.tasks.charge"

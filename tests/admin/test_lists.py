@@ -31,7 +31,7 @@ from tests.factories import (
     WorkerFactory,
 )
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 
 
 def listed(client: Client, model: str, **query: Any) -> Any:

@@ -31,7 +31,7 @@ from tests.factories import (
 )
 from tests.queueing import insert
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 
 SHORT = "<script>x</script>"
 

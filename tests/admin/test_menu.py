@@ -21,7 +21,7 @@ from django_pgbus.streams.models import StreamLog
 from tests.admin.conftest import Login
 from tests.factories import BatchFactory
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci, pytest.mark.urls(__name__)]
+pytestmark = [pytest.mark.django_db, pytest.mark.urls(__name__)]
 
 ALWAYS = ["Overview", "Jobs", "Locks", "Parked jobs", "Errors", "Queues", "Workers", "Insights"]
 

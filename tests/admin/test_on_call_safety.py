@@ -24,7 +24,7 @@ from tests.admin.markup import listed_ids
 from tests.factories import DeadLetterFactory, DelayedFactory, MessageFactory
 from tests.observability.mcp.asking import ask
 
-pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals"), pytest.mark.ci]
+pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals")]
 
 CARD, WRONG = "4111222233334444", "4111222233335555"
 NOOP = "tests.jobs.noop"

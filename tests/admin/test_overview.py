@@ -42,7 +42,7 @@ from tests.factories import (
 )
 from tests.sessions import exceed_statement_timeout, sessions
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 
 TABLES = ("queues", "workers", "database", "streams")
 SEEN: dict[str, tuple[set[str], set[str]]] = {
@@ -400,7 +400,7 @@ PARTS_WITHOUT_BROKERS = [name for name in overview_page.PARTS if name not in {"i
 @pytest.mark.parametrize("part", PARTS_WITHOUT_BROKERS)
 @pytest.mark.parametrize(
     "fault",
-    [pytest.param(away, marks=pytest.mark.ci), pytest.param(wrong, marks=pytest.mark.ci), failing],
+    [away, wrong, failing],
     ids=lambda fault: fault.__name__,
 )
 def test_a_failing_section_does_not_affect_the_others(
@@ -466,7 +466,6 @@ def asked(client: Client) -> int:
     return len(queries)
 
 
-@pytest.mark.ci
 def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client, login: Login) -> None:
     StreamLog.objects.all().delete()
     ConsumerGroupFactory(stream=a_stream("first"), name="totals")

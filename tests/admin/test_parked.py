@@ -33,7 +33,7 @@ from tests.factories import (
 from tests.limits.constrained import enqueue, one, one_or_error, run, unique
 from tests.queueing import dead_letter, state
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 MODEL = "blockedexecution"
 
 

@@ -317,7 +317,6 @@ def test_a_confirmed_action_is_refused_without_both_permissions(who: Who, forms:
 
 
 @pytest.mark.usefixtures("every")
-@pytest.mark.ci
 def test_a_confirmed_action_is_carried_out_for_a_superuser(forms: dict[Page, dict[str, str]]) -> None:
     person, before, wrong = Person(Who.SUPERUSER), contents(), []
     for page, form in forms.items():

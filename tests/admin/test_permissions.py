@@ -53,7 +53,6 @@ pytestmark = [
     pytest.mark.django_db,
     pytest.mark.timeout(300),
     pytest.mark.usefixtures("unlogged_refusals"),
-    pytest.mark.ci,
 ]
 
 TABLES = [
@@ -168,7 +167,6 @@ def test_every_action_has_its_own_url() -> None:
     }
 
 
-@pytest.mark.ci
 def test_an_invalid_id_causes_no_server_error(places: Places, admin_client: Client) -> None:
     paths = set()
     for id in ("a\x00b", "9" * 30, "x"):

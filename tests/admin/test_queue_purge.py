@@ -12,7 +12,7 @@ from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, Message
 from tests.factories import BlockedExecutionFactory, DelayedFactory, MessageFactory
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 PURGE = "/admin/pgbus/queuestate/default/purge/"
 NEEDED = ("view_queuestate", "discard_job")
 

@@ -22,7 +22,7 @@ from tests.admin.markup import ESCAPED, EVIL, harmless
 from tests.admin.rows import now
 from tests.admin.tasks import charge, import_order
 
-pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals"), pytest.mark.ci]
+pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals")]
 
 SECRET = "tok_4242424242"
 YES = {"post": "yes"}

@@ -22,8 +22,6 @@ from tests.admin.crawling import crawl
 from tests.observability.mcp.asking import ask
 from tests.queueing import COMMITTED, claim_one, dead_letter
 
-pytestmark = pytest.mark.ci
-
 TOKEN = "s3cr3t-t0ken"
 
 

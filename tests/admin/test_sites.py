@@ -24,7 +24,7 @@ from tests.factories import (
     WorkerFactory,
 )
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 
 site = admin.AdminSite(name="office")
 pages.register(site)

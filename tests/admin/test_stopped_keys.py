@@ -22,7 +22,7 @@ from tests.observability.mcp.asking import ask
 from tests.queueing import claim_one, dead_letter
 from tests.running import run_burst
 
-pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.ci]
+pytestmark = [pytest.mark.django_db(transaction=True)]
 TOKEN = "s3cr3t-t0ken"
 
 

@@ -48,7 +48,7 @@ from tests.factories import (
 )
 from tests.sessions import exceed_statement_timeout, sessions
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 SECRET = "tok_live_31337"
 
 

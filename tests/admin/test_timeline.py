@@ -18,7 +18,7 @@ from tests.admin.markup import ESCAPED, EVIL, harmless, listed_ids
 from tests.admin.workflow_jobs import CARD, fulfil
 from tests.factories import ArchivedFactory, BatchFactory, DeadLetterFactory, DelayedFactory, StoredStepFactory
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 
 
 def url(job):

@@ -14,7 +14,7 @@ from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.factories import MessageFactory, RunningMessageFactory, WorkerFactory
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 WORKERS = "admin:pgbus_worker_changelist"
 
 

@@ -42,7 +42,7 @@ from tests.observability.reading import Scraped
 from tests.queueing import make_due
 from tests.workflows.scripted import running, scripted
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 CODE = "code-918273"
 
 

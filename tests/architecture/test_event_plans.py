@@ -21,7 +21,7 @@ from tests.architecture.plans import explained, explained_prepared
 from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.sessions import execute, sessions
 
-pytestmark = [COMMITTED, pytest.mark.ci]
+pytestmark = COMMITTED
 
 TABLES = (
     "pgbus_subscriptions",

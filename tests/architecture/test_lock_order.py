@@ -95,7 +95,7 @@ from tests.releases import stored as stored_releases
 from tests.sessions import execute
 from tests.workflows.waiting import dying_after_commit, suspend
 
-pytestmark = [COMMITTED, pytest.mark.ci]
+pytestmark = COMMITTED
 
 
 def test_the_lock_recorder_detects_an_inversion() -> None:

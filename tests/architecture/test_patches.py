@@ -53,7 +53,6 @@ class Ours:
     assert foreign.private_names(trees) == {f"new.py _{letter}" for letter in "abcd"}
 
 
-@pytest.mark.ci
 def test_imports_patch_nothing_and_a_worker_patches_only_what_the_table_lists():
     run("imports")
 

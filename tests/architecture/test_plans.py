@@ -15,7 +15,7 @@ from tests.architecture.plans import explained_prepared
 from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.sessions import execute, sessions
 
-pytestmark = [COMMITTED, pytest.mark.ci]
+pytestmark = COMMITTED
 
 LEVELS = "ARRAY['default', 'mail'], ARRAY[0, 5]::smallint[], ARRAY[false, false]"
 ARGUMENTS = {

@@ -8,7 +8,6 @@ import sys
 from fnmatch import fnmatchcase
 
 import django
-import pytest
 
 from django_pgbus.features import FEATURES
 from tools.benchmarks.startup import PROGRAM, set_up
@@ -45,7 +44,6 @@ print(json.dumps(list(sys.modules)))
 """
 
 
-@pytest.mark.ci
 def test_nothing_imports_celery_without_its_app():
     apps = [*(["django_tasks"] if django.VERSION < (6,) else []), "django_pgbus"]
     output = subprocess.check_output([sys.executable, "-c", PROGRAM + IMPORT_EVERYTHING, *apps], text=True)

@@ -22,7 +22,7 @@ from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.sessions import execute, sessions
 from tests.waiting import poll
 
-pytestmark = [COMMITTED, pytest.mark.ci]
+pytestmark = COMMITTED
 
 FILL = {
     "pgbus_messages": "(id, queue, task, payload, event_id, topic) "

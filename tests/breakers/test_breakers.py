@@ -276,7 +276,6 @@ def test_invalid_terms_are_refused(terms):
 # --- opening --------------------------------------------------------------------------------------
 
 
-@pytest.mark.ci
 def test_an_outage_of_twenty_seconds_costs_nine_calls_and_no_job(sent):
     errors["a"] = ConnectionError()
     enqueue_many(patient, [(("a", str(n)), {}) for n in range(200)])

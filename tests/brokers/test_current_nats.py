@@ -14,6 +14,7 @@ ROOT = Path(__file__).parents[2]
 SERVER = ROOT / ".venv-nats" / "sid" / "nats-server"
 
 pytestmark = [
+    pytest.mark.release,
     pytest.mark.processes,
     pytest.mark.timeout(600),
     pytest.mark.skipif(not SERVER.exists(), reason="A current nats-server is missing. Run `.ci/run --install`."),

@@ -33,7 +33,7 @@ from tests.admin.stream_rows import a_stream
 from tests.factories import ConsumerGroupFactory, DeadEntryFactory, InboxStateFactory, WorkerFactory
 from tests.streams.following import empty_registries
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 
 PAGE = "admin:pgbus_inboxstate_changelist"
 DAY = 86400

@@ -17,7 +17,7 @@ from tests.brokers.test_nats_transport import retried
 from tests.brokers.test_transport_contract import Client, ids, until
 from tools.brokers.cluster import HOST, NatsCluster
 
-pytestmark = [pytest.mark.usefixtures("nats_installed"), pytest.mark.ci]
+pytestmark = [pytest.mark.usefixtures("nats_installed")]
 
 ACCOUNT = "accounts {{ shop {{ users: [{{user: shop, password: shop}}]\n{} }} }}\nno_auth_user: shop"
 
@@ -168,7 +168,6 @@ def test_a_message_larger_than_a_fetch_is_delivered(broker, monkeypatch):
     assert ids(broker.poll(timeout=30)) == ["large"]
 
 
-@pytest.mark.ci
 def test_a_transfer_may_take_longer_than_the_timeout(broker, nats_server):
     sent = [broker.message(id, body=b"x" * 100_000) for id in "abcdefgh"]
     with slow_link(nats_server.ports[0], 300_000) as url:
@@ -178,7 +177,6 @@ def test_a_transfer_may_take_longer_than_the_timeout(broker, nats_server):
         assert broker.transport._thread._connection.fetch_bytes < nats_connection.FIRST_FETCH_BYTES
 
 
-@pytest.mark.ci
 def test_other_traffic_does_not_keep_an_unanswered_send_waiting(broker, api):
     create_stream(broker, api, no_ack=True)
     broker.configure(TIMEOUT=0.5)

@@ -18,7 +18,7 @@ from tests.brokers.test_inbox_loop import running, signals_logged
 from tests.sessions import until
 from tools.brokers.cluster import NatsCluster
 
-pytestmark = [pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]), pytest.mark.ci]
+pytestmark = [pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
 
 @pytest.fixture

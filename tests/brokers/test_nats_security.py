@@ -33,8 +33,6 @@ from django_pgbus.conf import get_settings, problems
 from tests.docs.pages import blocks_of
 from tools.brokers.cluster import HOST, NatsCluster
 
-pytestmark = pytest.mark.ci
-
 # Random, because a debug page shows the source code around each frame.
 RIGHT, WRONG = f"s{secrets.token_hex(12)}", f"s{secrets.token_hex(12)}"
 

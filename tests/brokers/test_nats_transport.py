@@ -20,8 +20,6 @@ from tests.brokers.test_transport_contract import Client, ids, until
 from tools.brokers import cluster
 from tools.brokers.cluster import HOST, NatsCluster, NatsServerMissing
 
-pytestmark = pytest.mark.ci
-
 
 @pytest.fixture
 def broker(settings, nats_broker):
@@ -113,7 +111,6 @@ def test_a_failed_send_is_not_buffered_and_the_transport_reconnects(settings, ow
     assert ids(broker.fetch(2)) == ["before", "after"]
 
 
-@pytest.mark.ci
 def test_calls_to_a_frozen_server_end(settings, own_server):
     broker = Client(settings, own_server.broker_settings(PREFIX="pgbus", TIMEOUT=0.2))
     retried(broker.poll)

@@ -103,7 +103,6 @@ def test_every_page_is_accessible_and_well_laid_out(
     assert gathered(islice(each, part, None, PARTS), visit) == {}
 
 
-@pytest.mark.release
 def test_every_page_works_in_german_under_a_strict_csp(
     each: Iterator[Page], settings: Any, strict: None, opened: Any, complaints: list[str]
 ) -> None:
@@ -121,7 +120,6 @@ def test_every_page_works_in_german_under_a_strict_csp(
     assert gathered(each, visit) == {}
 
 
-@pytest.mark.release
 def test_every_page_works_on_a_narrow_screen_in_dark_mode(
     each: Iterator[Page], opened: Any, page: Any, complaints: list[str]
 ) -> None:
@@ -150,12 +148,10 @@ def stops(page: Any) -> list[str]:
     return []
 
 
-@pytest.mark.release
 def test_every_page_works_without_a_mouse(each: Iterator[Page], opened: Any) -> None:
     assert gathered(each, lambda page: stops(opened(page.address))) == {}
 
 
-@pytest.mark.release
 def test_every_page_works_on_a_custom_site_under_a_script_prefix(
     each: Iterator[Page], settings: Any, admin_client: Any, page: Any, complaints: list[str]
 ) -> None:

@@ -15,7 +15,6 @@ from tests.live.servers import WebServer, visitor  # noqa: F401
 from tests.running import a_worker
 
 pytestmark = [
-    pytest.mark.release,
     pytest.mark.django_db(transaction=True),
     pytest.mark.skipif(not shutil.which("npm"), reason="npm is not installed"),
 ]

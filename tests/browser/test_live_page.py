@@ -10,7 +10,7 @@ import pytest
 from tests.live.servers import GUNICORN_ASGI, WebServer, own_postgres, restart
 from tests.processes.harness import until
 
-pytestmark = [pytest.mark.release, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.timeout(400)]
 
 
 @pytest.fixture(scope="module")

@@ -70,7 +70,7 @@ class Operator:
         assert hidden_sideways(self.page) == []
 
 
-@pytest.fixture(params=["desktop", pytest.param("phone", marks=pytest.mark.release)])
+@pytest.fixture(params=["desktop", "phone"])
 def operator(request: pytest.FixtureRequest, incident: Incident, opened: Any, page: Any) -> Operator:
     if request.param == "phone":
         page.set_viewport_size(NARROW)

@@ -86,7 +86,6 @@ def test_pages_have_no_layout_faults(addresses: dict[str, str], opened: Any, com
     assert not found, "\n".join(found)
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_pages_have_no_accessibility_violations(
     scheme: str, addresses: dict[str, str], opened: Any, complaints: list[str]
@@ -100,7 +99,6 @@ def test_pages_have_no_accessibility_violations(
     assert not found, "\n".join(found)
 
 
-@pytest.mark.release
 def test_pages_fit_a_narrow_screen(addresses: dict[str, str], opened: Any, page: Any, complaints: list[str]) -> None:
     page.set_viewport_size(NARROW)
     found = []

@@ -48,7 +48,7 @@ def confirm(page: Any) -> None:
     page.wait_for_load_state()
 
 
-@pytest.mark.parametrize("scheme", ["light", pytest.param("dark", marks=pytest.mark.release)])
+@pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_a_large_action_continues_by_itself_until_it_is_finished(
     scheme: str, letters: int, strict: None, opened: Any, complaints: list[str]
 ) -> None:

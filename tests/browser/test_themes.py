@@ -69,7 +69,6 @@ def test_jobs_can_be_selected_read_and_retried(shop: Any, offline: None, opened:
 
 
 @pytest.mark.skipif(not THEME, reason="no admin theme is installed in this process")
-@pytest.mark.release
 @with_database
 def test_every_page_works(each: Iterator[Page], offline: None, opened: Any, complaints: list[str]) -> None:  # noqa: F811
     def visit(which: Page) -> list[str]:
@@ -83,7 +82,6 @@ def test_every_page_works(each: Iterator[Page], offline: None, opened: Any, comp
     assert gathered(each, visit) == {}
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("theme", ["unfold", "jazzmin", "grappelli"])
 def test_in_a_process_with(theme: str) -> None:
     """A theme takes over the admin when its app is loaded."""

@@ -53,7 +53,6 @@ def unfinished_url():
     return reverse("admin:pgbus_delayed_change", args=[id])
 
 
-@pytest.mark.release
 def test_the_page_names_an_unfinished_asyncio_task(unfinished_url, strict, opened, complaints):
     page = opened(unfinished_url)
     keep(page, "workflow-unfinished")

@@ -8,7 +8,7 @@ from django_pgbus.queues.models import Archived, DeadLetter
 from django_pgbus.testing import run_enqueued
 from tests.celery.tasks import add, echo
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 
 
 def test_the_timeline_draws_the_neighbours_and_a_distant_failure(admin_client, monkeypatch):

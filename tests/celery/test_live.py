@@ -150,7 +150,6 @@ def test_many_results_take_one_query_for_the_jobs_and_one_for_the_backend(django
         assert {one.status for one in live.jobs.read_states(subjects).values()} == {"READY"}
 
 
-@pytest.mark.ci
 @pytest.mark.django_db(transaction=True)
 def test_an_open_response_follows_a_chain():
     result = (export.s() | add.s(1)).delay()

@@ -219,6 +219,7 @@ def test_a_redriven_member_is_not_counted_twice_in_its_chord(in_chain):
     assert result.state == "SUCCESS"
 
 
+@pytest.mark.ci
 @pytest.mark.django_db(transaction=True)
 def test_a_result_is_stored_although_the_connection_dropped_during_the_task():
     result = (tasks.loses_connection.s() | add.s(1)).delay()

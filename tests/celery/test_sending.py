@@ -62,6 +62,7 @@ def test_a_task_is_sent_and_run():
     assert result.get() == 3
 
 
+@pytest.mark.ci
 @pytest.mark.processes
 def test_a_worker_runs_the_tasks_of_an_escaped_queue(celery_worker, celery_app):
     celery_worker("--queues", "build%3Adefault")
@@ -92,6 +93,7 @@ assert not {"celery", "kombu"} & sys.modules.keys()
 """
 
 
+@pytest.mark.ci
 @pytest.mark.processes
 def test_celery_is_not_imported_without_the_app():
     variables = {"DJANGO_SETTINGS_MODULE": "tests.settings", "PGBUS_EMBEDDED": "0"}
@@ -227,6 +229,7 @@ def test_unsupported_queues_are_refused(celery_conf, queue):
         record.apply_async(queue="everyone")
 
 
+@pytest.mark.ci
 @pytest.mark.processes
 def test_celery_worker_refuses_to_start():
     done = subprocess.run(
@@ -300,6 +303,7 @@ os._exit(0)
 """
 
 
+@pytest.mark.ci
 @pytest.mark.processes
 @commits
 def test_a_forked_process_sends():

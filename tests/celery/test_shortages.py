@@ -19,7 +19,6 @@ pytestmark = [
     pytest.mark.django_db(transaction=True),
     pytest.mark.needs_session("the tests limit the sessions of a role"),
     pytest.mark.usefixtures("role"),
-    pytest.mark.ci,
 ]
 
 

@@ -23,7 +23,7 @@ from tests.factories import BlockedExecutionFactory, MessageFactory, SlotFactory
 from tests.limits.constrained import enqueue, keys, one, parked, run, slots, unique
 from tests.queueing import complete, dead_letter, state
 
-pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.ci]
+pytestmark = [pytest.mark.django_db(transaction=True)]
 
 
 def found(text):

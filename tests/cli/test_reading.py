@@ -170,6 +170,7 @@ def test_missing_tables_are_a_database_error():
     assert pgbus("status").code == 3
 
 
+@pytest.mark.ci
 @pytest.mark.processes
 @pytest.mark.parametrize(("fault", "code"), [("pipe", 141), ("signal", 130), ("database", 3)])
 def test_a_process_exits_without_a_traceback(fault, code, tmp_path):

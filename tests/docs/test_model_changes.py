@@ -13,7 +13,6 @@ from django.db import connection
 from tests.docs.pages import ROOT, blocks_of
 
 pytestmark = [
-    pytest.mark.ci,
     pytest.mark.django_db,
     pytest.mark.needs_session("it creates a database"),
 ]

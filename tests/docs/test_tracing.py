@@ -28,7 +28,7 @@ from tests.docs.pages import Block, blocks_of, text_of
 from tests.observability import traced
 from tests.sessions import execute as execute_sql
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 
 BLOCKS = {block.mark: block for page in ("guides/tracing.md", "reference/tracing.md") for block in blocks_of(page)}
 

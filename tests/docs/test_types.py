@@ -18,7 +18,7 @@ import pytest
 import django_pgbus
 from tests.docs.pages import PAGES, ROOT, blocks_of, is_generated
 
-pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.timeout(600)]
 
 # An example may use the reader's own names without defining them, but it must import these.
 # In an example, `migrations` is Django's module. `dir()` lists ours once another test has imported it.

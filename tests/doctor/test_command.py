@@ -36,7 +36,6 @@ from tests.jobs import noop
 
 pytestmark = [
     pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions"),
-    pytest.mark.ci,
 ]
 
 SUBJECTS = {"configuration", "routing", "clock", "snapshots", *doctor.CHECKS}

@@ -19,7 +19,6 @@ from tests.streams.following import a_stream
 
 pytestmark = [
     pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions"),
-    pytest.mark.ci,
 ]
 
 # --- settings -----------------------------------------------------------------------------------------

@@ -20,8 +20,6 @@ from tests.factories import EntryExceptionFactory, IdleWorkerFactory
 from tests.sessions import execute
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries, nothing
 
-pytestmark = pytest.mark.ci
-
 Look = Callable[..., list[tuple[str, str]]]
 
 

@@ -13,7 +13,6 @@ from tests.sessions import execute, sessions
 
 pytestmark = [
     pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions"),
-    pytest.mark.ci,
 ]
 
 

@@ -632,6 +632,7 @@ def test_a_copy_of_an_event_has_no_result_wherever_it_is():
 # --- by a worker --------------------------------------------------------------------------------------
 
 
+@pytest.mark.ci
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.usefixtures("subscribed")
 def test_a_worker_runs_handlers_and_stops_those_past_their_timeout():
@@ -650,6 +651,7 @@ def test_a_worker_runs_handlers_and_stops_those_past_their_timeout():
     assert letter.topic == "examples.endless"
 
 
+@pytest.mark.ci
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.usefixtures("subscribed")
 def test_a_worker_of_tasks_leaves_events_alone():

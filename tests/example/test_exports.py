@@ -17,7 +17,7 @@ from django_pgbus.models import Archived, DeadLetter
 from django_pgbus.testing import run_enqueued
 from tests.factories import CustomerFactory, OrderFactory, PaymentFactory, UserFactory
 
-pytestmark = [pytest.mark.django_db, pytest.mark.urls("config.urls"), pytest.mark.ci]
+pytestmark = [pytest.mark.django_db, pytest.mark.urls("config.urls")]
 
 
 def create_orders(count):

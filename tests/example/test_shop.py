@@ -99,8 +99,6 @@ from tests.factories import (
     SuperuserFactory,
 )
 
-pytestmark = pytest.mark.ci
-
 GOOD = {"order_id": "17", "customer_id": "3", "placed_on": "1997-01-18", "quantity": "2", "amount": "29.73"}
 HEADER = "order_id,customer_id,placed_on,quantity,amount\n"
 SHIPPING = ("book-parcel", "collected", "send-receipt")

@@ -12,7 +12,7 @@ from django_pgbus.models import Batch
 from django_pgbus.testing import run_enqueued
 from tests.factories import UserFactory
 
-pytestmark = [pytest.mark.django_db, pytest.mark.urls("config.urls"), pytest.mark.ci]
+pytestmark = [pytest.mark.django_db, pytest.mark.urls("config.urls")]
 
 HEADER = "order_id,customer_id,placed_on,quantity,amount\n"
 ROW = "17,3,2024-06-17,2,9.90\n"

@@ -249,7 +249,7 @@ ENDINGS = [
 
 
 def cases():
-    """Yield every option and way with all endings, and for the default tier a third of them with one ending each."""
+    """Yield every option and way with all endings, and for the quick tier a third of them with one ending each."""
     for number, (option, way) in enumerate(itertools.product(OPTIONS, WAYS)):
         if way == "restart" and option in {"transactional", "ordered"}:  # Such a task cannot call restart().
             continue

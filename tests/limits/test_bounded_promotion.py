@@ -27,7 +27,7 @@ from tests.limits.constrained import alone, claim_and_pick_up, enqueue, one, par
 from tests.queueing import COMMITTED, complete, long_server_uptime, state  # noqa: F401
 from tests.races.guards import skipping_promotion_check, started
 
-pytestmark = [COMMITTED, pytest.mark.ci]
+pytestmark = COMMITTED
 
 
 def undeclared(key: str, *args: Any) -> None: ...

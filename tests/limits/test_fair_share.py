@@ -74,12 +74,10 @@ def test_a_new_tenant_waits_for_at_most_the_limit_of_a_busy_one(monkeypatch):
     assert sum(enqueued_at < at < claimed_at[id] for at in claimed_at.values()) <= 8
 
 
-@pytest.mark.ci
 def test_tenants_get_starts_in_proportion_to_their_limits():
     assert 280 <= first_starts(400, 0.02, a=render_more, b=render).count("a") <= 320
 
 
-@pytest.mark.ci
 def test_an_override_is_a_weight():
     set_concurrency_limit("render-a", 24)
     assert 280 <= first_starts(400, 0.02, a=render, b=render).count("a") <= 320

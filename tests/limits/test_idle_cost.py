@@ -83,7 +83,6 @@ def pages_read(statement, params):
     return top["Local Hit Blocks"] + top["Local Read Blocks"]
 
 
-@pytest.mark.ci
 @pytest.mark.parametrize("rows", [10_000, pytest.param(100_000, marks=pytest.mark.release)])
 def test_the_sweep_does_not_read_future_parked_jobs(rows):
     cases = {

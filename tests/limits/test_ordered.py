@@ -290,7 +290,6 @@ def test_a_worker_hands_the_slot_over(monkeypatch):
     assert (RAN, [delivery.id for delivery in claimed], slots()) == (list(range(10)), ids[:1], {})
 
 
-@pytest.mark.ci
 def test_producers_that_lock_a_row_get_the_order_of_their_commits():
     def produce():
         try:

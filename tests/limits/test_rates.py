@@ -484,7 +484,6 @@ def test_two_workers_run_every_job_once():
     assert len(starts) == 50
 
 
-@pytest.mark.ci
 @fails_if(without_code("self._commit = sorted(self._commits)[-2]"))
 def test_a_job_starts_although_a_commit_takes_longer_than_a_token_is_valid(monkeypatch):
     for name, value in vars(rate_state._DatabaseClock()).items():

@@ -36,7 +36,7 @@ def test_each_update_arrives_while_the_response_is_open(nginx, visitor):
         assert (next(as_in_the_guide).data, next(with_defaults).data) == (str(number), str(number))
 
 
-@pytest.mark.release  # CI runs the same scenario with Chromium.
+@pytest.mark.release
 def test_a_client_misses_and_repeats_nothing_when_the_server_restarts(nginx, visitor):
     orders = a_stream()
     client = visitor.follow(nginx, path_of(orders))

@@ -15,7 +15,12 @@ from tests.processes.harness import until_equal
 from tests.streams.logs import declared  # noqa: F401
 
 # ruff: noqa: F811
-pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
+pytestmark = [
+    pytest.mark.release,
+    pytest.mark.processes,
+    pytest.mark.django_db(transaction=True),
+    pytest.mark.usefixtures("declared"),
+]
 
 
 def test_uvicorn_stops_with_open_responses_and_spreads_their_return(visitor):
@@ -31,7 +36,7 @@ def test_uvicorn_stops_with_open_responses_and_spreads_their_return(visitor):
     assert max(response.retry for response in responses[:20]) > 2000
 
 
-@pytest.mark.parametrize("kind", [GUNICORN_ASGI, pytest.param("gunicorn:asgi", marks=pytest.mark.release)])
+@pytest.mark.parametrize("kind", [GUNICORN_ASGI, "gunicorn:asgi"])
 def test_gunicorn_replaces_a_worker_that_has_an_open_response(visitor, kind):
     orders = a_stream()
     with WebServer(kind, max_requests=4) as web:
@@ -79,7 +84,6 @@ class Page(threading.Thread):
         self.join()
 
 
-@pytest.mark.release
 @pytest.mark.timeout(400)
 def test_300_logged_in_clients_return_within_the_default_connection_limit():
     with own_postgres() as postgres, WebServer(database=postgres.database) as web, contextlib.ExitStack() as stack:

@@ -22,6 +22,7 @@ from tools.pooler.bouncer import in_front_of, is_installed
 
 # ruff: noqa: F811
 pytestmark = [
+    pytest.mark.release,
     pytest.mark.processes,
     pytest.mark.django_db(transaction=True),
     pytest.mark.usefixtures("declared"),
@@ -348,7 +349,6 @@ def test_a_client_that_stops_reading_loses_its_slot_and_can_resume(asgi, visitor
     assert len(healthy.responses) == 1
 
 
-@pytest.mark.release
 def test_a_client_that_falls_1000_entries_behind_is_disconnected_and_can_resume(asgi, visitor):
     orders = a_stream()
     slow, healthy = visitor.get(asgi, path_of(orders)), visitor.follow(asgi, path_of(orders))

@@ -93,7 +93,6 @@ def test_every_migration_has_the_base_class():
     assert [found.name for found in OURS if not isinstance(found, OnlineMigration)] == []
 
 
-@pytest.mark.ci
 @pytest.mark.django_db
 def test_no_migration_since_the_first_release_blocks_writers_while_it_scans_a_table():
     loader = MigrationLoader(connection)
@@ -105,7 +104,6 @@ def test_no_migration_since_the_first_release_blocks_writers_while_it_scans_a_ta
         assert {*indexed, *scanned} <= new, migration.name
 
 
-@pytest.mark.ci
 def test_every_migration_gives_way_in_both_directions(scratch):
     def run(migration, state, *, backwards):
         scratch.open()

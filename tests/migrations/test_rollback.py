@@ -184,7 +184,6 @@ def test_a_refused_rollback_reverses_nothing_and_gives_every_reason():
     assert applied() == len(OURS)
 
 
-@pytest.mark.ci
 def test_a_rollback_keeps_plain_jobs_and_converts_debounced_ones():
     plain, debounced = noop.enqueue(), merged.enqueue()
     due = execute("SELECT due_at FROM pgbus_delayed")[0][0]
@@ -194,7 +193,6 @@ def test_a_rollback_keeps_plain_jobs_and_converts_debounced_ones():
     assert execute("SELECT id::text, reason, due_at FROM pgbus_delayed") == [(debounced.id, "scheduled", due)]
 
 
-@pytest.mark.ci
 def test_fake_migrations_check_nothing():
     paced.enqueue()
     migrate("0010", fake=True)
@@ -204,7 +202,6 @@ def test_fake_migrations_check_nothing():
     assert applied() == len(OURS)
 
 
-@pytest.mark.ci
 def test_migrating_to_zero_removes_everything():
     paced.enqueue()
     a_stream(entries=1)

@@ -21,7 +21,7 @@ from tests.observability.reading import Scraped
 from tests.queueing import COMMITTED
 from tests.sessions import execute
 
-pytestmark = [COMMITTED, pytest.mark.ci]
+pytestmark = COMMITTED
 
 RUNS = Metric("pgbus_things_total", "Things.", ("task",), MetricKind.COUNTER)
 

@@ -71,7 +71,6 @@ def _written(parked: float, oldest: float, slots: float, at_limit: float) -> Num
     return number[0], formatting.age(oldest), number[1], number[2]
 
 
-@pytest.mark.ci
 def test_all_views_show_the_same_limit_numbers(admin_client: Client) -> None:
     for key, capacity in (("a", 1), ("b", 2), ("c", 1)):
         SemaphoreFactory(key=key, capacity=capacity)

@@ -35,7 +35,7 @@ from tests.observability import secretive
 from tests.observability.mcp.asking import ask
 from tests.tasks.troubled import returns
 
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 
 NEW = "novel"
 ERRORS = [rows.error(cause={"new": 1}), {"kind": NEW, "started_at": 5, "failed_at": NEW, "worker": NEW}, NEW]

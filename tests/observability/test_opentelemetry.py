@@ -32,7 +32,7 @@ from tests.sessions import execute
 from tests.streams.following import a_stream, empty_registries
 
 MODULE = traced.__name__
-pytestmark = [pytest.mark.django_db, pytest.mark.ci]
+pytestmark = pytest.mark.django_db
 COMMITTED = pytest.mark.django_db(transaction=True)
 
 

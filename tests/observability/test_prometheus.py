@@ -22,8 +22,6 @@ from tests.factories import ConsumerGroupFactory, MessageFactory
 from tests.insights.rows import a_row
 from tests.observability.reading import METRICS
 
-pytestmark = pytest.mark.ci
-
 OPEN = "application/openmetrics-text; version=1.0.0"
 ODD = [
     'say "hello"',

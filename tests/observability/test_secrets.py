@@ -123,7 +123,6 @@ def test_the_secret_is_in_no_span(told: list[str], spans: Spans) -> None:
     assert not leaks(told_by_spans(spans.all()), "spans")
 
 
-@pytest.mark.ci
 def test_the_secret_is_on_no_page(told: list[str]) -> None:
     client = Client()
     client.force_login(SuperuserFactory(username="ann"))

@@ -12,6 +12,7 @@ from tools.pooler.bouncer import is_installed
 from tools.pooler.run import ROOT
 
 pytestmark = [
+    pytest.mark.release,
     pytest.mark.processes,
     pytest.mark.timeout(600),
     pytest.mark.skipif(not is_installed(), reason="there is no PgBouncer here: apt-get install pgbouncer"),
@@ -19,7 +20,7 @@ pytestmark = [
 ]
 
 
-@pytest.mark.parametrize("listen", [pytest.param("direct", marks=pytest.mark.release), "none"])
+@pytest.mark.parametrize("listen", ["direct", "none"])
 def test_the_core_works_through_a_transaction_pooler(listen):
     command = [sys.executable, "tools/pooler/run.py", "--listen", listen, "--short", "-q", "--tb=short"]
     command += ["-m", "not mutation"]  # Whether a test detects a missing safeguard does not depend on the pooler.

@@ -15,7 +15,7 @@ from tests.processes.harness import count, suspend, until
 from tests.streams.following import empty_registries
 from tools.brokers.cluster import NatsCluster, NatsServerMissing
 
-pytestmark = [pytest.mark.processes, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.release, pytest.mark.processes, pytest.mark.timeout(600)]
 
 JOBS = 50  # in each step
 MAX_ATTEMPTS = 2
@@ -99,7 +99,6 @@ def test_a_relay_outlasts_a_killed_leader_and_a_lost_quorum(cluster, runworker, 
     assert worker.stop() == 0
 
 
-@pytest.mark.release
 def test_no_job_is_lost_if_the_quorum_goes_while_it_is_sent(cluster, runworker, settings):
     """The leader stays up and takes the messages, but cannot replicate them. NATS 2.10 calls their retries duplicates."""
     transport = "tests.processes.recording_transport.RecordingTransport"

@@ -126,6 +126,7 @@ def assert_adds_up(printed: str) -> None:
     assert "/admin/" in printed
 
 
+@pytest.mark.release
 @pytest.mark.timeout(600)
 def test_the_demo_passes_its_checks(tmp_path: Path) -> None:
     assert_adds_up(demo(tmp_path, "-v2", seconds=590))

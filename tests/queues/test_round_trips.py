@@ -329,7 +329,6 @@ def test_opentelemetry_traces_each_enqueue():
     assert len(spans.get_finished_spans()) == len(SENDS)
 
 
-@pytest.mark.ci
 @pytest.mark.skipif(not is_installed(), reason="PgBouncer is not installed: apt-get install pgbouncer")
 def test_one_round_trip_behind_pgbouncer():
     info = connection.connection.info

@@ -44,7 +44,6 @@ def test_a_message_to_any_key_wakes_the_job_and_ends_all_its_waits(workflow, key
     assert (state(id), waits()) == ("ready", (0, 0))
 
 
-@pytest.mark.ci
 @pytest.mark.parametrize("dying", [False, True], ids=["without the sweep", "both sides die"])
 def test_in_every_interleaving_the_job_is_woken(dying):
     def stages(session, write, *args, **kwargs):
@@ -127,7 +126,6 @@ def test_a_sweep_that_knows_only_single_waits_still_finds_the_job():
     assert state(id) == "ready"
 
 
-@pytest.mark.ci
 def test_a_job_can_wait_at_as_many_steps_as_it_may_have():
     id = waiter(also=[(f"step {number}", f"key {number}") for number in range(9_999)])
     while worker_sql.IN_USE.row().unchecked_waits:

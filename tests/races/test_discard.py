@@ -202,6 +202,7 @@ def test_a_rescan_never_shows_a_marked_job_as_free():
     assert line.poll([DEFAULT], ["default"], LEASE).free == set()
 
 
+@pytest.mark.ci
 def test_an_async_run_that_is_discarded_is_cancelled_and_settled():
     jobs.reached["awaits"].clear()
     result = jobs.awaits.enqueue(60)

@@ -887,6 +887,7 @@ def test_a_suspect_that_has_to_wait_for_its_own_claim_stays_a_suspect():
     comes_to_one_run(event, [again])
 
 
+@pytest.mark.ci
 def test_a_worker_continues_while_a_suspect_waits_for_its_own_claim():
     """It asks again now and then, and runs it once it may."""
     event = uuid.uuid4()
@@ -904,6 +905,7 @@ def test_a_worker_continues_while_a_suspect_waits_for_its_own_claim():
     assert held_by(event)[2]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("when", ["before the commit", "after it, and the reply was lost"])
 def test_a_failed_acquisition_in_a_worker_loses_nothing_and_leaves_no_claim(when, monkeypatch):
     real, failed = job_claim.pick_up, []

@@ -181,7 +181,6 @@ def test_an_appender_is_found_if_pg_locks_is_read_in_the_middle_of_prepare(strea
         assert reader.do(mutated_statement("APPENDERS", "pg_locks", "torn").of(stream.id()).row)[:2] == (xid, xid)
 
 
-@pytest.mark.ci
 def test_no_entry_is_skipped_while_transactions_are_being_prepared_and_committed(stream, read):
     def produce(producer):
         for _ in range(100):
@@ -257,7 +256,6 @@ def test_status_blames_only_a_transaction_that_could_fill_the_gap(stream):
         assert gap().proven
 
 
-@pytest.mark.ci
 @pytest.mark.processes
 def test_a_prepared_appender_is_awaited_after_a_crash_and_a_restart(request, monkeypatch):
     def read():

@@ -368,7 +368,6 @@ def test_a_waiting_job_keeps_only_an_until_executed_key(workflow, held):
     assert keys() == {}
 
 
-@pytest.mark.ci
 def test_sleeping_waking_and_receiving_follow_the_lock_order():
     guard = LockGuard()
     with connection.execute_wrapper(guard):

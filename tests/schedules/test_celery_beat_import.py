@@ -19,8 +19,6 @@ from django_pgbus.schedules.beat import entries, plan
 from django_pgbus.schedules.beat.entries import UntranslatableError
 from django_pgbus.schedules.timing import parse_timing
 
-pytestmark = pytest.mark.ci
-
 PAST, FUTURE = datetime(2001, 1, 1, tzinfo=UTC), datetime(2201, 1, 1, tzinfo=UTC)
 
 

@@ -159,6 +159,7 @@ class TestCurrentSlot:
         assert run_enqueued()[0].return_value == "2127-01-01T02:00:00+01:00"
         assert current_slot() is None
 
+    @pytest.mark.ci
     @pytest.mark.django_db(transaction=True)
     def test_the_slot_is_known_in_threads_that_the_task_starts(self):
         schedule("one", in_threads, cron=HOURLY)

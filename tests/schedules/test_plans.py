@@ -10,7 +10,7 @@ from tests.architecture.plans import explained
 from tests.queueing import COMMITTED
 from tests.sessions import execute, sessions
 
-pytestmark = [COMMITTED, pytest.mark.ci]
+pytestmark = COMMITTED
 
 FILL = """
     INSERT INTO pgbus_schedules (name, task, payload, every, timezone, next_slot, due_at)

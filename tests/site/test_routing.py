@@ -17,6 +17,7 @@ from tests.site.harness import INHERITED, JOBS, ROOT, connect, new_database
 INSTALLED = all(map(find_spec, ["django_tenants", "django_zero_downtime_migrations", "dj_db_conn_pool"]))
 
 pytestmark = [
+    pytest.mark.release,
     pytest.mark.processes,
     pytest.mark.timeout(300),
     pytest.mark.needs_session("creates databases of its own"),

@@ -153,7 +153,6 @@ def test_a_partition_that_was_rolled_back_is_created_again():
 
 @pytest.mark.parametrize("how_many", [35, 1000, 2500])
 @pytest.mark.parametrize("inside", [False, True])
-@pytest.mark.ci
 def test_append_many_creates_all_needed_partitions_first(how_many, inside):
     log = made(partition_size=10)
     with CaptureQueriesContext(connection) as queries:

@@ -207,6 +207,7 @@ def errors_of(result):
     return [error.exception_class for error in result.errors]
 
 
+@pytest.mark.ci
 @in_worker
 def test_each_job_runs_in_its_own_context():
     for one in (plain, awaited, writes):
@@ -352,6 +353,7 @@ def test_error_on_exit_fails_the_attempt(one):
     assert errors_of(result) == [LookupError]
 
 
+@pytest.mark.ci
 @in_worker
 def test_error_on_exit_after_the_commit_is_only_reported(install):
     install("Tenant", "Recording")
@@ -375,6 +377,7 @@ def test_error_on_exit_after_the_commit_is_only_reported(install):
     assert (job.id, job.kind, job.path, job.attempt) == (int(result.id), "task", writes.module_path, 1)
 
 
+@pytest.mark.ci
 @in_worker
 def test_timeout_interrupts_entry_and_function_and_the_middleware_exits(install, monkeypatch):
     # On a busy machine, the timeout could otherwise end a job before it has reached the place under test.
@@ -416,6 +419,7 @@ def test_malformed_context_fails_the_attempt():
     assert seen == []
 
 
+@pytest.mark.ci
 @in_worker
 def test_the_built_in_middleware_carries_language_and_time_zone(install, settings):
     settings.TIME_ZONE, settings.LANGUAGE_CODE = "UTC", "en"
@@ -475,6 +479,7 @@ def until_cancelled():
         time.sleep(0.01)
 
 
+@pytest.mark.ci
 @in_worker
 def test_middleware_exits_after_a_forced_cancellation(install):
     install("Recording")

@@ -224,6 +224,7 @@ class TestAttempts:
 class TestInAWorker:
     pytestmark = COMMITTED
 
+    @pytest.mark.ci
     def test_progress_of_a_transactional_task_is_visible_before_its_commit(self, monkeypatch):
         monkeypatch.setattr(writing, "INTERVAL_SECONDS", 0.02)
         may_finish.clear()
@@ -236,11 +237,13 @@ class TestInAWorker:
         result.refresh()
         assert (result.status, shown(result)) == ("SUCCESSFUL", (2, 2, "all"))
 
+    @pytest.mark.ci
     def test_async_tasks_and_threads_of_a_task_can_report(self):
         results = [counts_async.enqueue(), reports_from_a_thread.enqueue()]
         run_burst()
         assert [shown(result) for result in results] == [(1, 4, "rows"), (1, 3, "")]
 
+    @pytest.mark.ci
     def test_a_locked_table_does_not_hold_up_the_job(self):
         result = counts.enqueue(2)
         with sessions() as other:
@@ -253,6 +256,7 @@ class TestInAWorker:
                     other.roll_back()  # Before the worker stops, because its sweeps wait for the lock too.
         assert (worker.code, result.status, result.attempts, shown(result)) == (0, "SUCCESSFUL", 1, None)
 
+    @pytest.mark.ci
     def test_a_failing_write_is_reported_and_does_not_harm_the_job(self):
         result = counts.enqueue(2)
         with (

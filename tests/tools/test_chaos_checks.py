@@ -13,6 +13,8 @@ from tools.chaos.checks import CHECKS, check
 from tools.chaos.records import Ending, Fault, Move, Records, Run, Sent, pauses, under_its_delivery
 from tools.chaos.samples import Samples
 
+pytestmark = pytest.mark.release
+
 START = datetime(2026, 1, 1, tzinfo=UTC)
 ONE, TWO = UUID(int=1), UUID(int=2)
 

@@ -7,6 +7,8 @@ import pytest
 from tests.tools.test_chaos_checks import at, claims, ends, enters, fault, records, red, returns, run
 from tools.chaos.records import Call, Cancel, Deadline, Ending, Records, Sent
 
+pytestmark = pytest.mark.release
+
 
 def job(kind, moves, runs=(), **more):
     """Return the records of one job, whose ending is its last move."""

@@ -9,6 +9,8 @@ import pytest
 
 from tools.chaos.event_checks import IDEMPOTENT, Ran, differences, repeats
 
+pytestmark = pytest.mark.release
+
 START = datetime(2026, 1, 1, tzinfo=UTC)
 
 

@@ -11,6 +11,8 @@ from tools.chaos import failover
 from tools.chaos.failover.checks import CHECKS, EFFECTS, STEADY_KINDS, Commit, Order, Records, Report
 from tools.chaos.run import as_json
 
+pytestmark = pytest.mark.release
+
 PROMOTION_LSN = 1000
 
 

@@ -11,6 +11,8 @@ from tools.chaos.mix import checks, key_checks
 from tools.chaos.mix.plans import Plan, Variant, limit_key
 from tools.chaos.records import Call, Cancel, Ending, Move, Records, Run
 
+pytestmark = pytest.mark.release
+
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 
 

@@ -7,6 +7,8 @@ import pytest
 from tests.tools.test_chaos_checks import at
 from tools.chaos.orders.checks import PATHS, Entry, Job, Order, OrderRecords, Plan, Series, check
 
+pytestmark = pytest.mark.release
+
 SHIPPED, REFUNDED, LATE, RUNNING, WAITING, DISCARDED = range(6)
 
 

@@ -12,6 +12,8 @@ from tests.queueing import long_server_uptime  # noqa: F401
 from tests.sessions import execute
 from tools.chaos import overlaps, run_tables
 
+pytestmark = pytest.mark.release
+
 START = datetime(2026, 1, 1, tzinfo=UTC)
 ONE, TWO = UUID(int=1), UUID(int=2)
 

@@ -12,6 +12,8 @@ from tests.tools.test_chaos_checks import ONE, claims, ends, enters, fault, reco
 from tools.chaos import pools
 from tools.chaos.records import Ending, Sent
 
+pytestmark = pytest.mark.release
+
 WORKER, CHILD, SIBLING = 5, 7, 8
 RETRIED = [
     enters(),

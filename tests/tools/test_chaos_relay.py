@@ -8,6 +8,8 @@ from tools.chaos import run
 from tools.chaos.relay.checks import Effect, Fault, Job, Records, check
 from tools.chaos.relay.plan import KILLS, OUTAGE, Plan
 
+pytestmark = pytest.mark.release
+
 
 def good() -> Records:
     kinds = ["plain"] * 2 + ["limited"] * 3 + ["alone"] * 2 + ["unique"] * 2

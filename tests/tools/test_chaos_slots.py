@@ -8,6 +8,8 @@ import pytest
 
 from tools.chaos.slots import History, Job, Skip, check
 
+pytestmark = pytest.mark.release
+
 
 def at(seconds):
     return datetime(2030, 1, 1, tzinfo=UTC) + timedelta(seconds=seconds)

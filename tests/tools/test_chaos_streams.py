@@ -20,6 +20,8 @@ from tools.chaos.streams.rules import (
     together,
 )
 
+pytestmark = pytest.mark.release
+
 START = datetime(2026, 1, 1, tzinfo=UTC)
 
 

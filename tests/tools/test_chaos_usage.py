@@ -9,6 +9,8 @@ from tools.chaos import usage
 from tools.chaos.checks import CHECKS
 from tools.chaos.records import Records, Sent
 
+pytestmark = pytest.mark.release
+
 
 def job(kind, enqueued, began, ended, *, claimed=None, **more):
     moves = [enters(enqueued), claims(began if claimed is None else claimed), ends(ended)]

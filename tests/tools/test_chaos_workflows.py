@@ -17,6 +17,8 @@ from tools.chaos.workflows.checks import (
     check,
 )
 
+pytestmark = pytest.mark.release
+
 
 @pytest.fixture
 def records():

@@ -72,6 +72,7 @@ def test_bench_handles_every_stream_entry_and_every_slot_once(postgres_programs)
     assert min(schedules["median"][name] for name in ("plain_s", "unique_s", "enqueue_p99_ms")) > 0
 
 
+@pytest.mark.release
 @pytest.mark.processes
 @pytest.mark.timeout(300)
 def test_bench_everyday_measures_each_system_and_skips_missing_peers(postgres_programs):
@@ -161,6 +162,7 @@ def test_bench_live_delivers_each_entry_once_across_reconnects(postgres_programs
     assert result["median"]["many_statements_s"] > 0
 
 
+@pytest.mark.release
 @pytest.mark.processes
 @pytest.mark.timeout(300)
 def test_chaos_injects_faults_and_finds_no_violation(postgres_programs):

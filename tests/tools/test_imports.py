@@ -7,14 +7,11 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 ROOT = Path(__file__).parents[2]
 # Django loads these after django.setup(), and they define or import models.
 NEED_SETTINGS = {"admin", "fixtures", "migrations", "models", "templatetags", "urls", "views"}
 
 
-@pytest.mark.ci
 def test_modules_without_models_import_without_settings():
     paths = (path.relative_to(ROOT).with_suffix("") for path in sorted((ROOT / "django_pgbus").rglob("*.py")))
     modules = [".".join(path.parts).removesuffix(".__init__") for path in paths if NEED_SETTINGS.isdisjoint(path.parts)]

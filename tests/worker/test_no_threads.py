@@ -50,7 +50,6 @@ def test_a_sync_job_stays_in_the_buffer_with_one_report(monkeypatch):
     assert ran.wait(TIMEOUT_SECONDS)
 
 
-@pytest.mark.ci
 def test_an_async_job_is_rescheduled_and_the_rest_of_its_claim_runs():
     first, second = int(jobs.anote.enqueue(1).id), int(jobs.noop.enqueue().id)
     with contextlib.ExitStack() as scarcity:

@@ -105,6 +105,7 @@ def test_every_kind_of_task_can_be_a_link():
     assert finished(chain(*EVERY_KIND).enqueue(0)).return_value == 6
 
 
+@pytest.mark.ci
 @queueing.COMMITTED
 def test_a_worker_runs_a_chain_while_the_caller_waits():
     with a_worker():
@@ -118,6 +119,7 @@ def test_a_worker_runs_a_chain_while_the_caller_waits():
         assert async_to_sync(from_async_code)() == (2, False)
 
 
+@pytest.mark.ci
 @queueing.COMMITTED
 def test_a_burst_worker_runs_the_whole_chain():
     result = chain(add, add, add).enqueue(0)

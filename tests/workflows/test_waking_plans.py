@@ -20,7 +20,7 @@ STATEMENTS = {
     if isinstance(value, Statement)
 }
 
-pytestmark = [COMMITTED, pytest.mark.ci]
+pytestmark = COMMITTED
 
 # Jobs up to `rows` are delayed, and as many again have a concurrency limit. The newer half of the waits and of the
 # messages share one key, which is the worst case for a plan that reads in id order and filters.

@@ -105,6 +105,7 @@ def differences(redis, pgbus):
     return found
 
 
+@pytest.mark.release
 @pytest.mark.processes
 @pytest.mark.django_db(transaction=True)
 def test_exactly_the_expected_differences_are_seen(tmp_path):

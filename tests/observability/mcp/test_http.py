@@ -26,7 +26,7 @@ from tests.factories import MessageFactory
 from tests.observability.mcp.test_tools import questions
 from tests.queueing import COMMITTED
 
-pytestmark = [COMMITTED, pytest.mark.ci]
+pytestmark = COMMITTED
 
 TOKEN = "of-the-tests-4711"
 PATIENCE = 40
@@ -76,7 +76,7 @@ def _answered(answers: dict[str, Any], places: Places) -> None:
     assert answers["pgbus_why"].structured_content["id"] == places.parked.pk
 
 
-@pytest.mark.parametrize("mode", ["auto", pytest.param("legacy", marks=pytest.mark.ci)])
+@pytest.mark.parametrize("mode", ["auto", "legacy"])
 def test_the_client_lists_and_calls_every_tool(places: Places, application: Any, mode: Any) -> None:
     async def talk() -> dict[str, Any]:
         with anyio.fail_after(PATIENCE):

@@ -37,7 +37,7 @@ from tests.insights.rows import a_row
 from tests.observability.mcp.asking import ask, refusal
 from tests.queueing import COMMITTED
 
-pytestmark = [COMMITTED, pytest.mark.ci]
+pytestmark = COMMITTED
 
 EVENT = uuid.UUID("0192b3f4-0000-7000-8000-0123456789ab")
 
@@ -266,7 +266,6 @@ def counted(monkeypatch: pytest.MonkeyPatch) -> Any:
     return count
 
 
-@pytest.mark.ci
 def test_two_thousand_rows_cost_as_many_queries_as_a_few(places: Places, counted: Any) -> None:
     MessageFactory(**rows.event(event_id=EVENT))
     few = {name: counted(name, given)[0] for name, given in questions(places).items()}

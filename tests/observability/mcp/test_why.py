@@ -32,7 +32,7 @@ from tests.observability.mcp.asking import ask
 from tests.queueing import COMMITTED
 from tests.sessions import sessions
 
-pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("mcp_on_test_connection"), pytest.mark.ci]
+pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("mcp_on_test_connection")]
 
 
 def why(job: Any) -> Any:

@@ -1,0 +1,68 @@
+"""Which tests each command runs."""
+
+import importlib
+import os
+import subprocess
+import sys
+
+import pytest
+
+from tests.tiers import QUICK, ROOT
+
+SAMPLE = """
+import time
+import pytest
+
+def test_plain(): ...
+
+def test_sleeps():
+    time.sleep(0)
+
+@pytest.mark.ci
+def test_ci():
+    time.sleep(0)
+
+@pytest.mark.release
+def test_release(): ...
+"""
+QUICK_RESULTS = {"test_plain": "PASSED", "test_sleeps": "FAILED"}
+CI_RESULTS = {"test_ci": "PASSED", "test_unlisted": "PASSED"}
+RELEASE_RESULTS = {"test_release": "PASSED"}
+
+
+def test_every_listed_test_exists():
+    for entry in QUICK:
+        file, _, function = entry.partition("::")
+        assert (ROOT / file).is_file()
+        if function:
+            assert hasattr(importlib.import_module(file.removesuffix(".py").replace("/", ".")), function)
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        ([], QUICK_RESULTS),
+        (["-m", "ci"], CI_RESULTS),
+        (["tests", "--areas=admin"], QUICK_RESULTS | CI_RESULTS),
+        (["-k", "test_release"], RELEASE_RESULTS),
+        (["--all"], QUICK_RESULTS | CI_RESULTS | RELEASE_RESULTS),
+    ],
+)
+def test_the_arguments_choose_the_tiers(arguments, expected, tmp_path):
+    tests = tmp_path / "tests"
+    tests.mkdir()
+    (tests / "__init__.py").touch()
+    (tests / "tiers.py").write_text((ROOT / "tests" / "tiers.py").read_text())
+    (tests / "quick.txt").write_text("tests/test_listed.py\n")
+    (tests / "test_listed.py").write_text(SAMPLE)
+    (tests / "test_unlisted.py").write_text("def test_unlisted(): ...")
+    (tests / "conftest.py").write_text("import django.conf\ndjango.conf.settings.configure()")
+    environment = {name: value for name, value in os.environ.items() if not name.startswith(("PYTEST_", "DJANGO_"))}
+    environment["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"
+    command = [sys.executable, "-m", "pytest", "-p", "hypothesispytest", "-p", "tests.tiers", "-rA", *arguments]
+
+    done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True)
+
+    lines = [line.split() for line in done.stdout.splitlines() if line.startswith(("PASSED", "FAILED"))]
+    assert {words[1].partition("::")[2]: words[0] for words in lines} == expected, done.stdout + done.stderr
