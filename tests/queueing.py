@@ -16,7 +16,7 @@ from django_pgbus.jobs.outcomes import DeadLettered, NewJob, Rescheduled, Succes
 from django_pgbus.postgres import Statement
 from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.releases.needs import Need
 from tests.mutations import sql_modules

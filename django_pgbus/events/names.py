@@ -49,7 +49,7 @@ def renamed() -> list[str]:
 
 def first_name(name: str) -> str:
     """Return a handler's first name. A worker or its child reads the releases once for a name that is new to it."""
-    if not (known.is_worker() or lookup.is_worker()):
+    if not (known.has_own_release() or lookup.is_worker()):
         return name
     if name not in _remembered:
         remember({name: name, **first_names(known.view(fresh=True))})
@@ -58,7 +58,7 @@ def first_name(name: str) -> str:
 
 def handler_for(name: str) -> Handler | None:
     """Return this code's version of a handler that another release has under an earlier or later name, or None."""
-    if not (known.is_worker() or lookup.is_worker()):
+    if not (known.has_own_release() or lookup.is_worker()):
         return None
     first, loaded = first_name(name), list(handlers.values())
     if same := next((one for one in loaded if _remembered.get(one.stored_name, one.stored_name) == first), None):

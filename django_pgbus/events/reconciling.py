@@ -72,7 +72,7 @@ def reconcile(*, own: Collection[str] = (), rebinds: bool = False, waits: bool =
     aliases = _unrecorded_aliases(before)
     first = _first_names(before, aliases)
     names.remember(first)
-    absent = {name for name in _undeclared(before, first) if known.is_worker() and _is_absent(name, before.view)}
+    absent = {name for name in _undeclared(before, first) if known.has_own_release() and _is_absent(name, before.view)}
     planned = _wanted(before, first, absent)
     if not own and planned == before.rows:
         return 0

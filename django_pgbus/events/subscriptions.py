@@ -78,7 +78,7 @@ def declare_at_start(*, rebinds: bool = True) -> int:
 
     Locks: subscriptions, unbindings.
     """
-    if not known.is_worker():
+    if not known.has_own_release():
         return declare(lock_timeout=reconciling.WORKER_LOCK_TIMEOUT)
     return _declare_release(rebinds=rebinds, waits=False)
 

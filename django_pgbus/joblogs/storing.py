@@ -15,7 +15,7 @@ from django_pgbus.joblogs.buffer import Excerpt
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, set_lock_timeout
 from django_pgbus.postgres.values import numbers, texts
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution.outcomes import Outcome
 

@@ -30,13 +30,13 @@ from django_pgbus.jobs.constraints import Bound, Constraints
 from django_pgbus.jobs.document import PLAIN, Document
 from django_pgbus.jobs.outcomes import (
     AdmissionResult,
-    Call,
     Enqueued,
     KeyConflict,
     NewJob,
     ReadyRow,
     Redriven,
     StoredJobRow,
+    TaskCall,
     notify_ready,
 )
 from django_pgbus.jobs.sql import FIND
@@ -218,7 +218,7 @@ def new_jobs(
             backend=backend.alias,
             due=due,
             constraints=rules.bind(task, call.args, call.kwargs) if declared else constraints.NO_CONSTRAINTS,
-            call=Call(backend, task, call),
+            call=TaskCall(backend, task, call),
         )
         for call in calls
     ]

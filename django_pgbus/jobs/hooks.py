@@ -7,7 +7,7 @@ in the order of `features.FEATURES`, which is the order in which they lock their
 When a plain job is enqueued, claimed or run, the core calls no hook. Each function picks the jobs that concern its
 feature, and runs no statement if there are none.
 
-`queues/heartbeat.py` calls one more hook, `on_renewed(deliveries)`, with the jobs that have constraints and whose leases it
+`queues/leases.py` calls one more hook, `on_renewed(deliveries)`, with the jobs that have constraints and whose leases it
 has renewed.
 """
 # mypy: disable-error-code="empty-body"

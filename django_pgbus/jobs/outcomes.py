@@ -28,7 +28,7 @@ EXPECTED: Final = "expected failure"
 
 # Not frozen, for speed: one instance is created per job.
 @dataclass(slots=True, repr=False)
-class Call:
+class TaskCall:
     """A validated call of a task, and the backend that enqueues it."""
 
     backend: BaseTaskBackend
@@ -50,7 +50,7 @@ class NewJob:
     constraints: Constraints = NO_CONSTRAINTS
     batch: int | None = None  # id of the batch that the job is a member of
     id: int | None = None  # set if the job's id was allocated in advance
-    call: Call | None = field(default=None, repr=False)  # None if the job was described earlier, in another process
+    call: TaskCall | None = field(default=None, repr=False)  # None if the job was described earlier, in another process
     result: AnyTaskResult | None = field(default=None, repr=False)  # set once it has been built
     # What a dead letter keeps when it is enqueued again. Only the `admit` hook stores these.
     delivery: int = 0

@@ -50,7 +50,7 @@ def is_connection_loss(error: BaseException) -> bool:
     return isinstance(error, CONNECTION_ERRORS)
 
 
-def is_refusal(error: BaseException) -> bool:
+def is_login_failure(error: BaseException) -> bool:
     """Return whether a connection failed for a reason that waiting does not fix, such as a wrong password."""
     return isinstance(error, CONNECTION_ERRORS) and LOGIN_FAILURE.search(str(error)) is not None
 

@@ -20,7 +20,7 @@ from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
 from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, set_lock_timeout
 from django_pgbus.postgres.values import numbers, storable, texts
 from django_pgbus.progress import sql
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery, ProgressReport, token_arrays
 from django_pgbus.queues.stats import percent_done
 from django_pgbus.reprs import short_repr

@@ -132,7 +132,7 @@ def states() -> set[tuple[str, State]]:
     return {(release.fingerprint, release.state) for release in view().releases}
 
 
-def is_worker() -> bool:
+def has_own_release() -> bool:
     """Return whether this process is a worker that has stored its release."""
     return _Cache.first_seen_at is not None
 

@@ -44,7 +44,7 @@ class Need(NamedTuple):
 
     def is_awaited(self, enqueued_at: datetime) -> bool:
         """Return whether this worker, which lacks the code, leaves a job of this age to another worker."""
-        if not known.is_worker() or known.is_removed(self.kind, self.name, enqueued_at, partial(_is_met, self)):
+        if not known.has_own_release() or known.is_removed(self.kind, self.name, enqueued_at, partial(_is_met, self)):
             return False
         view = known.view()
         releases = [found.release for found in self._in_force(view)]

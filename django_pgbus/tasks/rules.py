@@ -230,7 +230,7 @@ def as_declared_now(path: str, bound: B, enqueued_at: datetime | None) -> B | No
         if found.release.state is known.State.RUNNING and (terms := found.declaration.terms.get(bound.option))
         if (parsed := bound.parse(bound.key, bound.name, terms))
     ]
-    if own is not None and known.is_worker():
+    if own is not None and known.has_own_release():
         running.insert(0, own)
     return (own or bound).strictest(running) if running else own or bound
 
@@ -240,7 +240,7 @@ def _is_removed(view: known.View, names: Sequence[_Name], option: str, enqueued_
     if all(known.is_removed(*name, enqueued_at, lambda terms: option in terms) for name in names):
         return True
     in_force = [found.declaration for name in names for found in view.in_force(*name)]
-    if not known.is_worker() or any(option in one.terms for one in in_force):
+    if not known.has_own_release() or any(option in one.terms for one in in_force):
         return False
     # The job is too new to tell. But if the release that has just been replaced had the rule, that release enqueued it.
     replaced = [release.declarations for release in view.releases if release.state is known.State.RECENT]

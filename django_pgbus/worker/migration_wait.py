@@ -19,7 +19,7 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.own_connection import close, own_connection
-from django_pgbus.postgres.retrying import is_refusal
+from django_pgbus.postgres.retrying import is_login_failure
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 
 MAX_WAIT_SECONDS: Final = 60.0
@@ -132,7 +132,7 @@ def wait_for_migrations(shutdown: ShutdownRequests, *, seconds: float = MAX_WAIT
                 signals.database_lost.send_robust(wait_for_migrations, part="supervisor", exception=outage)
             else:
                 signals.migrations_awaited.send_robust(wait_for_migrations, missing=ours, database=database())
-        refusals = refusals + 1 if outage and is_refusal(outage) else 0
+        refusals = refusals + 1 if outage and is_login_failure(outage) else 0
         if time.monotonic() >= deadline or refusals >= MAX_REJECTED_LOGINS:
             if outage:
                 raise outage

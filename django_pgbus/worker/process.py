@@ -29,7 +29,7 @@ from django_pgbus.joblogs import capturing
 from django_pgbus.jobs.outcomes import Rescheduled
 from django_pgbus.plugins.loops import Loop, Outage
 from django_pgbus.postgres.listen import Calm
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.releases import own
 from django_pgbus.schedules import registry as schedules
@@ -50,9 +50,9 @@ from django_pgbus.worker import inventory, sql, stages
 from django_pgbus.worker.config import ProcessPlan, QueueGroupSpec
 from django_pgbus.worker.console import FLUSH_SECONDS, exit_now
 from django_pgbus.worker.loops.completer import Completer
+from django_pgbus.worker.loops.consumer import Consumer
 from django_pgbus.worker.loops.deadlines import DeadlineLoop
 from django_pgbus.worker.loops.dispatcher import Dispatcher
-from django_pgbus.worker.loops.fetch import FetchLoop
 from django_pgbus.worker.loops.handover import Handover
 from django_pgbus.worker.loops.heartbeat import HeartbeatLoop
 from django_pgbus.worker.loops.listener import ListenLoop
@@ -164,7 +164,7 @@ class WorkerProcess:
             assert starter is not None
             child_group.attach(sibling, starter)
         scoreboard.open()
-        self._fetch_loop = FetchLoop(
+        self._fetch_loop = Consumer(
             plan=plan,
             worker=worker,
             held=self._held,

@@ -37,9 +37,9 @@ from django_pgbus.worker import console
 from django_pgbus.worker.config import WorkerPlan
 from django_pgbus.worker.migration_wait import wait_for_migrations
 from django_pgbus.worker.shutdown import STOP_SIGNALS, ShutdownRequests, ShutdownStage, shutdown_requests
-from django_pgbus.worker.supervisor.child import MAIN
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair
+from django_pgbus.worker.supervisor.worker_process import MAIN
 
 WORKER_VARIABLE: Final = "PGBUS_RELOADED_WORKER"  # the child's worker id
 RELOAD_CODE: Final = 3  # the exit code with which Django's autoreloader asks for a restart

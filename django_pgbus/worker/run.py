@@ -13,7 +13,7 @@ from django.db import DatabaseError, OperationalError
 
 from django_pgbus.conf import database
 from django_pgbus.log.core import migrate_command
-from django_pgbus.postgres.retrying import is_refusal
+from django_pgbus.postgres.retrying import is_login_failure
 from django_pgbus.worker import console, django_setup, reloading, stages, under_test
 from django_pgbus.worker.config import WorkerPlan
 from django_pgbus.worker.migration_wait import missing_privileges, wait_for_migrations
@@ -119,7 +119,7 @@ def _await_database(shutdown: ShutdownRequests) -> None:
         if shutdown.level == ShutdownStage.RUN:
             _check_privileges()
     except OperationalError as error:
-        what = "refuses the connection" if is_refusal(error) else "cannot be reached"
+        what = "refuses the connection" if is_login_failure(error) else "cannot be reached"
         raise CannotStart(f"The database {what}: {str(error).strip()}") from error
     except DatabaseError as error:
         raise CannotStart(f"The database cannot be used: {str(error).strip()}") from error

@@ -18,7 +18,7 @@ from django_pgbus.tasks.payload import Payload, prepare
 CallLike: TypeAlias = AnyTask | tuple[AnyTask, Sequence[Any]] | tuple[AnyTask, Sequence[Any], Mapping[str, Any]]
 
 
-class Call(NamedTuple):
+class CheckedCall(NamedTuple):
     """A validated call. `path` is the task's import path, and `payload` has the encoded arguments."""
 
     task: AnyTask
@@ -27,7 +27,7 @@ class Call(NamedTuple):
     payload: Payload
 
 
-def checked_call(given: Any, where: str, *, leading: int | None = 0) -> Call:
+def checked_call(given: Any, where: str, *, leading: int | None = 0) -> CheckedCall:
     """
     Validate one call without any SQL. Raises TypeError, InvalidTask or InvalidPayload.
 
@@ -50,7 +50,7 @@ def checked_call(given: Any, where: str, *, leading: int | None = 0) -> Call:
         raise type(error)(f"{where}: {error}", path=f"{where}.{error.path}") from None
     except InvalidTask as error:
         raise InvalidTask(f"{where}: {error}") from None
-    return Call(task, path, backend, payload)
+    return CheckedCall(task, path, backend, payload)
 
 
 def _parts(given: Any, where: str) -> tuple[AnyTask, Sequence[Any], Mapping[str, Any]]:

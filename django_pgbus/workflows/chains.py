@@ -18,7 +18,7 @@ from django_pgbus.jobs.sql import ALLOCATE_IDS
 from django_pgbus.tasks import default_keys, middleware, rules, tracing
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, InvalidTask
 from django_pgbus.workflows import links
-from django_pgbus.workflows.calls import Call, CallLike, checked_call, count_for_schedule
+from django_pgbus.workflows.calls import CallLike, CheckedCall, checked_call, count_for_schedule
 from django_pgbus.workflows.chain_results import ChainResult, result_of_enqueue
 
 MAX_LINKS: Final = 1000
@@ -32,7 +32,7 @@ class IgnorePrevious:
 
 
 class _CheckedLink(NamedTuple):
-    call: Call
+    call: CheckedCall
     takes_result: bool
 
 

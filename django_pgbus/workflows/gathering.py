@@ -49,7 +49,7 @@ from django_pgbus.tasks.execution.timeouts import INTERRUPTS
 from django_pgbus.tasks.masking import receiving_secrets
 from django_pgbus.tasks.payload import decode_result
 from django_pgbus.workflows import children, hooks, mailbox
-from django_pgbus.workflows.calls import Call, CallLike, checked_call, count_for_schedule
+from django_pgbus.workflows.calls import CallLike, CheckedCall, checked_call, count_for_schedule
 from django_pgbus.workflows.chains import Chain
 from django_pgbus.workflows.children import DEAD, LATE, PENDING, SUCCEEDED, ChildState
 from django_pgbus.workflows.errors import error_from_value, error_to_value
@@ -180,7 +180,7 @@ def _seconds_left(step: Checkpoint) -> float:
     return math.inf if (remaining := step.remaining) is None or "failures" in decode(step) else remaining
 
 
-def _checked_calls(name: str, calls: Any) -> list[Call]:
+def _checked_calls(name: str, calls: Any) -> list[CheckedCall]:
     if not isinstance(calls, Iterable) or isinstance(calls, (str, bytes, Mapping, set, frozenset)):
         raise TypeError(
             f"gather({name!r}) expects a list of calls, as in [(resize, [url]) for url in urls], got "
@@ -201,7 +201,11 @@ def _checked_calls(name: str, calls: Any) -> list[Call]:
 
 
 def _enqueue(
-    run: WorkflowRun, name: str, calls: Sequence[Call], bound: Sequence[Constraints], due: float | datetime | None
+    run: WorkflowRun,
+    name: str,
+    calls: Sequence[CheckedCall],
+    bound: Sequence[Constraints],
+    due: float | datetime | None,
 ) -> Checkpoint:
     """Store the children, their batch and the step in one transaction, and return the step."""
     by_task: dict[tuple[Any, ...], list[int]] = {}  # Jobs with the same task and options share their statements.

@@ -29,7 +29,7 @@ from django_pgbus.tasks.execution import scope, shortages, stop_signal
 from django_pgbus.tasks.execution.awaiting import main_task
 from django_pgbus.tasks.execution.backoff import try_later_in
 from django_pgbus.tasks.execution.executor import MAX_CONFLICT_TRIES
-from django_pgbus.tasks.execution.outcomes import is_refusal
+from django_pgbus.tasks.execution.outcomes import is_rejected_data
 from django_pgbus.tasks.execution.reporting import masked, report_error
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS
 from django_pgbus.workflows import retries, store
@@ -272,7 +272,7 @@ def _write(run: WorkflowRun, name: str, text: str, *, atomic: bool, state: str =
     try:
         return run.write(name, state=state, value=text, atomic=atomic)
     except DatabaseError as error:
-        if not is_refusal(error):
+        if not is_rejected_data(error):
             raise
         # Omit the database's message, which can quote the value.
         _refuse(run, name, f"The database refused it with SQLSTATE {sqlstate(error)}.", None)

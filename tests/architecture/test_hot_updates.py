@@ -6,7 +6,7 @@ import pytest
 from django.db import connection
 
 from django_pgbus.models import Message
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from django_pgbus.queues.claimer import Claimer
 from tests.queueing import COMMITTED, LEASE, claim, holding, long_server_uptime, put  # noqa: F401
 from tests.sessions import execute, sessions
@@ -34,7 +34,7 @@ def test_claims_and_heartbeats_are_hot_updates():
         held = holding(*(delivery for _ in range(10) for delivery in worker.do(claim, line)))
         claims, hot_claims = updates(worker)
         for _ in range(2):
-            worker.do(heartbeat.renew, held, LEASE)
+            worker.do(leases.renew, held, LEASE)
         total, hot = updates(worker)
     assert claims == hot_claims == 1000
     assert hot / total > 0.9

@@ -19,7 +19,7 @@ from django_pgbus.limits.sweeps import BatchKeyReaper
 from django_pgbus.limits.uniqueness.keys import reap_keys
 from django_pgbus.models import Archived, BatchCount, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.models import Batch as Row
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from tests.batches.tasks import CALLBACKS, called
@@ -149,7 +149,7 @@ def _lapse() -> Member:
 
 def _renew() -> Member:
     member = Member().claimed()
-    heartbeat.renew(holding(member.delivery), LEASE)
+    leases.renew(holding(member.delivery), LEASE)
     return member
 
 

@@ -31,7 +31,7 @@ from django_pgbus.events.handlers import handlers
 from django_pgbus.jobs import claim as job_claim
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage, PickedUp
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
 from tests.events.sample_handlers import claim_events
@@ -159,7 +159,7 @@ class Machine(RuleBasedStateMachine):
     @rule(data=st.data())
     def beat(self, data):
         chosen = self.chosen(data, [*self.runs, *self.claimed])
-        heartbeat.renew(holding(*chosen), LEASE)
+        leases.renew(holding(*chosen), LEASE)
 
     @rule(event=ANY, which=st.sampled_from(["messages", "claims", "both", "both"]))
     def time_passes(self, event, which):

@@ -30,8 +30,8 @@ from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.sweeps import KeyReaper, PromotionSweep, SlotReaper
 from django_pgbus.limits.uniqueness.keys import discard_lock
 from django_pgbus.limits.uniqueness.policy import while_executing
-from django_pgbus.queues import heartbeat
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues import leases
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import (
@@ -166,7 +166,7 @@ class Machine(RuleBasedStateMachine):
         run.superseded = False
         held = HeldDeliveries()
         held.add([run])
-        heartbeat.renew(held, LEASE)
+        leases.renew(held, LEASE)
 
     @precondition(lambda self: self.runs)
     @rule(data=st.data(), slot_too=st.booleans(), then=st.sampled_from(["nothing", "look", "sweep", "claim"]))

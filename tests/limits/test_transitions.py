@@ -21,7 +21,7 @@ from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits import promoting
 from django_pgbus.limits.uniqueness import keys as unique_keys
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from django_pgbus.tasks import lifecycle
 from tests.factories import UniquenessKeyFactory
 from tests.limits.constrained import (
@@ -143,7 +143,7 @@ class Job:
     def started(self) -> None:
         self.running()
         self.delivery.started = True
-        heartbeat.renew(holding(self.delivery), LEASE)
+        leases.renew(holding(self.delivery), LEASE)
 
     def delayed(self) -> None:
         self.running()
@@ -192,7 +192,7 @@ class Job:
         expire_slot_leases(self.id)
         before = Slot.objects.get(message_id=self.id).leased_until
         message = Message.objects.get(id=self.id).leased_until
-        assert heartbeat.renew(holding(self.delivery), LEASE).superseded == []
+        assert leases.renew(holding(self.delivery), LEASE).superseded == []
         assert Slot.objects.get(message_id=self.id).leased_until > before
         assert Message.objects.get(id=self.id).leased_until > message
 

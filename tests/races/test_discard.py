@@ -8,7 +8,7 @@ from django.db import connection
 from django_pgbus.jobs import end, recover
 from django_pgbus.jobs.outcomes import Cancelled, HeldMessage
 from django_pgbus.models import Archived, Message
-from django_pgbus.queues import heartbeat, sql
+from django_pgbus.queues import leases, sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.executor import Executor
@@ -187,8 +187,8 @@ def test_the_heartbeat_reports_a_discard_to_the_worker_once():
     delivery = claim_one()
     lifecycle.discard([id])
     held = holding(delivery)
-    assert heartbeat.renew(held, LEASE).discarded == [delivery]
-    assert heartbeat.renew(held, LEASE).discarded == []
+    assert leases.renew(held, LEASE).discarded == [delivery]
+    assert leases.renew(held, LEASE).discarded == []
     assert delivery.discard
     assert not delivery.superseded
 
@@ -218,7 +218,7 @@ def test_a_discarded_job_that_had_not_started_does_not_start():
     result = jobs.note.enqueue("never")
     delivery = claim_one()
     lifecycle.discard([delivery.id])
-    heartbeat.renew(holding(delivery), LEASE)
+    leases.renew(holding(delivery), LEASE)
     outcome = Executor(worker="w", watch=TimeoutWatch()).prepare(delivery).sync()
     assert type(outcome) is Cancelled
     requeue(outcome.delivery)

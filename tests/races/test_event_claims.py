@@ -21,7 +21,7 @@ from django_pgbus.jobs import operations, recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits import promoting
 from django_pgbus.models import Archived, DeadLetter, Delayed, EventCount, Message, ProcessedEvent
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from django_pgbus.tasks import lifecycle
 from tests.events import sample_handlers
 from tests.events.sample_handlers import (
@@ -123,7 +123,7 @@ def copies(event):
 
 
 def beat(delivery):
-    return heartbeat.renew(holding(delivery), LEASE)
+    return leases.renew(holding(delivery), LEASE)
 
 
 def age(seconds, event):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.models import Message
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from django_pgbus.queues.claimer import Claimer
 from tests.mutations import fails_if, without
 from tests.queueing import (
@@ -142,7 +142,7 @@ def test_an_expired_lease_is_never_renewed():
     put()
     delivery = claim_one()
     expire_leases(delivery.id)
-    beat = heartbeat.renew(holding(delivery), LEASE)
+    beat = leases.renew(holding(delivery), LEASE)
     assert leased_for(delivery.id) < 0
     assert not beat.superseded, "nobody has taken over yet: its process gives up when its own clock says so"
 
@@ -168,7 +168,7 @@ def test_after_a_restart_live_workers_renew_leases_that_expired_meanwhile(just_s
     put()
     delivery = claim_one()
     expire_leases(delivery.id)
-    heartbeat.renew(holding(delivery), LEASE)
+    leases.renew(holding(delivery), LEASE)
     assert leased_for(delivery.id) > LEASE - 5
 
 
@@ -177,7 +177,7 @@ def test_after_a_restart_a_released_message_is_not_renewed(just_started):
     put()
     delivery = claim_one()
     execute("UPDATE pgbus_messages SET leased_until = NULL")
-    assert heartbeat.renew(holding(delivery), LEASE).superseded == [delivery]
+    assert leases.renew(holding(delivery), LEASE).superseded == [delivery]
 
 
 def test_the_grace_after_a_restart_ends_with_one_lease(monkeypatch):
@@ -186,7 +186,7 @@ def test_the_grace_after_a_restart_ends_with_one_lease(monkeypatch):
     put()
     delivery = claim_one()
     expire_leases(delivery.id)
-    heartbeat.renew(holding(delivery), LEASE)
+    leases.renew(holding(delivery), LEASE)
     assert leased_for(delivery.id) < 0
     assert release(delivery.id) == [delivery.id]
 

@@ -19,7 +19,7 @@ from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits.concurrency import slots as slot_verbs
 from django_pgbus.models import Archived, Message, ProcessedEvent, Slot, Subscription
-from django_pgbus.queues import heartbeat, queue, sql
+from django_pgbus.queues import leases, queue, sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
 from tests.events import sample_handlers
@@ -141,9 +141,9 @@ def test_a_lost_delivery_renews_nothing_and_is_superseded(start):
     before = everything()
     slot_verbs.renew_leases([old])
     claims.renew_leases([old])
-    assert heartbeat.renew(holding(old), LEASE).superseded == [old]
+    assert leases.renew(holding(old), LEASE).superseded == [old]
     assert everything() == before
-    assert heartbeat.renew(holding(new), LEASE).superseded == []
+    assert leases.renew(holding(new), LEASE).superseded == []
     assert everything() != before
 
 

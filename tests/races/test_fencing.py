@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from django_pgbus.models import Message
-from django_pgbus.queues import heartbeat, sql
+from django_pgbus.queues import leases, sql
 from django_pgbus.tasks.execution.executor import Executor, Superseded
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests import jobs
@@ -36,7 +36,7 @@ pytestmark = [COMMITTED, pytest.mark.races]
 
 
 def renew(delivery):
-    return [delivery.id] if not heartbeat.renew(holding(delivery), LEASE).superseded else []
+    return [delivery.id] if not leases.renew(holding(delivery), LEASE).superseded else []
 
 
 OLDER = SAME_OUTCOME, "true"
@@ -137,7 +137,7 @@ def test_an_older_renewal_cannot_shorten_its_successors_lease():
     old = claim_one()
     taken_over(old)
     before = Message.objects.get(id=id).leased_until
-    beat = heartbeat.renew(holding(old), 1.0)
+    beat = leases.renew(holding(old), 1.0)
     assert [d.id for d in beat.superseded] == [id]
     assert old.superseded
     assert Message.objects.get(id=id).leased_until == before

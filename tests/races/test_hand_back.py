@@ -8,7 +8,7 @@ from django.db import transaction
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.models import Message, Slot
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from django_pgbus.tasks import lifecycle
 from tests import jobs
 from tests.limits.constrained import enqueue, one
@@ -47,7 +47,7 @@ def test_a_handed_back_job_is_ready_and_its_worker_learns_at_the_next_heartbeat(
     assert lifecycle.hand_back_running([id]) == [id]
     message = Message.objects.get(id=id)
     assert (message.leased_until, message.delivery, message.attempts, message.suspect) == (None, 2, 0, False)
-    assert heartbeat.renew(holding(delivery), LEASE).superseded == [delivery]
+    assert leases.renew(holding(delivery), LEASE).superseded == [delivery]
     assert complete(delivery) == set()
     assert [(d.id, d.delivery) for d in claim()] == [(id, 3)]
 

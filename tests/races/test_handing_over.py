@@ -14,7 +14,7 @@ from django_pgbus.jobs import operations
 from django_pgbus.jobs.outcomes import Success
 from django_pgbus.limits import handing_over, promoting
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
-from django_pgbus.queues import heartbeat, queue
+from django_pgbus.queues import leases, queue
 from django_pgbus.queues.message import Level
 from tests.limits.constrained import (
     as_first_worker_without,
@@ -62,7 +62,7 @@ def test_the_next_job_is_leased_with_the_slot_and_can_end():
     assert (row.worker, row.delivery, row.attempts, row.enqueued_at) == (WORKER, 1, 1, run.enqueued_at)
     assert Slot.objects.get().leased_until > row.leased_until
     assert json.loads(run.payload) == json.loads(operations.find(second).payload)
-    assert heartbeat.renew(holding(run), LEASE).superseded == []
+    assert leases.renew(holding(run), LEASE).superseded == []
     assert handing_over.leased_to(WORKER, ["a"]) == [run.token]
     assert hand_over(*hand_over(run)) == []
     assert (state(third), slots(), parked()) == ("succeeded", {}, [])

@@ -8,7 +8,7 @@ import pytest
 from django.db import connection, transaction
 
 from django_pgbus.models import Message
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED, LEASE, claim, claim_one, complete, holding, leased_for, put
 from tests.sessions import execute, sessions
@@ -34,13 +34,13 @@ def test_a_heartbeat_skips_locked_jobs_without_calling_them_superseded():
         person.sql("SELECT 1 FROM pgbus_messages WHERE id = %s FOR UPDATE", first)
         with transaction.atomic():
             execute("SET LOCAL lock_timeout = '1s'")
-            beat = heartbeat.renew(held, LEASE)
+            beat = leases.renew(held, LEASE)
         assert leased_for(first) < 6
         assert leased_for(second) > LEASE - 5
         assert (beat.superseded, locked.superseded) == ([], False)
         assert (locked.confirmed_at, free.confirmed_at > 0) == (0.0, True)
         person.commit()
-    heartbeat.renew(held, LEASE)
+    leases.renew(held, LEASE)
     assert leased_for(first) > LEASE - 5
     assert locked.confirmed_at > 0
 
@@ -53,7 +53,7 @@ def test_a_heartbeat_does_not_block_key_share_locks():
     with sessions() as person:
         person.open()
         person.sql("SELECT 1 FROM pgbus_messages FOR KEY SHARE")
-        heartbeat.renew(holding(delivery), LEASE)
+        leases.renew(holding(delivery), LEASE)
         assert leased_for(delivery.id) > LEASE - 5
         person.commit()
 
@@ -63,7 +63,7 @@ def test_a_heartbeat_takes_one_statement_for_any_number_of_jobs():
     held = holding(*claim())
     seen = []
     with connection.execute_wrapper(lambda run, *args: seen.append(args[0]) or run(*args)):
-        heartbeat.renew(held, LEASE)
+        leases.renew(held, LEASE)
     assert len(seen) == 1
 
 
@@ -73,7 +73,7 @@ def test_a_job_that_this_process_just_settled_is_not_called_superseded():
     held = holding(delivery)
     deliveries = held.all
     held.all = lambda: (deliveries(), complete(delivery), held.drop([delivery]))[0]
-    assert heartbeat.renew(held, LEASE).superseded == []
+    assert leases.renew(held, LEASE).superseded == []
     assert not delivery.superseded
 
 
@@ -81,7 +81,7 @@ def test_a_heartbeat_records_which_runs_have_started():
     put(2)
     started, buffered = claim()
     started.started = True
-    heartbeat.renew(holding(started, buffered), LEASE)
+    leases.renew(holding(started, buffered), LEASE)
     assert dict(Message.objects.values_list("id", "started")) == {started.id: True, buffered.id: False}
 
 
@@ -91,7 +91,7 @@ def test_a_recorded_start_is_never_cleared():
     put()
     delivery = claim_one()
     execute("UPDATE pgbus_messages SET started = true")
-    heartbeat.renew(holding(delivery), LEASE)
+    leases.renew(holding(delivery), LEASE)
     assert Message.objects.get().started
 
 
@@ -99,14 +99,14 @@ def test_a_lease_is_confirmed_as_of_before_the_statement_was_sent():
     put()
     delivery = claim_one()
     before = time.monotonic()
-    heartbeat.renew(holding(delivery), LEASE)
+    leases.renew(holding(delivery), LEASE)
     assert before <= delivery.confirmed_at <= time.monotonic()
 
 
 def test_a_heartbeat_without_jobs_runs_no_statement():
     seen = []
     with connection.execute_wrapper(lambda run, *args: seen.append(args[0]) or run(*args)):
-        heartbeat.renew(holding(), LEASE)
+        leases.renew(holding(), LEASE)
     assert seen == []
 
 
@@ -121,4 +121,4 @@ def test_a_newer_delivery_of_the_same_message_takes_the_place_of_the_older():
     assert held.all() == [new]
     assert held.drop([old]) == [], "the supervisor is not told that this message is held no more"
     assert held.has(new)
-    assert heartbeat.renew(held, LEASE).superseded == []
+    assert leases.renew(held, LEASE).superseded == []

@@ -12,7 +12,7 @@ from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.events.sweeps import purge_orphaned
 from django_pgbus.models import Message, ProcessedEvent
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from django_pgbus.tasks import lifecycle
 from tests.events.sample_handlers import ONCE, claim_events, pick_up, picked_up, publish_once
 from tests.jobs import noop
@@ -178,7 +178,7 @@ def test_a_renewed_job_is_confirmed_even_if_its_claim_could_not_be_renewed(monke
 
     monkeypatch.setattr("django_pgbus.events.hooks.on_renewed", fails)
     with pytest.raises(RuntimeError):
-        heartbeat.renew(holding(delivery), LEASE)
+        leases.renew(holding(delivery), LEASE)
     assert delivery.confirmed_at > before
 
 

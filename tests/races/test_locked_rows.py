@@ -10,8 +10,8 @@ from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import promoting
 from django_pgbus.models import Archived
-from django_pgbus.queues import heartbeat
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues import leases
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from tests.jobs import noop
@@ -116,7 +116,7 @@ def test_a_heartbeat_between_commit_and_promotion_check_supersedes_no_run(end, m
     held = HeldDeliveries()
     held.add([delivery])
     found = []
-    patch_lifecycle(monkeypatch, "promote_parked", lambda *args: found.append(heartbeat.renew(held, LEASE)))
+    patch_lifecycle(monkeypatch, "promote_parked", lambda *args: found.append(leases.renew(held, LEASE)))
     if end == "settled":
         delivery.ended = True  # as the capsule says before the outcome is written
         complete(delivery)

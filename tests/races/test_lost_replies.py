@@ -18,7 +18,7 @@ from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues import sql
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.executor import Requeued, Superseded
 from django_pgbus.worker.loops.completer import Completer

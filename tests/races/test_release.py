@@ -14,7 +14,7 @@ from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.models import Delayed, Slot
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from tests.limits.constrained import claim_and_pick_up, enqueue, one, parked, slots
 from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED, LEASE, SAME_HELD, claim, claim_one, complete, fail, holding, make_due, state
@@ -157,7 +157,7 @@ def test_release_of_all_never_goes_past_the_limit(comes_back_by):
     picked = claim_and_pick_up()
     assert [d.id for d in picked.taken] == [second]
     if comes_back_by == "beat":
-        assert heartbeat.renew(holding(old), LEASE).superseded == [old]
+        assert leases.renew(holding(old), LEASE).superseded == [old]
     else:
         assert complete(old) == set()
     assert (slots("a"), parked()) == ({second: 1}, [old.id])

@@ -14,7 +14,7 @@ from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.limits.concurrency import slots as sweeps
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from tests.limits.constrained import (
     alone_and_one,
     claim_and_pick_up,
@@ -72,7 +72,7 @@ def slot_lease(id):
 
 
 def renew(*deliveries):
-    return heartbeat.renew(holding(*deliveries), LEASE)
+    return leases.renew(holding(*deliveries), LEASE)
 
 
 def everything():

@@ -14,7 +14,7 @@ from django_pgbus.jobs import end as job_end
 from django_pgbus.jobs import operations, recover
 from django_pgbus.jobs.outcomes import DeadLettered, HeldMessage
 from django_pgbus.models import Message
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from django_pgbus.queues.claimer import Claimer
 from tests.mutations import fails_if, without
 from tests.queueing import (
@@ -115,7 +115,7 @@ def test_without_a_supervisor_the_rescan_counts_attempts_in_the_same_way():
     put(3)
     first, *rest = claim()
     expire_leases(first.id)
-    heartbeat.renew(holding(*rest), LEASE)
+    leases.renew(holding(*rest), LEASE)
     release(first.id)
     requeue(*rest)
     worker = uuid.uuid4()
@@ -123,7 +123,7 @@ def test_without_a_supervisor_the_rescan_counts_attempts_in_the_same_way():
     neighbours = claim(levels=[DEFAULT], worker=worker)
     for neighbour in neighbours:
         neighbour.started = True
-    heartbeat.renew(holding(suspect, *neighbours), LEASE)
+    leases.renew(holding(suspect, *neighbours), LEASE)
     expire_leases(suspect.id, *(d.id for d in neighbours))
     assert len(release(suspect.id, *(d.id for d in neighbours))) == 3
     assert attempts() == {first.id: 1, **{d.id: 0 for d in neighbours}}
@@ -135,7 +135,7 @@ def test_a_suspect_of_another_process_excuses_no_job():
     recover.reap(held([first], {first.id}))
     (suspect,) = claim(levels=[SUSPECTS], worker=uuid.uuid4())
     second.started = True
-    heartbeat.renew(holding(second), LEASE)
+    leases.renew(holding(second), LEASE)
     expire_leases(suspect.id, second.id)
     release(suspect.id, second.id)
     assert attempts() == {first.id: 2, second.id: 1}
@@ -145,7 +145,7 @@ def test_an_expired_run_counts_if_a_heartbeat_recorded_its_start():
     put(2)
     started, buffered = claim()
     started.started = True
-    heartbeat.renew(holding(started, buffered), LEASE)
+    leases.renew(holding(started, buffered), LEASE)
     expire_leases(started.id, buffered.id)
     release(started.id, buffered.id)
     assert attempts() == {started.id: 1, buffered.id: 0}

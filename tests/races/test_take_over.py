@@ -18,7 +18,7 @@ from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from tests.limits.constrained import (
     alone,
     alone_and_one,
@@ -75,7 +75,7 @@ ENDINGS = {
 
 
 def renew(delivery):
-    return heartbeat.renew(holding(delivery), LEASE)
+    return leases.renew(holding(delivery), LEASE)
 
 
 def fenced_in():
@@ -175,7 +175,7 @@ def test_a_heartbeat_waits_for_no_takeover():
         )
         taker.sql("SELECT 1 FROM pgbus_messages WHERE id = %s FOR UPDATE", old.id)
         before = Message.objects.get(id=other.id).leased_until
-        assert run_without_blocking(heart, heartbeat.renew, old_and_other, LEASE).superseded == []
+        assert run_without_blocking(heart, leases.renew, old_and_other, LEASE).superseded == []
         assert Message.objects.get(id=other.id).leased_until > before
         taker.roll_back()
     assert new

@@ -12,7 +12,7 @@ from django_pgbus.jobs import end
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
 from django_pgbus.models import Archived
 from django_pgbus.postgres import Statement
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from django_pgbus.tasks.execution.executor import Committed, Executor, Superseded
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests.events.test_publishing import heard
@@ -317,7 +317,7 @@ def test_the_lease_is_renewed_during_the_transaction(job):
     with sessions() as heart:
 
         def beat(call):
-            heart.do(heartbeat.renew, holding(delivery), LEASE)
+            heart.do(leases.renew, holding(delivery), LEASE)
             assert heart.do(leased_for, id) > LEASE - 5
 
         effects.on_call.append(beat)
@@ -333,7 +333,7 @@ def test_under_a_stricter_isolation_level_a_heartbeat_causes_a_conflict(job):
         def beat(call):
             levels.append(execute("SHOW transaction_isolation")[0][0])
             if call == 1:
-                heart.do(heartbeat.renew, holding(delivery), LEASE)
+                heart.do(leases.renew, holding(delivery), LEASE)
 
         effects.on_call.append(beat)
         assert type(worker.do(run, delivery)) is Committed

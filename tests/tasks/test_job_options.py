@@ -34,7 +34,7 @@ from django_pgbus.events.handlers import handlers
 from django_pgbus.jobs import document as job_options
 from django_pgbus.jobs import end
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from django_pgbus.queues.message import current_job
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import InvalidTask
@@ -184,7 +184,7 @@ def test_a_lease_renewal_does_not_hide_the_time_that_a_claimed_job_waited_for_a_
     (delivery,) = claim()
     delivery.confirmed_at -= 61  # as if the claim had been sent 61 seconds ago
     for _ in range(2):
-        heartbeat.renew(holding(delivery), LEASE)
+        leases.renew(holding(delivery), LEASE)
     assert outcomes.expires_within(Call(delivery, None, time.monotonic()), 0.0)
 
 

@@ -9,14 +9,14 @@ from unittest import mock
 import pytest
 
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks.execution.executor import Committed, Requeued
 from django_pgbus.worker.loops import completer as module
 from django_pgbus.worker.reports import Reporter, ReportReader, Reports
-from django_pgbus.worker.supervisor import child as read_pacing
-from django_pgbus.worker.supervisor.child import Child, ReadPacing
+from django_pgbus.worker.supervisor import worker_process as read_pacing
 from django_pgbus.worker.supervisor.child_state import ChildState
+from django_pgbus.worker.supervisor.worker_process import Child, ReadPacing
 from tests.factories import TimedDeliveryFactory
 
 

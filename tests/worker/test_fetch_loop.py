@@ -17,17 +17,17 @@ from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.models import Message
 from django_pgbus.queues import queue, wake
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
+from django_pgbus.worker.loops import consumer as fetch_module
 from django_pgbus.worker.loops import fast_poll, fetch_state
-from django_pgbus.worker.loops import fetch as fetch_module
+from django_pgbus.worker.loops.consumer import Consumer
 from django_pgbus.worker.loops.fast_poll import (
     FAST_POLL_PAUSE_SECONDS,
     PAUSE_AFTER_CLAIM_SECONDS,
     PAUSE_WHILE_BUSY_SECONDS,
 )
-from django_pgbus.worker.loops.fetch import FetchLoop
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.reports import Reporter
 from tests.queueing import (  # noqa: F401
@@ -97,7 +97,7 @@ def worker():
             plan = a_plan(queues, **{"poll": 0.05, **options})
             shelves = [Shelf(spec, size) for spec in plan.queue_groups]
             held, stopped = HeldDeliveries(), []
-            loop = FetchLoop(
+            loop = Consumer(
                 plan=plan,
                 worker=uuid.uuid4(),
                 held=held,

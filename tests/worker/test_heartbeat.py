@@ -10,8 +10,8 @@ import pytest
 from django.db import OperationalError, connections
 
 from django_pgbus.models import Worker
-from django_pgbus.queues import heartbeat
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues import leases
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import sql
 from django_pgbus.worker.loops.heartbeat import HeartbeatLoop
@@ -139,13 +139,13 @@ def test_no_heartbeat_statement_takes_longer_than_half_the_interval(hearts):
 
     def look(held, lease):
         limits.extend(execute("SELECT current_setting('statement_timeout')")[0])
-        return heartbeat.RenewalResult()
+        return leases.RenewalResult()
 
-    real, heartbeat.renew = heartbeat.renew, look
+    real, leases.renew = leases.renew, look
     try:
         one.beat()
     finally:
-        heartbeat.renew = real
+        leases.renew = real
     assert limits == ["4s"]
 
 

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from django_pgbus.tasks.execution.timeouts import HARD_MARGIN_SECONDS, TimeoutWatch
 from django_pgbus.worker.reports import Reporter
 from django_pgbus.worker.shared_memory import Vitals
@@ -59,10 +59,10 @@ def test_only_a_busy_process_gets_renewals(beaten, echoes, answers, is_renewed):
     ids=["never", "before the claim", "unbroken", "began too late", "interrupted"],
 )
 def test_renewals_count_only_without_a_gap(vitals, monkeypatch, renewed_at, expected):
-    monkeypatch.setattr(heartbeat, "series", vitals.renewals)
+    monkeypatch.setattr(leases, "series", vitals.renewals)
     for moment in renewed_at:
         vitals.renewed(moment, moment + 0.1, LEASE)
-    assert heartbeat.last_confirmed(100, LEASE) == expected
+    assert leases.last_confirmed(100, LEASE) == expected
 
 
 def test_a_hard_limit_is_published_while_its_run_lasts(vitals):

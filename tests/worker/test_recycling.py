@@ -6,7 +6,7 @@ import mmap
 
 import pytest
 
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.worker.recycling import JobBudget, reason_to_recycle, resident_memory
 
 from .test_config import process_plan

@@ -76,7 +76,7 @@ def test_a_refused_login_is_not_waited_for(monkeypatch, wishes, key):
 
 
 @pytest.mark.parametrize(
-    ("message", "is_refusal"),
+    ("message", "is_login_failure"),
     [
         ('FATAL:  password authentication failed for user "shop"', True),
         ("fe_sendauth: no password supplied", True),
@@ -87,8 +87,8 @@ def test_a_refused_login_is_not_waited_for(monkeypatch, wishes, key):
         ("failed to resolve host 'db': Name or service not known", False),
     ],
 )
-def test_only_a_refusal_ends_the_wait(message, is_refusal):
-    assert migration_wait.is_refusal(OperationalError(message)) is is_refusal
+def test_only_a_refusal_ends_the_wait(message, is_login_failure):
+    assert migration_wait.is_login_failure(OperationalError(message)) is is_login_failure
 
 
 @COMMITTED

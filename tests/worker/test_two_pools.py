@@ -14,10 +14,10 @@ from django_pgbus.postgres import Statement
 from django_pgbus.postgres.listen import decode, encode
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.queues import claimer, sql, wake
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.worker.loops import fetch_state
-from django_pgbus.worker.loops.fetch import FetchLoop
+from django_pgbus.worker.loops.consumer import Consumer
 from django_pgbus.worker.reports import Reporter
 from tests.architecture.plans import explained
 from tests.queueing import COMMITTED, claim, expire_leases, insert, long_server_uptime, work  # noqa: F401
@@ -56,7 +56,7 @@ def pools(monkeypatch, clock):  # noqa: F811
         [spec], held = plan.queue_groups, HeldDeliveries()
         first, second = Shelf(spec, threads), ChildShelf(spec, children)
         first.sibling, second.sibling = second, first
-        loop = FetchLoop(
+        loop = Consumer(
             plan=plan,
             worker=UNREGISTERED_WORKER,
             held=held,

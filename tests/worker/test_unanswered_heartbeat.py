@@ -6,7 +6,7 @@ import threading
 
 from django_pgbus import task
 from django_pgbus.exceptions import TaskSuperseded
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from tests.queueing import COMMITTED
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, until
@@ -27,11 +27,11 @@ def goes_on():
 
 
 def test_runs_are_stopped_and_nothing_is_claimed_while_the_heartbeat_hangs(monkeypatch):
-    real = heartbeat.renew
+    real = leases.renew
     goes_on.enqueue()
     with a_worker(lease=1.0, beat=0.2) as worker:
         assert runs.wait(TIMEOUT_SECONDS)
-        monkeypatch.setattr(heartbeat, "renew", lambda *args: answered.wait() and real(*args))
+        monkeypatch.setattr(leases, "renew", lambda *args: answered.wait() and real(*args))
         monkeypatch.setattr("django_pgbus.jobs.recover.requeue_expired", lambda *args: [])  # A new claim tells too.
         try:
             assert told.wait(TIMEOUT_SECONDS)

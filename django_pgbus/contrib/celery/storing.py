@@ -20,7 +20,7 @@ from django_pgbus.contrib.celery import sending_sql as sql
 from django_pgbus.jobs import create
 from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, NewJob
 from django_pgbus.jobs.sql import FIND
-from django_pgbus.postgres.retrying import is_connection_loss, is_refusal
+from django_pgbus.postgres.retrying import is_connection_loss, is_login_failure
 from django_pgbus.postgres.timeouts import set_lock_timeout
 
 SENT: Final = create.ENQUEUE._replace(signal="never")  # Celery sends its own signals.
@@ -78,7 +78,7 @@ def commit(job: NewJob, task_id: str, pauses: Iterator[float], *, leaves_transac
         try:
             return connecting.call(attempt, apart=leaves_transaction or attempt is again)
         except Error as error:
-            if not is_connection_loss(error) or is_refusal(error) or (pause := next(pauses, None)) is None:
+            if not is_connection_loss(error) or is_login_failure(error) or (pause := next(pauses, None)) is None:
                 raise
         time.sleep(pause)
         attempt = again

@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Sequence
 
 from django_pgbus.jobs.document import with_delay
-from django_pgbus.jobs.outcomes import AdmissionResult, Call, Enqueued, NewJob
+from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, NewJob, TaskCall
 from django_pgbus.limits.debounce import sql
 from django_pgbus.limits.debounce.policy import Debounce, as_timedelta
 from django_pgbus.postgres.values import texts
@@ -55,7 +55,7 @@ def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
     return outcomes
 
 
-def _stored_key(rule: Debounce, call: Call, payload: str) -> str:
+def _stored_key(rule: Debounce, call: TaskCall, payload: str) -> str:
     """
     Return the hash of the task's first path and a call's key.
 

@@ -197,7 +197,7 @@ class JobRun:
             return end.complete_transactional(success, may_commit=True)
         except DatabaseError as error:
             # A deferred constraint fails at the commit, and is about the task's own writes.
-            if not outcomes.is_refusal(error) or has_reached_commit():
+            if not outcomes.is_rejected_data(error) or has_reached_commit():
                 raise
             self.returned = True
             raise outcomes.refused_result(error) from None

@@ -255,7 +255,7 @@ def is_temporary(error: BaseException) -> bool:
     return is_connection_loss(error) or is_conflict(error) or is_server_trouble(error)
 
 
-def is_refusal(error: BaseException) -> bool:
+def is_rejected_data(error: BaseException) -> bool:
     """Return whether the database rejected the values of a statement."""
     # SQLSTATE classes: 22 invalid data, 23 constraint violation, 54 size limit, P0 raised by a trigger.
     return (sqlstate(error) or "").startswith(("22", "23", "54", "P0"))

@@ -30,7 +30,7 @@ from django_pgbus.jobs import constraints
 from django_pgbus.jobs.document import PLAIN_PREFIX, JobOptions, options_in
 from django_pgbus.postgres.values import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery, current_job, handler_job
-from django_pgbus.releases.known import is_worker
+from django_pgbus.releases.known import has_own_release
 from django_pgbus.releases.needs import Need
 from django_pgbus.signals import asend_to_each, send_to_each
 from django_pgbus.tasks import payload, results, signatures
@@ -365,7 +365,7 @@ def _load_under_any_name(delivery: Delivery) -> Runnable:
         ):  # The group may have another function now, which may serve several groups.
             with contextlib.suppress(ImportError):
                 return load_path(delivery.topic, kind)
-        for name in need_of(delivery).other_names() if kind == "task" and is_worker() else ():
+        for name in need_of(delivery).other_names() if kind == "task" and has_own_release() else ():
             with contextlib.suppress(ImportError):
                 return _loaded[kind].setdefault(delivery.task, load_path(name, kind))
         raise

@@ -20,7 +20,7 @@ from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import DISK_FULL, sqlstate
 from django_pgbus.progress.reporting import ProgressWriter
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution import outcomes as unstorable
 from django_pgbus.tasks.execution import reporting

@@ -10,7 +10,7 @@ from django_pgbus.jobs import claim
 from django_pgbus.jobs.outcomes import PickedUp
 from django_pgbus.postgres.retrying import is_conflict
 from django_pgbus.queues import sql
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.sql import NEXT_DUE

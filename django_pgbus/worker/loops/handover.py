@@ -17,11 +17,11 @@ from uuid import UUID
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import Success
 from django_pgbus.limits import handing_over
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution.executor import Outcome, Requeued
 from django_pgbus.tasks.execution.reporting import call_safely
-from django_pgbus.worker.loops.fetch import FetchLoop
+from django_pgbus.worker.loops.consumer import Consumer
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.reports import Reporter
 
@@ -42,7 +42,7 @@ class Handover:
         lease: float,
         held: HeldDeliveries,
         groups: Sequence[QueueGroup],
-        fetch_loop: FetchLoop,
+        fetch_loop: Consumer,
         reporter: Reporter,
         stop_run: Callable[[Delivery], None],
         on_outcome: Callable[[Outcome], None],

@@ -16,8 +16,8 @@ from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.own_connection import PIN_PLANS, STATEMENT_TIMEOUT
 from django_pgbus.postgres.stall_detection import STALL_SECONDS
-from django_pgbus.queues import heartbeat, requirements
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues import leases, requirements
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.releases import own
 from django_pgbus.tasks.execution import shortages
@@ -100,7 +100,7 @@ class HeartbeatLoop(ConnectedLoop):
         unrepeatable = (one for one in self._held.all() if one.at_most_once and not one.ended)
         if doubtful := [one for one in unrepeatable if one.may_be_taken_over(began)]:
             hooks.take_back(doubtful, str(self._worker))
-        beat = heartbeat.renew(self._held, self._plan.lease)
+        beat = leases.renew(self._held, self._plan.lease)
         for delivery in beat.superseded:
             self._on_superseded(delivery)
         for delivery in beat.discarded:
@@ -219,7 +219,7 @@ class HeartbeatLoop(ConnectedLoop):
         for delivery in self._held.all():
             if delivery.at_most_once:
                 continue  # No other worker would run it, so it goes on, and the next heartbeat takes it back.
-            if heartbeat.last_confirmed(delivery.confirmed_at, lease) < cutoff and not delivery.superseded:
+            if leases.last_confirmed(delivery.confirmed_at, lease) < cutoff and not delivery.superseded:
                 delivery.superseded = True
                 self._on_superseded(delivery)
         self._expire_stream_leases()

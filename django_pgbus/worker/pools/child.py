@@ -195,7 +195,7 @@ class _Server:
         if job.start is not None:
             gate = SimpleNamespace(reserve=partial(self._ask_gate, "reserve"), spend=partial(self._ask_gate, "spend"))
             job.start = cast(StartGate, gate)
-        if not known.is_worker():
+        if not known.has_own_release():
             known.note_own(job.release_seen_at)
         self._job = scope.OnlyJob.task_or_handler = job
         prepared = self._executor.prepare(job)

@@ -16,7 +16,7 @@ from enum import StrEnum
 from typing import Any, Final, NamedTuple
 
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.retrying import is_refusal
+from django_pgbus.postgres.retrying import is_login_failure
 from django_pgbus.worker.reports import Reports
 from django_pgbus.worker.shutdown import ShutdownStage
 from django_pgbus.worker.supervisor.child_state import ChildState
@@ -96,7 +96,7 @@ def reporting_errors(reports: Reports) -> Iterator[None]:
         yield
     except (Exception, SystemExit) as error:
         cause = f"{type(error).__name__}: {error}"[:MAX_CAUSE_CHARACTERS]
-        reports.send(("start_error", (cause, is_connection_loss(error) and not is_refusal(error))))
+        reports.send(("start_error", (cause, is_connection_loss(error) and not is_login_failure(error))))
         raise
 
 

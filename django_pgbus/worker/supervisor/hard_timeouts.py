@@ -15,8 +15,8 @@ from typing import Final, NamedTuple
 
 from django_pgbus import signals
 from django_pgbus.worker.shared_memory import HardLimit
-from django_pgbus.worker.supervisor.child import Child
 from django_pgbus.worker.supervisor.child_state import TimedOut
+from django_pgbus.worker.supervisor.worker_process import Child
 
 # The time between checks for jobs past their hard timeout. A job must be overdue in two consecutive checks, which gives
 # its worker process time to enforce the timeout first.

@@ -21,13 +21,13 @@ from typing import ClassVar, Final
 
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres.own_connection import PIN_PLANS, STATEMENT_TIMEOUT
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.streams.consuming import leases
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.shared_memory import Vitals
-from django_pgbus.worker.supervisor.child import Child
 from django_pgbus.worker.supervisor.child_state import HeldJob
+from django_pgbus.worker.supervisor.worker_process import Child
 
 LATE_AFTER_INTERVALS: Final = 1.25  # A heartbeat counts as late after this many heartbeat intervals.
 MIN_PROBE_SECONDS: Final = 0.1
@@ -140,9 +140,9 @@ def renew(renewal: Renewal, lease: float) -> None:
     The worker process learns of lost leases and discard requests from its own next heartbeat.
     Locks: messages, semaphore_slots, processed_events, stream_leases, stream_exceptions (all with SKIP LOCKED).
     """
-    held = heartbeat.HeldDeliveries()
+    held = leases.HeldDeliveries()
     held.add(_as_delivery(job) for job in renewal.jobs)
-    heartbeat.renew(held, lease)
+    leases.renew(held, lease)
     if renewal.ranges:
         leases.renew(renewal.ranges, lease)
 

@@ -21,7 +21,6 @@ from django_pgbus import signals
 from django_pgbus.plugins.loops import backoff
 from django_pgbus.worker.config import ProcessPlan, WorkerPlan
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage, shutdown_requests
-from django_pgbus.worker.supervisor.child import MAIN, Child
 from django_pgbus.worker.supervisor.exit_codes import SOME_FAILED, ExitReason, StartFailures, exit_reason
 from django_pgbus.worker.supervisor.hard_timeouts import HardTimeoutMonitor
 from django_pgbus.worker.supervisor.http_health import SupervisorStatus
@@ -30,6 +29,7 @@ from django_pgbus.worker.supervisor.preloading import Preloader
 from django_pgbus.worker.supervisor.process_group import inherits_orphans, reap_orphans
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Repairer, RepairLoop
 from django_pgbus.worker.supervisor.watchdog import Watchdog
+from django_pgbus.worker.supervisor.worker_process import MAIN, Child
 
 MAX_WAIT_SECONDS: Final = 1.0
 # How long a process has after its grace period to cancel its jobs and exit, before it is killed. With the default grace

@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus import signals
-from django_pgbus.worker.supervisor.child import Child
+from django_pgbus.worker.supervisor.worker_process import Child
 
 STARTUP_SECONDS: Final = 60.0  # time allowed for imports before the first heartbeat
 STACK_DUMP_SECONDS: Final = 0.5

@@ -49,10 +49,10 @@ def numbers(deliveries: list[Any]) -> list[int]:
 def watch() -> None:
     """Let the stations write."""
     from django_pgbus.queues.claimer import Claimer
-    from django_pgbus.worker.loops.fetch import FetchLoop
+    from django_pgbus.worker.loops.consumer import Consumer
     from django_pgbus.worker.pools.queue_group import QueueGroup
 
-    hear, read, claim, run = FetchLoop.on_notifications, FetchLoop._read_notifications, Claimer.claim, QueueGroup._run
+    hear, read, claim, run = Consumer.on_notifications, Consumer._read_notifications, Claimer.claim, QueueGroup._run
 
     @functools.wraps(hear)
     def heard(self: Any, notes: list[Any]) -> None:
@@ -82,8 +82,8 @@ def watch() -> None:
         run(self, delivery)
 
     for owner, name, replaced in (
-        (FetchLoop, "on_notifications", heard),
-        (FetchLoop, "_read_notifications", woken),
+        (Consumer, "on_notifications", heard),
+        (Consumer, "_read_notifications", woken),
         (Claimer, "claim", claimed),
         (QueueGroup, "_run", taken),
     ):

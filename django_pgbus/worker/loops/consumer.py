@@ -33,9 +33,9 @@ from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres.listen import Calm
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import is_connection_loss
-from django_pgbus.queues import heartbeat, requirements, sql, sweeps, wake
+from django_pgbus.queues import leases, requirements, sql, sweeps, wake
 from django_pgbus.queues.claimer import Claimer, Floor, PollResult
-from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.queues.queue import MAX_JOBS_PER_MOVE
 from django_pgbus.queues.split_claimer import Claimed, SplitClaimer
@@ -67,7 +67,7 @@ def _split_claimer(plan: ProcessPlan, groups: Sequence[QueueGroup]) -> SplitClai
     return SplitClaimer(needs_child, next(iter(hooks.start_marks(plan.process_tasks)), None))
 
 
-class FetchLoop(ConnectedLoop):
+class Consumer(ConnectedLoop):
     """Claims jobs and passes them to the queue groups."""
 
     part = "consumer"
@@ -223,7 +223,7 @@ class FetchLoop(ConnectedLoop):
 
     def _reset(self) -> None:
         """Renew the leases, rediscover the queues and forget the claim positions, as a failover may have lost commits."""
-        renewal = heartbeat.renew(self._held, self._plan.lease)
+        renewal = leases.renew(self._held, self._plan.lease)
         for delivery in (*renewal.superseded, *renewal.discarded):
             self._stop_run(delivery)
         sweeps.find_levels()

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Final
 from django.utils.module_loading import import_string
 
 from django_pgbus.isolation import debugging
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import leases
 from django_pgbus.worker import inheritance
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.console import exit_now, log_to_stderr, write_whole_lines
@@ -279,8 +279,8 @@ def run(
         inheritance.adopt_start_method(start_method)
         inheritance.reset_signals_in_forks((*STOP_SIGNALS, PROBE_SIGNAL), DUMP_STACKS_SIGNAL)
         _answer_probes(vitals, echoes)
-        heartbeat.series = vitals.renewals
-        heartbeat.report_ranges = lambda group, leases: pipe.send(("ranges", {group: leases}))
+        leases.series = vitals.renewals
+        leases.report_ranges = lambda group, leases: pipe.send(("ranges", {group: leases}))
         use_database(plan.database)
         if plan.log_level is not None:
             log_to_stderr(plan.log_level)
