@@ -16,6 +16,18 @@ if TYPE_CHECKING:
     from django_pgbus.breakers.rules import circuit_breaker
     from django_pgbus.brokers.relays import relay
     from django_pgbus.brokers.remote import remote
+    from django_pgbus.control import (
+        acancel,
+        apause_queue,
+        aresume_queue,
+        await_for_result,
+        cancel,
+        current_job,
+        is_cancelled,
+        pause_queue,
+        resume_queue,
+        wait_for_result,
+    )
     from django_pgbus.events.event import Event
     from django_pgbus.events.handlers import subscribe
     from django_pgbus.events.publishing import apublish, apublish_many, publish, publish_many
@@ -80,18 +92,6 @@ if TYPE_CHECKING:
     from django_pgbus.streams.entry import Entry
     from django_pgbus.streams.stream import Stream
     from django_pgbus.tasks.backend import PgbusBackend, aenqueue_many, enqueue_many
-    from django_pgbus.tasks.control import (
-        acancel,
-        apause_queue,
-        aresume_queue,
-        await_for_result,
-        cancel,
-        current_job,
-        is_cancelled,
-        pause_queue,
-        resume_queue,
-        wait_for_result,
-    )
     from django_pgbus.tasks.task import task
 
 __version__ = "0.5.0"
@@ -196,12 +196,12 @@ _MODULE_BY_NAME = {
     "areport_progress": "progress.reporting",
     "get_progress": "progress.reporting",
     "report_progress": "progress.reporting",
-    "await_for_result": "tasks.control",
-    "wait_for_result": "tasks.control",
-    "apause_queue": "tasks.control",
-    "aresume_queue": "tasks.control",
-    "pause_queue": "tasks.control",
-    "resume_queue": "tasks.control",
+    "await_for_result": "control",
+    "wait_for_result": "control",
+    "apause_queue": "control",
+    "aresume_queue": "control",
+    "pause_queue": "control",
+    "resume_queue": "control",
     "CircuitBreaker": "breakers.policy",
     "circuit_breaker": "breakers.rules",
     "Entry": "streams.entry",
@@ -221,10 +221,10 @@ _MODULE_BY_NAME = {
     "InvalidKey": "exceptions",
     "JobNotUnique": "exceptions",
     "JobCancelled": "exceptions",
-    "acancel": "tasks.control",
-    "cancel": "tasks.control",
-    "current_job": "tasks.control",
-    "is_cancelled": "tasks.control",
+    "acancel": "control",
+    "cancel": "control",
+    "current_job": "control",
+    "is_cancelled": "control",
     "Debounce": "limits.debounce.policy",
     "debounce": "limits.rules",
     "Limit": "limits.concurrency.policy",

@@ -106,8 +106,8 @@ def _store_release() -> None:
 
 def _may_have_tasks() -> bool:
     """Return whether an entry of TASKS stores its jobs in pgbus. Otherwise the `tasks` modules are another library's."""
+    from django_pgbus.compat import task_backends
     from django_pgbus.tasks.backend import PgbusBackend
-    from django_pgbus.tasks.compat import task_backends
 
     for alias in task_backends.settings:
         with suppress(Exception):  # The system checks report a backend that cannot be loaded.

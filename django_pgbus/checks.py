@@ -171,7 +171,7 @@ def _tasks_api() -> Iterator[CheckMessage]:
 
 def _declares_tasks() -> bool:
     """Return whether an app's `tasks` module, or another imported module outside pgbus, has a @task function."""
-    from django_pgbus.tasks.compat import Task
+    from django_pgbus.compat import Task
     from django_pgbus.tasks.lookup import autodiscover, checks_import_tasks, is_worker
 
     if is_worker() or checks_import_tasks():
@@ -223,8 +223,8 @@ def _uses_backend() -> bool:
     """Return whether an entry of TASKS stores its jobs in pgbus."""
     if _lacks_tasks_api():
         return False
+    from django_pgbus.compat import task_backends
     from django_pgbus.tasks.backend import PgbusBackend
-    from django_pgbus.tasks.compat import task_backends
 
     return any(isinstance(backend, PgbusBackend) for backend in task_backends.all())
 

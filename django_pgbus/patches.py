@@ -38,7 +38,7 @@ class Patch(NamedTuple):
     in_child: bool = False  # whether a child of the process pool installs it too
 
 
-_THREADS: Final = "tasks.execution.threads"
+_THREADS: Final = "execution.threads"
 _SCOPE: Final = "isolation.interception"
 _SESSIONS: Final = "isolation.kept_sessions"
 _CELERY: Final = "contrib.celery.process"
@@ -107,7 +107,7 @@ ON_OBJECTS: Final = (
     ("run", _THREADS, "A thread that a job starts joins the job before it runs."),
     (
         "run_in_executor",
-        "tasks.execution.awaiting",
+        "execution.awaiting",
         "The worker's event loop tracks each job's `sync_to_async()` calls.",
     ),
     ("wait", "postgres.stall_detection", "The worker's own connections notice a server that has stopped answering."),

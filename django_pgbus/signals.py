@@ -95,6 +95,37 @@ def write_to_stderr(event: str, error: BaseException) -> None:
         sys.stderr.write(for_log(f"{event}\n{''.join(traceback.format_exception(error, chain=False))}"))
 
 
+def report_error(part: str, error: BaseException) -> None:
+    """Send `loop_failed` for an unexpected error in the worker step named `part`. This never raises."""
+    try:
+        loop_failed.send_robust(sender=None, part=part, exception=error)
+    except BaseException as second_error:
+        write_to_stderr(f"A receiver of loop_failed failed on a {type(error).__name__} in the {part}.", second_error)
+
+
+def call_safely(part: str, step: Callable[..., object], *args: Any) -> None:
+    """Call a step of the worker that a job can do without. If it raises, report that under the name `part`."""
+    try:
+        step(*args)
+    except BaseException as error:
+        report_error(part, error)
+
+
+def send_safely(send: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    """Call a function that sends a signal. If it raises, report that and return None."""
+    try:
+        return send(*args, **kwargs)
+    except BaseException as error:  # send_robust() catches only Exception and SystemExit.
+        report_error(RECEIVER, _masked(error, kwargs))
+        return None
+
+
+def _masked(error: BaseException, named: dict[str, Any]) -> BaseException:
+    for mask in receiver_error_masks:
+        error = mask(error, named)
+    return error
+
+
 def _call_each(receivers: list[Any], named: dict[str, Any]) -> Responses:
     responses, handled = [], sys.exception()
     for receiver in receivers:
@@ -126,8 +157,7 @@ def _failed(receiver: Any, named: dict[str, Any], error: BaseException, handled:
     BaseException.__setattr__(link, "__context__", None)  # `handled` may be a job's exception, with its secrets.
     shown = error
     try:
-        for mask in receiver_error_masks:
-            shown = mask(shown, named)
+        shown = _masked(error, named)
         if isinstance(error, SystemExit) and named["signal"] is not loop_failed:
             loop_failed.send_robust(sender=None, part=RECEIVER, exception=shown)
         else:

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from django_pgbus.jobs import claim as job_claim
-from django_pgbus.jobs import create, end, operations, recover
+from django_pgbus.jobs import end, operations, recover
 from django_pgbus.jobs.outcomes import DeadLettered, NewJob, Rescheduled, Success
 from django_pgbus.postgres import Statement
 from django_pgbus.queues import wake
@@ -19,6 +19,7 @@ from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.releases.needs import Need
+from django_pgbus.tasks import create
 from tests.mutations import sql_modules
 from tests.sessions import execute
 

@@ -17,10 +17,10 @@ from django.core.checks import Tags, run_checks
 from django.db import connection, connections
 
 from django_pgbus import Limit, Rate, checks, features, limits_rate, task, workflows
+from django_pgbus.compat import task_backends
 from django_pgbus.limits import checks as limit_checks
 from django_pgbus.tasks import checks as task_checks
 from django_pgbus.tasks import rules
-from django_pgbus.tasks.compat import task_backends
 from django_pgbus.workflows import checks as workflow_checks
 from django_pgbus.workflows import step
 

@@ -14,7 +14,7 @@ from django.utils.log import RequireDebugTrue
 from sentry_sdk.integrations.logging import LoggingIntegration
 
 from django_pgbus import Batch, Stream, __version__, publish
-from django_pgbus.tasks.compat import task_signals
+from django_pgbus.compat import task_signals
 from django_pgbus.testing import deliver_published, run_enqueued
 from django_pgbus.worker.config import make_plan
 from django_pgbus.worker.console import announce_start, log_to_stderr

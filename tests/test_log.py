@@ -12,8 +12,8 @@ import pytest
 from django.dispatch import Signal
 
 from django_pgbus import log, signals
+from django_pgbus.compat import task_signals
 from django_pgbus.events import log as events_log
-from django_pgbus.tasks.compat import task_signals
 
 
 def test_every_signal_has_a_log_message():

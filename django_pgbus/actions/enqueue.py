@@ -23,12 +23,12 @@ from django_pgbus.actions.base import (
     RefusedError,
     Result,
 )
+from django_pgbus.compat import AnyTask, AnyTaskResult, InvalidTask, task_enqueued
 from django_pgbus.conf import database
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique, PgbusError
 from django_pgbus.jobs import stats
 from django_pgbus.reporting import formatting
 from django_pgbus.tasks.backend import PgbusBackend
-from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, InvalidTask, task_enqueued
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.results import parsed_id
 

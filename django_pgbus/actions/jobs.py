@@ -19,7 +19,7 @@ from django.utils.translation import gettext, ngettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.conf import database
-from django_pgbus.jobs import create, operations, stats
+from django_pgbus.jobs import operations, stats
 from django_pgbus.jobs.outcomes import KeyConflict, LimitReached
 from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.postgres import retrying
@@ -32,6 +32,7 @@ from django_pgbus.reporting.job_status import Text
 from django_pgbus.reporting.scan import Scan
 from django_pgbus.reporting.search import MAX_COUNTED
 from django_pgbus.reporting.workers import abandoned_ids
+from django_pgbus.tasks import redriving
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.workflows import stats as workflow_stats
 
@@ -297,7 +298,7 @@ def _retry(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
     if state != "dead":
         yield from _run_now(ids, state, terms)
         return
-    redriven = create.redrive(ids, bulk=terms.bulk)
+    redriven = redriving.redrive(ids, bulk=terms.bulk)
     yield RETRIED, frozenset(redriven.ids)
     yield LEFT_ITS_BATCH, redriven.members
     names = keys.names_of(sorted(redriven.refused)) if redriven.refused else {}

@@ -20,16 +20,18 @@ from django_pgbus.actions.base import Action, Confirmation, Data, Operator, Refu
 from django_pgbus.actions.enqueue import masking_errors
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.jobs import create, document, operations, stats
+from django_pgbus.formats import document
+from django_pgbus.formats.payload import decode
+from django_pgbus.jobs import operations, stats
 from django_pgbus.jobs.outcomes import Enqueued
 from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.reporting import external
 from django_pgbus.reporting.job import JobView
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.reprs import escaped
+from django_pgbus.tasks import create, redriving
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.lookup import task_at
-from django_pgbus.tasks.payload import decode
 
 
 class Rerun(Action):
@@ -71,7 +73,7 @@ class Rerun(Action):
     def carry_out(self, found: JobDetails, data: Data, log: Operator) -> Result:
         """Enqueue the new job, unless its uniqueness key or concurrency limit refuses it."""
         with masking_errors(f"run job {found.id} again"), transaction.atomic(using=database()):
-            job, library = create.copy_of(found), _library(found)
+            job, library = redriving.copy_of(found), _library(found)
             outcome = library.store(job) if library else create.create([job], create.RERUN)[0]
             if not isinstance(outcome, Enqueued):
                 raise outcome.error(job.task)

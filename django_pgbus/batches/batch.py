@@ -25,21 +25,20 @@ from django.db import transaction
 from django_pgbus.batches import counts, finish, sql
 from django_pgbus.batches.context import Block, BufferedJob, adopt_hooks, check_ids, current, hook_counts, open_block
 from django_pgbus.batches.finish import CALLBACK_NAMES, Callback, NewBatch
+from django_pgbus.compat import AnyTask, AnyTaskResult, InvalidTask, Task, TaskResult
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import BatchDoesNotExist, BatchError, BatchFinished, InvalidKey, JobNotUnique
-from django_pgbus.jobs import create
-from django_pgbus.jobs.document import to_store
+from django_pgbus.formats.document import to_store
+from django_pgbus.formats.payload import encode_value
 from django_pgbus.jobs.outcomes import Enqueued
 from django_pgbus.limits.uniqueness.policy import ON_CONFLICT
 from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.queues.message import current_job
 from django_pgbus.queues.stats import percent_done
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import middleware, results, rules, tenant_keys
+from django_pgbus.tasks import create, middleware, results, rules, tenant_keys
 from django_pgbus.tasks.calls import call_error
-from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, InvalidTask, Task, TaskResult
 from django_pgbus.tasks.lookup import checked_path
-from django_pgbus.tasks.payload import encode_value
 from django_pgbus.tasks.policy import checked_queue
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.tasks.task import PgbusTask

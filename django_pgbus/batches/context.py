@@ -22,16 +22,17 @@ from django.db import connections, transaction
 from psycopg.pq import TransactionStatus
 
 from django_pgbus.batches import finish, sql
+from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, DEFAULT_TASK_QUEUE_NAME
 from django_pgbus.conf import database
 from django_pgbus.exceptions import BatchError, BatchFinished, JobNotUnique
-from django_pgbus.jobs import create, hooks, operations
+from django_pgbus.formats.payload import encode
+from django_pgbus.jobs import hooks, inserting, operations
 from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, KeyConflict, NewJob
 from django_pgbus.jobs.sql import ALLOCATE_IDS, SERVER
 from django_pgbus.postgres import retrying
 from django_pgbus.queues import wake
+from django_pgbus.tasks import create
 from django_pgbus.tasks.batching.hooks import HOOKS_TIMEOUT, hooks_not_completed
-from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, DEFAULT_TASK_QUEUE_NAME
-from django_pgbus.tasks.payload import encode
 
 current: ContextVar[Block | None] = create.open_batch
 
@@ -160,7 +161,7 @@ class Block:
             return buffered
         # In an on_commit hook, the batch's transaction has already committed.
         with self.reopened() if self.in_hook else nullcontext():
-            return create.insert(jobs)
+            return inserting.insert(jobs)
 
     def _buffer(self, jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
         """Reserve ids for jobs and buffer them. Return None if the block has ended meanwhile."""

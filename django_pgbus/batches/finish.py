@@ -20,15 +20,15 @@ from django.db import connections, transaction
 from django_pgbus import signals
 from django_pgbus.batches import counts, sql
 from django_pgbus.conf import database
-from django_pgbus.jobs import create, hooks
-from django_pgbus.jobs.document import Document, storable_headers
+from django_pgbus.formats.document import Document, storable_headers
+from django_pgbus.jobs import hooks
 from django_pgbus.jobs.outcomes import AdmissionResult, KeyConflict, NewJob
 from django_pgbus.limits.promoting import promote_parked_after_commit
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.postgres import is_connection_loss, retrying
 from django_pgbus.postgres.after_commit import collect
 from django_pgbus.postgres.keys import shown, stored
-from django_pgbus.tasks import tracing
+from django_pgbus.tasks import create, tracing
 
 # The most times that one call of `finish_batches` checks whether its batches have ended. A periodic sweep finishes
 # any that are left.
@@ -45,7 +45,7 @@ class Callback:
     priority: int
     backend: str
     due_in: float = 0.0
-    options: dict[str, float] = field(default_factory=dict)  # see jobs/document.py
+    options: dict[str, float] = field(default_factory=dict)  # see formats/document.py
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

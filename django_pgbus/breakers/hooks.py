@@ -14,6 +14,8 @@ from django_pgbus import signals
 from django_pgbus.breakers import sql, state
 from django_pgbus.breakers.policy import EXCUSED_WAITS, BoundBreaker, CircuitBreaker
 from django_pgbus.conf import database
+from django_pgbus.execution import backoff
+from django_pgbus.execution.failures import path_of
 from django_pgbus.jobs import constraints, parked
 from django_pgbus.jobs.claim import lock_leased
 from django_pgbus.jobs.outcomes import EndedJob, PickedUp
@@ -23,9 +25,7 @@ from django_pgbus.postgres import atomically
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.timeouts import all_or_each
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution import backoff
-from django_pgbus.tasks.execution.failures import path_of
-from django_pgbus.tasks.execution.reporting import report_error, send_safely
+from django_pgbus.signals import report_error, send_safely
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.results import history
 

@@ -7,7 +7,7 @@ from datetime import timedelta
 from typing import Any, Final, TypeVar
 
 from django_pgbus.breakers.policy import BoundBreaker, CircuitBreaker
-from django_pgbus.tasks.compat import AnyTask, InvalidTask
+from django_pgbus.compat import AnyTask, InvalidTask
 from django_pgbus.tasks.policy import ExceptionClasses
 from django_pgbus.tasks.rules import Key
 from django_pgbus.tasks.task import decorator_for

@@ -11,7 +11,7 @@ JSON object in UTF-8, with exactly one of the members "task", "topic" and "strea
 All other members are optional, null means that a member is absent, and unknown members are ignored.
 
 - Jobs: "queue", "priority", "max_attempts", "timeout" (seconds), "run_after" and "expires_at" (ISO 8601 with an offset).
-- Jobs and events: "types" (see `tasks/typed_values.py`) and "context" (middleware context by middleware name).
+- Jobs and events: "types" (see `formats/typed_values.py`) and "context" (middleware context by middleware name).
 
 Parsing imports no task and runs no SQL. Its errors never quote arguments or payloads, which may be sensitive.
 """
@@ -23,14 +23,15 @@ from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple, NoReturn
 
+from django_pgbus.compat import InvalidTask
 from django_pgbus.conf import get_settings
 from django_pgbus.events.topics import check_topic
 from django_pgbus.exceptions import InvalidPayload, PgbusError
-from django_pgbus.jobs.document import storable_headers
+from django_pgbus.formats import normalize
+from django_pgbus.formats.document import storable_headers
+from django_pgbus.formats.typed_values import TYPES, restore
 from django_pgbus.streams.stream import check_stream_name
-from django_pgbus.tasks import normalize, policy
-from django_pgbus.tasks.compat import InvalidTask
-from django_pgbus.tasks.typed_values import TYPES, restore
+from django_pgbus.tasks import policy
 
 TRACE_HEADERS: Final = ("traceparent", "tracestate", "baggage")
 MAX_ID_LENGTH: Final = 400

@@ -33,20 +33,19 @@ from django_pgbus.batches.context import open_block
 from django_pgbus.brokers import envelope, relays
 from django_pgbus.brokers.config import RemoteConfig, get_broker, get_config
 from django_pgbus.brokers.transports.base import Outgoing
+from django_pgbus.compat import AnyTask, InvalidTask, Task
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import BatchError, InvalidKey, InvalidPayload, StreamDoesNotExist
-from django_pgbus.jobs import create
+from django_pgbus.formats.payload import Payload
 from django_pgbus.postgres.keys import key_problem
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams import appending
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import Stream
-from django_pgbus.tasks import middleware, policy, rules, tracing
+from django_pgbus.tasks import create, middleware, policy, rules, tracing
 from django_pgbus.tasks.backend import Rows, _check_run_after, prepare_row
 from django_pgbus.tasks.calls import prepare_call
-from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task
 from django_pgbus.tasks.lookup import checked_path, find_task
-from django_pgbus.tasks.payload import Payload
 
 STREAM: Final = "pgbus.remote"
 GROUP: Final = "relay"

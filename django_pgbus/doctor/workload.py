@@ -8,6 +8,7 @@ from typing import Final
 
 import django_pgbus
 from django_pgbus.doctor import sql
+from django_pgbus.execution.runnable import kind_of, load_path
 from django_pgbus.jobs import parked
 from django_pgbus.limits.overrides import sql as overrides_sql
 from django_pgbus.plugins.findings import Finding, Findings, Grade, first_line
@@ -15,7 +16,6 @@ from django_pgbus.queues import requirements
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.releases.needs import Need
 from django_pgbus.reprs import first_few
-from django_pgbus.tasks.execution.runnable import kind_of, load_path
 from django_pgbus.worker import stats as worker_stats
 from django_pgbus.worker.config import QueueGroupSpec, parse_queues
 from django_pgbus.worker.stats import Health

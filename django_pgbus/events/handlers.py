@@ -22,13 +22,13 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, Final, TypeVar
 
+from django_pgbus.compat import InvalidTask, Task
 from django_pgbus.conf import EVENT_QUEUE
 from django_pgbus.events.topics import compiled
 from django_pgbus.exceptions import InvalidHandler, InvalidQueue
 from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.calls import call_error
-from django_pgbus.tasks.compat import InvalidTask, Task
 
 # `autodiscover` is not used here. It is re-exported so that it can also be imported from this module.
 from django_pgbus.tasks.lookup import autodiscover as autodiscover

@@ -21,13 +21,13 @@ from django_pgbus.events import sql
 from django_pgbus.events.event import CAUSE, CORRELATION, current, new_id
 from django_pgbus.events.topics import check_topic, lookups
 from django_pgbus.exceptions import InvalidPayload, InvalidTopic
-from django_pgbus.jobs.document import PLAIN, Document
+from django_pgbus.formats.document import PLAIN, Document
+from django_pgbus.formats.payload import encode_typed, encode_value
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import middleware, tracing
-from django_pgbus.tasks.payload import encode_typed, encode_value
 from django_pgbus.tasks.policy import checked_priority
 
 MAX_EVENTS_PER_STATEMENT: Final = 500

@@ -15,12 +15,12 @@ from django_pgbus.events.event import Event, current
 from django_pgbus.events.handlers import find_handler
 from django_pgbus.events.topics import matches
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.execution.runnable import Call, Runnable
+from django_pgbus.formats import payload
+from django_pgbus.formats.typed_values import TYPES, restore
 from django_pgbus.queues.message import Delivery
 from django_pgbus.releases.needs import Need
-from django_pgbus.tasks import payload
-from django_pgbus.tasks.execution.runnable import Call, Runnable
 from django_pgbus.tasks.masking import secrets_in, without
-from django_pgbus.tasks.typed_values import TYPES, restore
 
 
 class RunnableHandler(Runnable):

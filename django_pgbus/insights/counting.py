@@ -7,11 +7,11 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from django_pgbus import signals
+from django_pgbus.execution.executor import Committed, Outcome, Requeued, Superseded
 from django_pgbus.insights.recording import RunOutcome, Tally
 from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Rescheduled, Success
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution.executor import Committed, Outcome, Requeued, Superseded
 
 PART: Final = "counting of runs"
 FIRST_WRITE_SECONDS: Final = 1.0  # delay between the first run after an idle period and the write that records it

@@ -21,11 +21,11 @@ from django.core.cache import caches
 from django.db import connections
 from django.db.backends.signals import connection_created
 
+from django_pgbus.execution import shortages
+from django_pgbus.execution.scope import outside_job, register_job_thread, thread_state
 from django_pgbus.isolation import helper_threads, interception, kept_sessions
 from django_pgbus.postgres.cleanup import abandon, is_changed, is_left_open
 from django_pgbus.postgres.session_state import state_of
-from django_pgbus.tasks.execution import shortages
-from django_pgbus.tasks.execution.scope import outside_job, register_job_thread, thread_state
 
 
 class _ThreadConnections(threading.local):

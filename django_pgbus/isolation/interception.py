@@ -2,7 +2,7 @@
 Track the subprocesses, threads and SQL statements that each job starts, and record them in the job's `Scope`.
 
 Python and psycopg have no hooks for this, so `patches.py` installs this module's wrappers in worker processes. Calls from
-outside a job pass through unchanged. `tasks/execution/threads.py` has the wrappers that start threads and submit calls.
+outside a job pass through unchanged. `execution/threads.py` has the wrappers that start threads and submit calls.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ from django.db.backends.base import base
 from django.db.backends.signals import connection_created
 
 from django_pgbus import patches
+from django_pgbus.execution import programs, shortages, threads
+from django_pgbus.execution.scope import Scope, current, of_process, thread_state
 from django_pgbus.isolation import helper_threads, kept_sessions
 from django_pgbus.postgres import cancelling
 from django_pgbus.postgres.session_state import SessionState, driver_options, mark_changed, settings_of, state_of
-from django_pgbus.tasks.execution import programs, shortages, threads
-from django_pgbus.tasks.execution.scope import Scope, current, of_process, thread_state
 
 
 def install() -> None:

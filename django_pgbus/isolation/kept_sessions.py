@@ -23,9 +23,9 @@ from django.db import connections
 from psycopg.pq import ExecStatus
 
 from django_pgbus.conf import get_settings
+from django_pgbus.execution import scope, shortages
 from django_pgbus.postgres import cleanup
 from django_pgbus.postgres.session_state import settings_of, state_of
-from django_pgbus.tasks.execution import scope, shortages
 
 # A session is pinged if its last use began longer ago than this. A server that vanishes in a failover does not close its
 # sockets, but a failover takes longer than this.

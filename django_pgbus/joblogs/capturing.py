@@ -19,13 +19,13 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from django_pgbus.conf import get_settings
+from django_pgbus.execution import threads
+from django_pgbus.execution.outcomes import Committed, Outcome
+from django_pgbus.execution.runnable import known, without_secrets
 from django_pgbus.joblogs import redaction
 from django_pgbus.joblogs.buffer import MAX_HEAD, MAX_TAIL, Buffer, Excerpt, Pending, text_of
 from django_pgbus.jobs.outcomes import Rescheduled, Success
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution import threads
-from django_pgbus.tasks.execution.outcomes import Committed, Outcome
-from django_pgbus.tasks.execution.runnable import known, without_secrets
 
 # These report a job's start and end, which its page already shows.
 _IGNORED_LOGGERS: Final = frozenset({"django_pgbus", "django.tasks", "django_tasks", "celery.app.trace"})

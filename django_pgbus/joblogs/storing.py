@@ -10,6 +10,7 @@ from django.db import connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
+from django_pgbus.execution.outcomes import Outcome
 from django_pgbus.joblogs import capturing, sql
 from django_pgbus.joblogs.buffer import Excerpt
 from django_pgbus.postgres import is_connection_loss
@@ -17,7 +18,6 @@ from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, set_lock_timeout
 from django_pgbus.postgres.values import numbers, texts
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution.outcomes import Outcome
 
 PART: Final = "storing of logs"
 LIVE_AFTER_SECONDS: Final = 3.0  # how long a job runs before its log is first stored

@@ -18,7 +18,9 @@ from django.db import DatabaseError
 
 from django_pgbus import signals
 from django_pgbus.exceptions import TaskTimeout
-from django_pgbus.jobs import constraints, document, hooks, missing_code
+from django_pgbus.execution import backoff, reporting
+from django_pgbus.formats import document
+from django_pgbus.jobs import constraints, hooks, missing_code
 from django_pgbus.jobs.outcomes import (
     Cancelled,
     DeadLettered,
@@ -36,7 +38,6 @@ from django_pgbus.postgres.early_commit import can_append_commit
 from django_pgbus.postgres.values import from_microseconds, seconds, texts
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level, token_arrays
-from django_pgbus.tasks.execution import backoff, reporting
 
 Outcome = TypeVar("Outcome", bound=StoredOutcome)
 Transition = Callable[[Sequence[Any], float], dict[int, bool]]

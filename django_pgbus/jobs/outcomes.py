@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Final, Literal, Protocol
 from uuid import UUID
 
 from django_pgbus import signals
+from django_pgbus.compat import AnyTask, AnyTaskResult, BaseTaskBackend
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique
+from django_pgbus.formats.payload import Payload
 from django_pgbus.jobs.constraints import NO_CONSTRAINTS, Constraints
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, BaseTaskBackend
-from django_pgbus.tasks.payload import Payload
 
 if TYPE_CHECKING:
     from django_pgbus.releases.needs import Need
@@ -104,7 +104,7 @@ class Rescheduled:
     ended: float
     wait: AwaitedStep | None = None  # set if the job is a suspended workflow
     replacement: NewJob | None = None  # has the payload, queue and priority for the job's next attempt
-    shortage: str = ""  # what the database lacked, if the run was excused for that; see tasks/execution/shortages.py
+    shortage: str = ""  # what the database lacked, if the run was excused for that; see execution/shortages.py
     need: Need | None = None  # the code that this worker lacks; the job is then parked for `delay` seconds at most
 
 

@@ -14,8 +14,8 @@ from typing import Any, Final
 from django.db import transaction
 
 from django_pgbus.conf import database
+from django_pgbus.formats.document import options_in
 from django_pgbus.jobs import parked
-from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, KeyConflict, LimitReached, NewJob
 from django_pgbus.limits import admission_single as single
 from django_pgbus.limits import admission_sql as sql

@@ -13,8 +13,8 @@ from typing import Any, Final, NamedTuple
 
 from django.db import OperationalError
 
+from django_pgbus.formats.document import options_in
 from django_pgbus.jobs import hooks, parked
-from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.outcomes import Enqueued, NewJob
 from django_pgbus.limits import admission_sql as sql
 from django_pgbus.limits.concurrency.policy import BoundLimit

@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Collection, Container, Mapping, Sequence
 from typing import Final
 
+from django_pgbus.formats.document import options_in
 from django_pgbus.jobs import constraints, parked
 from django_pgbus.jobs.constraints import Bound
-from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob
 from django_pgbus.jobs.parked import ParkRequest, ParkResult

@@ -17,6 +17,7 @@ from django.template import loader
 
 from django_pgbus.batches import counts
 from django_pgbus.batches.batch import Batch
+from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult, TaskResult, TaskResultStatus
 from django_pgbus.jobs import operations
 from django_pgbus.live import hub, responses, sql
 from django_pgbus.live.rendering import ViewContext
@@ -25,7 +26,6 @@ from django_pgbus.queues.stats import percent_done
 from django_pgbus.reporting import external
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
-from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult, TaskResult, TaskResultStatus
 from django_pgbus.workflows.chain_results import ChainResult, chain_status
 
 logger: Final = logging.getLogger("django_pgbus")

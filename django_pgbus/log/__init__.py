@@ -24,9 +24,9 @@ from django.conf import settings
 from django.dispatch import Signal
 
 from django_pgbus import signals
+from django_pgbus.compat import task_signals
 from django_pgbus.log.isolation import handlers_of, isolate
 from django_pgbus.reprs import for_log
-from django_pgbus.tasks.compat import task_signals
 from django_pgbus.tasks.listeners import asks_for_debug
 
 # The signal arguments that become log fields. Uniqueness and limit keys are left out because they can contain user data.
@@ -61,7 +61,7 @@ def _fields(signal: str, named: dict[str, Any]) -> dict[str, Any]:
         attempts = values.pop("attempts")
         values["attempt"] = attempts_run(delivery, exception) if signal == "task_dead_lettered" else attempts
     if exception is not None:
-        from django_pgbus.tasks.execution.failures import path_of
+        from django_pgbus.execution.failures import path_of
 
         values["exception"] = path_of(exception) if isinstance(exception, BaseException) else exception
     return {"signal": signal} | {name: plain for name, value in values.items() if (plain := _plain(value)) is not None}
@@ -200,7 +200,7 @@ def escape_record(record: logging.LogRecord) -> bool:
 
 
 def _masked_receiver_error(error: BaseException, named: dict[str, Any]) -> BaseException:
-    from django_pgbus.tasks.execution.reporting import masked_receiver_error
+    from django_pgbus.execution.reporting import masked_receiver_error
 
     return masked_receiver_error(error, named)
 

@@ -9,6 +9,7 @@ from typing import Any
 from django.db import DEFAULT_DB_ALIAS
 
 from django_pgbus import features, signals
+from django_pgbus.compat import task_signals
 from django_pgbus.log import (
     attempts_run,
     django_reaches_our_handlers,
@@ -20,7 +21,6 @@ from django_pgbus.log import (
     logs_signal,
     with_traceback,
 )
-from django_pgbus.tasks.compat import task_signals
 
 log_line(
     signals.task_superseded, WARNING, "%(delivery)s was superseded: its lease expired, so its result was not stored."
@@ -52,7 +52,7 @@ def log_success(delivery: Any, seconds: float) -> None:
 
 
 def _is_success_logged(delivery: Any) -> bool:
-    from django_pgbus.tasks.execution.runnable import kind_of
+    from django_pgbus.execution.runnable import kind_of
 
     kind = kind_of(delivery.topic)
     if kind != "task":

@@ -18,10 +18,10 @@ from django.db import OperationalError, connections
 
 from django_pgbus import signals
 from django_pgbus.conf import database
+from django_pgbus.execution import shortages
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.own_connection import BASE_SETTINGS, close, own_connection, prepare_statements
 from django_pgbus.postgres.stall_detection import NoAnswer
-from django_pgbus.tasks.execution import shortages
 
 MAX_WAIT_SECONDS: Final = 3600.0  # the longest wait between steps; a lock rejects an infinite timeout
 FIRST_BACKOFF_SECONDS: Final = 0.1

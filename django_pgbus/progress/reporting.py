@@ -14,7 +14,10 @@ from django.db import connections, transaction
 from django.utils.functional import Promise
 
 from django_pgbus import signals
+from django_pgbus.compat import AnyTaskResult, TaskResult
 from django_pgbus.conf import database, get_settings
+from django_pgbus.execution import threads
+from django_pgbus.execution.runnable import without_secrets
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
 from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, set_lock_timeout
@@ -26,9 +29,6 @@ from django_pgbus.queues.stats import percent_done
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
-from django_pgbus.tasks.compat import AnyTaskResult, TaskResult
-from django_pgbus.tasks.execution import threads
-from django_pgbus.tasks.execution.runnable import without_secrets
 
 MAX_COUNT: Final = 2**63 - 1
 MAX_MESSAGE_LENGTH: Final = 500

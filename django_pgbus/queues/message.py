@@ -124,7 +124,7 @@ class Delivery:
     is_marked: bool = False  # the claim has also recorded the start, which a requeue undoes unless the job has started
     is_repeatable: bool = True  # a failure of this run may be excused, which runs the job again
     connection_wait: float | None = None  # replaces `shortages.WAIT_SECONDS` in all threads of this run
-    waited_for: str = ""  # the limit that has made this run wait for a connection; see tasks/execution/shortages.py
+    waited_for: str = ""  # the limit that has made this run wait for a connection; see execution/shortages.py
     reported: bool = False  # the run has reported its own end to another system, so `on_end` hooks need not
     reports_success: bool = False  # an `on_end` hook has to report this run's success to another system
     workflow: Any = field(default=None, repr=False)  # the `WorkflowRun`, once the job has called a workflow function

@@ -28,6 +28,8 @@ from django_pgbus.conf import database
 from django_pgbus.doctor import sql
 from django_pgbus.doctor.vacuum import DEAD_ROWS_THRESHOLD, MAX_TRANSACTION_AGE_SECONDS
 from django_pgbus.events import stats as event_stats
+from django_pgbus.execution.runnable import kind_of, load_path
+from django_pgbus.execution.shortages import Shortage
 from django_pgbus.insights.stats import current_rates
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.secret_keys import ListedKey
@@ -46,8 +48,6 @@ from django_pgbus.reporting.sql import STUCK_KEYS
 from django_pgbus.schedules import stats as schedule_stats
 from django_pgbus.streams import stats as stream_stats
 from django_pgbus.streams.stats import Alarms
-from django_pgbus.tasks.execution.runnable import kind_of, load_path
-from django_pgbus.tasks.execution.shortages import Shortage
 from django_pgbus.worker import stats as worker_stats
 from django_pgbus.worker.stats import Health, WorkerStats
 

@@ -22,10 +22,11 @@ from django_pgbus.batches import stats as batch_stats
 from django_pgbus.batches.stats import BatchStats
 from django_pgbus.events.stats import Copy
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.formats.document import options_in
+from django_pgbus.formats.payload import RESULT_SEPARATOR, decode_result
 from django_pgbus.jobs import constraints
 from django_pgbus.jobs import stats as job_stats
 from django_pgbus.jobs.constraints import Constraints
-from django_pgbus.jobs.document import options_in
 from django_pgbus.progress import reporting
 from django_pgbus.progress.reporting import JobProgress
 from django_pgbus.reporting import external, job_status
@@ -40,7 +41,6 @@ from django_pgbus.reporting.masking import (
     masked_event,
 )
 from django_pgbus.tasks.masking import MASK, has_injected_arguments, value_without
-from django_pgbus.tasks.payload import RESULT_SEPARATOR, decode_result
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.tasks.scrubbing import Scrubber, key_masker
 from django_pgbus.workflows import links, stats

@@ -11,11 +11,11 @@ from typing import Final
 from django.utils.timezone import localtime
 from django.utils.translation import ngettext
 
+from django_pgbus.formats.payload import decode_result
 from django_pgbus.joblogs.reading import RunLog, logs_of
 from django_pgbus.reporting import formatting
 from django_pgbus.reporting.job import JobView, step_secrets
 from django_pgbus.tasks.masking import MASK
-from django_pgbus.tasks.payload import decode_result
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.workflows import links

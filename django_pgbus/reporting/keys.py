@@ -16,8 +16,10 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from django.apps import apps
 from django.db import transaction
 
+from django_pgbus.compat import AnyTask
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.formats.payload import decode_leniently
 from django_pgbus.jobs import constraints
 from django_pgbus.limits import secret_keys
 from django_pgbus.limits.concurrency import stats as concurrency_stats
@@ -36,10 +38,8 @@ from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import sql
 from django_pgbus.reprs import escaped
 from django_pgbus.tasks import default_keys
-from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, secrets_of
-from django_pgbus.tasks.payload import decode_leniently
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.scrubbing import masked_key
 

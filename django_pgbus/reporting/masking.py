@@ -20,16 +20,16 @@ from django_pgbus.conf import get_settings
 from django_pgbus.events import running
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.jobs.document import options_in
+from django_pgbus.execution.runnable import kind_of
+from django_pgbus.formats.document import options_in
+from django_pgbus.formats.payload import decode, decode_leniently
 from django_pgbus.reporting import external, sql
 from django_pgbus.reporting.filters import aware
 from django_pgbus.reprs import escaped
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.tasks import masking
-from django_pgbus.tasks.execution.runnable import kind_of
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, masked, secrets_of
-from django_pgbus.tasks.payload import decode, decode_leniently
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.tasks.task import with_options

@@ -12,10 +12,10 @@ from typing import Final
 
 from django.core.checks import CheckMessage, Warning
 
+from django_pgbus.compat import AnyTask, InvalidTask
 from django_pgbus.conf import get_settings
 from django_pgbus.schedules.registry import registry
 from django_pgbus.tasks.backend import PgbusBackend
-from django_pgbus.tasks.compat import AnyTask, InvalidTask
 from django_pgbus.tasks.lookup import checked_path, find_task
 
 # Task backends that test and development settings use on purpose. They are matched by class name, because Django and its

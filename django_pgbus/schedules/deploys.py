@@ -24,13 +24,13 @@ from django.db import OperationalError, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
+from django_pgbus.execution.failures import describe
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.schedules import sql, store
 from django_pgbus.schedules.declarations import counts_from, stored_name
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.store import StoredSchedule
-from django_pgbus.tasks.execution.failures import describe
 
 LOCK_TIMEOUT: Final = "250ms"
 # How long a schedule may be absent from the running code and still continue where it stopped, as after a deploy with

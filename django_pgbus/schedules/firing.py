@@ -20,9 +20,11 @@ from typing import Final
 from django.db import connections, transaction
 
 from django_pgbus import signals
+from django_pgbus.compat import AnyTask, AnyTaskResult, task_enqueued
 from django_pgbus.conf import database
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, InvalidPayload, JobNotUnique
-from django_pgbus.jobs.create import ResultOrError
+from django_pgbus.execution.failures import Scrub, describe
+from django_pgbus.formats import payload
 from django_pgbus.postgres import is_conflict, is_connection_loss, values
 from django_pgbus.postgres.after_commit import isolate_commit_hooks
 from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, ITEM_LOCK_TIMEOUT, set_lock_timeout
@@ -41,9 +43,7 @@ from django_pgbus.schedules.missed import (
     read_skips,
 )
 from django_pgbus.schedules.store import StoredSchedule
-from django_pgbus.tasks import payload
-from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, task_enqueued
-from django_pgbus.tasks.execution.failures import Scrub, describe
+from django_pgbus.tasks.create import ResultOrError
 from django_pgbus.tasks.listeners import only_django_listens
 from django_pgbus.tasks.masking import scrubbed
 

@@ -11,17 +11,17 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
+from django_pgbus.compat import AnyTask
 from django_pgbus.exceptions import InvalidSchedule
-from django_pgbus.jobs.create import ResultOrError
-from django_pgbus.jobs.document import slot_in
+from django_pgbus.execution import scope
+from django_pgbus.formats import payload
+from django_pgbus.formats.document import slot_in
 from django_pgbus.postgres import values
 from django_pgbus.schedules import sql
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.store import StoredSchedule
-from django_pgbus.tasks import payload
 from django_pgbus.tasks.backend import PgbusBackend
-from django_pgbus.tasks.compat import AnyTask
-from django_pgbus.tasks.execution import scope
+from django_pgbus.tasks.create import ResultOrError
 
 MAX_FAILED: Final = 1000  # The dead letters of one schedule that count again after a redrive.
 MAX_ROWS: Final = 2 * MAX_FAILED  # The rows of one schedule that one check reads.

@@ -11,6 +11,7 @@ from asgiref.sync import sync_to_async
 from django.db import transaction
 
 from django_pgbus import signals
+from django_pgbus.compat import AnyTask, AnyTaskResult
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidSchedule, ScheduleDoesNotExist
 from django_pgbus.releases import first_names
@@ -32,7 +33,6 @@ from django_pgbus.schedules.missed import Missed
 from django_pgbus.schedules.registry import registry
 from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.schedules.timing import parse_timing
-from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,13 +10,13 @@ from datetime import timedelta, tzinfo
 from typing import Any, Final, TypeVar
 
 from django_pgbus import features, signals
+from django_pgbus.compat import AnyTask, Task
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.schedules import definition
 from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, MAX_NAME_CHARS, Definition, Overlap, Target
 from django_pgbus.schedules.missed import Missed
 from django_pgbus.schedules.timing import parse_timing
 from django_pgbus.tasks import lookup
-from django_pgbus.tasks.compat import AnyTask, Task
 
 T = TypeVar("T", bound=AnyTask)
 

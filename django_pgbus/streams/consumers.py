@@ -20,6 +20,7 @@ from datetime import datetime, timedelta
 from importlib import import_module
 from typing import Any, Final, TypeVar
 
+from django_pgbus.compat import InvalidTask, Task
 from django_pgbus.conf import EVENT_QUEUE, get_settings
 from django_pgbus.exceptions import InvalidHandler, InvalidQueue
 from django_pgbus.queues.queue import check_name
@@ -27,7 +28,6 @@ from django_pgbus.reprs import short_repr
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import Stream, check_stream_name, register_name
 from django_pgbus.tasks.calls import call_error
-from django_pgbus.tasks.compat import InvalidTask, Task
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.policy import (
     Backoff,

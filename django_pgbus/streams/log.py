@@ -110,7 +110,7 @@ def _entry_failed(*, stream: str, group: str, position: int, exception: str, del
 
 @logs_signal(signals.entry_dead_lettered)
 def _entry_dead_lettered(*, stream: str, group: str, position: int, exception: str, **kwargs: Any) -> None:
-    from django_pgbus.tasks.execution import reporting
+    from django_pgbus.execution import reporting
 
     with reporting.reported_once(kwargs.get("exc_info"), {"stream": stream, "group": group, "position": position}):
         logger.error(

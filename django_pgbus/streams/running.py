@@ -6,12 +6,12 @@ import inspect
 from dataclasses import replace
 
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.execution.runnable import Call, Runnable
+from django_pgbus.formats import payload
 from django_pgbus.queues.message import Delivery
 from django_pgbus.releases.needs import Need
 from django_pgbus.streams.consumers import Consumer, consumers
 from django_pgbus.streams.entry import Entry
-from django_pgbus.tasks import payload
-from django_pgbus.tasks.execution.runnable import Call, Runnable
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.masking import secrets_in, without
 from django_pgbus.tasks.policy import Policy

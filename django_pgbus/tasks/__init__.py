@@ -8,9 +8,10 @@ a backoff, and becomes a dead letter after `max_attempts` attempts. With `transa
 job's completion commit together.
 
     task.py, policy.py          declare a task and validate its options
-    backend.py                  validate a call, which `jobs/create.py` stores as a job
-    execution/                  run a claimed job
+    backend.py, create.py       validate a call, and store it as a job, which `execution/` later runs
+    rules.py, late_binding.py   compute the keys of a job's uniqueness and limits
+    redriving.py                enqueue dead letters again
     middleware.py               carry context from an enqueue to the run
-    results.py, control.py      read, cancel and wait for jobs
+    results.py                  read the result of a job
     masking.py, scrubbing.py    hide sensitive arguments
 """

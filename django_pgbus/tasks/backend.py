@@ -1,7 +1,7 @@
 """
 `PgbusBackend`, the class to name in `TASKS["..."]["BACKEND"]`.
 
-The backend validates a call and encodes its arguments. `jobs/create.py` then stores the job.
+The backend validates a call and encodes its arguments. `tasks/create.py` then stores the job.
 """
 
 from __future__ import annotations
@@ -13,16 +13,7 @@ from typing import Any, Final, ParamSpec, TypeVar, cast
 from asgiref.sync import sync_to_async
 from django.core.exceptions import SynchronousOnlyOperation
 
-from django_pgbus.conf import get_settings
-from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.jobs import create, operations
-from django_pgbus.jobs.create import ResultOrError
-from django_pgbus.jobs.document import PLAIN, Document
-from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import default_keys, middleware, patching, results, tracing
-from django_pgbus.tasks.calls import check_arguments, prepare_call, suggest_awaiting
-from django_pgbus.tasks.checks import check_backend
-from django_pgbus.tasks.compat import (
+from django_pgbus.compat import (
     TASK_MAX_PRIORITY,
     TASK_MIN_PRIORITY,
     AnyTask,
@@ -34,8 +25,17 @@ from django_pgbus.tasks.compat import (
     TaskResultDoesNotExist,
     task_backends,
 )
+from django_pgbus.conf import get_settings
+from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.formats.document import PLAIN, Document
+from django_pgbus.formats.payload import Payload
+from django_pgbus.jobs import operations
+from django_pgbus.reprs import short_repr
+from django_pgbus.tasks import create, default_keys, middleware, patching, results, tracing
+from django_pgbus.tasks.calls import check_arguments, prepare_call, suggest_awaiting
+from django_pgbus.tasks.checks import check_backend
+from django_pgbus.tasks.create import ResultOrError
 from django_pgbus.tasks.lookup import checked_path
-from django_pgbus.tasks.payload import Payload
 from django_pgbus.tasks.policy import checked_queue
 from django_pgbus.tasks.task import PgbusTask, changed, with_sensitive
 

@@ -13,10 +13,10 @@ from functools import lru_cache
 from types import FunctionType
 from typing import Any, Final
 
+from django_pgbus.compat import AnyTask, TaskContext
 from django_pgbus.exceptions import InvalidPayloadType
+from django_pgbus.formats.payload import Payload, prepare
 from django_pgbus.reprs import short_repr, shorten
-from django_pgbus.tasks.compat import AnyTask, TaskContext
-from django_pgbus.tasks.payload import Payload, prepare
 
 # The signature check is not cached for calls with more keyword arguments than this, to keep the cache small.
 MAX_CACHED_KEYWORDS: Final = 50

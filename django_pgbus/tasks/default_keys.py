@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from django.apps import apps
 
+from django_pgbus.compat import AnyTask
 from django_pgbus.postgres.keys import StoredKey
-from django_pgbus.tasks.compat import AnyTask
 
 
 def of(task: AnyTask) -> str:

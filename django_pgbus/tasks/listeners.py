@@ -16,7 +16,7 @@ from django.conf import settings
 from django.dispatch import Signal
 from django.utils.log import RequireDebugTrue
 
-from django_pgbus.tasks.compat import task_enqueued, task_finished, task_signals, task_started
+from django_pgbus.compat import task_enqueued, task_finished, task_signals, task_started
 
 _log: Final[logging.Logger] = task_signals.logger
 

@@ -14,8 +14,8 @@ from django.core.management import get_commands
 from django.utils.module_loading import module_has_submodule
 
 from django_pgbus import features, signals
+from django_pgbus.compat import AnyTask, InvalidTask, Task
 from django_pgbus.reprs import short_repr, shorten
-from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task
 
 
 def find_task(path: str) -> AnyTask:

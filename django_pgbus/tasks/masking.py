@@ -14,8 +14,8 @@ from functools import lru_cache
 from itertools import chain, repeat
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from django_pgbus.compat import AnyTask, AnyTaskResult
 from django_pgbus.tasks.calls import RESULT_ATTRIBUTES
-from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
 from django_pgbus.tasks.lookup import is_missing
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.scrubbing import MASK as MASK

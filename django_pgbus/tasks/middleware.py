@@ -1,7 +1,7 @@
 """
 Load the classes in `PGBUS["MIDDLEWARE"]`, and store the context that they capture.
 
-The context is a member of the payload (`jobs/document.py`), with one entry per middleware that captured something. It
+The context is a member of the payload (`formats/document.py`), with one entry per middleware that captured something. It
 therefore stays with the job through retries and redrives. `execution/wrapping.py` applies the middleware to a run.
 """
 
@@ -21,8 +21,8 @@ from django.utils.module_loading import import_string
 
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.formats.payload import encode_value
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks.payload import encode_value
 
 KEY: Final = "context"
 MAX_CONTEXT_BYTES: Final = 16_384  # for all middleware together, as JSON

@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
 
+from django_pgbus.compat import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, AnyTask, InvalidTask, Task
 from django_pgbus.conf import EVENT_QUEUE, KEEP_LOG_CHOICES, POOLS, PROCESS, THREAD, get_settings
 from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import ChildFailed, GiveUp, InvalidHandler, InvalidQueue, ReceiveTimeout, WorkflowError
 from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks.compat import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, AnyTask, InvalidTask, Task
 
 # The function attribute in which decorators below `@task` store their options.
 OPTIONS_ATTRIBUTE: Final = "_pgbus_declared"

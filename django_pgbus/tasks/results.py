@@ -19,13 +19,13 @@ from typing import Any, Final, TypeVar
 from django.conf import settings
 from django.utils import timezone
 
+from django_pgbus.compat import AnyTask, AnyTaskResult, TaskError, TaskResult, TaskResultStatus
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobExpired
-from django_pgbus.jobs.document import options_in
+from django_pgbus.formats.document import options_in
+from django_pgbus.formats.payload import Payload, decode_leniently, decode_result
 from django_pgbus.jobs.outcomes import EXPIRED, Enqueued
-from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, TaskError, TaskResult, TaskResultStatus
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MaskedTaskResult
-from django_pgbus.tasks.payload import Payload, decode_leniently, decode_result
 from django_pgbus.tasks.task import as_stored, missing_task, with_options
 
 STATUS: Final = {

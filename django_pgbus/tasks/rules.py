@@ -16,13 +16,13 @@ from itertools import product
 from typing import Any, ClassVar, cast
 
 from django_pgbus import features
+from django_pgbus.compat import AnyTask, InvalidTask
 from django_pgbus.exceptions import InvalidKey
 from django_pgbus.jobs.constraints import NO_CONSTRAINTS, B, Bound, Constraints
 from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.releases import known
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import default_keys, tenant_keys
-from django_pgbus.tasks.compat import AnyTask, InvalidTask
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import Masked, scrubbed, secrets_of
 from django_pgbus.tasks.scrubbing import masked_key

@@ -31,11 +31,7 @@ from typing import (
 from asgiref.sync import sync_to_async
 from django.core.exceptions import SynchronousOnlyOperation
 
-from django_pgbus.conf import PROCESS
-from django_pgbus.jobs.document import JobOptions
-from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import calls, patching, rules
-from django_pgbus.tasks.compat import (
+from django_pgbus.compat import (
     DEFAULT_TASK_BACKEND_ALIAS,
     DEFAULT_TASK_PRIORITY,
     DEFAULT_TASK_QUEUE_NAME,
@@ -45,6 +41,10 @@ from django_pgbus.tasks.compat import (
     TaskContext,
     task_backends,
 )
+from django_pgbus.conf import PROCESS
+from django_pgbus.formats.document import JobOptions
+from django_pgbus.reprs import short_repr
+from django_pgbus.tasks import calls, patching, rules
 from django_pgbus.tasks.lookup import find_task, is_missing, missing_function
 from django_pgbus.tasks.policy import (
     OPTIONS_ATTRIBUTE,

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final
 
-from django_pgbus.jobs.document import context_in
+from django_pgbus.formats.document import context_in
 from django_pgbus.tasks.middleware import TenantAware, current_tenant, installed
 
 _payload: Final[ContextVar[str | None]] = ContextVar("pgbus_keyed_payload", default=None)

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Generic, TypeVar
 
 from django_pgbus import signals
-from django_pgbus.jobs.document import headers_in
+from django_pgbus.formats.document import headers_in
 from django_pgbus.queues.message import Delivery
 
 PART: Final = "tracing of a message"  # the `part` argument of `loop_failed` when a hook raises

@@ -7,8 +7,8 @@ from typing import Any
 
 from asgiref.sync import sync_to_async
 
+from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTask, AnyTaskResult
 from django_pgbus.tasks import results
-from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTask, AnyTaskResult
 from django_pgbus.tasks.masking import masked
 from django_pgbus.testing import brokers, sql
 from django_pgbus.testing.events import assert_not_published, assert_published, deliver_published, published

@@ -23,11 +23,11 @@ from django_pgbus.brokers.inbox import receiving
 from django_pgbus.brokers.remote import GROUP, JobRelay, declare, stream_of
 from django_pgbus.brokers.transports import Incoming, get_transport
 from django_pgbus.brokers.transports.memory import MemoryTransport
+from django_pgbus.compat import AnyTask
 from django_pgbus.exceptions import MessageRefused, StreamDoesNotExist
 from django_pgbus.streams import logs, logs_sql
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import MAX_READ_ENTRIES, Stream
-from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.lookup import autodiscover
 from django_pgbus.testing.formatting import check_count, described, listed, path_of, with_arguments
 from django_pgbus.testing.streams import consume_stream

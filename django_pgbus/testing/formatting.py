@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
-from django_pgbus.tasks.compat import AnyTask, Task
-from django_pgbus.tasks.payload import prepare
+from django_pgbus.compat import AnyTask, Task
+from django_pgbus.formats.payload import prepare
 
 MAX_LISTED: Final = 10
 

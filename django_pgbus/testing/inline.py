@@ -16,8 +16,13 @@ from django.db import connections, transaction
 from django.db.transaction import TransactionManagementError
 from psycopg.pq import TransactionStatus
 
+from django_pgbus import control
 from django_pgbus.batches import counts, finish
+from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
 from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
+from django_pgbus.execution.awaiting import await_with_steps, call_with_steps
+from django_pgbus.execution.executor import Executor, JobRun, Outcome, Requeued
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.joblogs import capturing
 from django_pgbus.joblogs.storing import LogWriter
 from django_pgbus.jobs import claim, end, operations, outcomes, recover
@@ -30,11 +35,7 @@ from django_pgbus.queues import requirements
 from django_pgbus.queues import sql as queues_sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks import control, results
-from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
-from django_pgbus.tasks.execution.awaiting import await_with_steps, call_with_steps
-from django_pgbus.tasks.execution.executor import Executor, JobRun, Outcome, Requeued
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from django_pgbus.tasks import results
 from django_pgbus.testing import sql
 from django_pgbus.worker.config import QueueGroupSpec
 from django_pgbus.workflows import children, compensations, hooks, patience, waking

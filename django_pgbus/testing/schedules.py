@@ -14,12 +14,12 @@ from datetime import UTC, datetime, timedelta
 from asgiref.sync import sync_to_async
 from django.utils import timezone
 
+from django_pgbus.compat import AnyTaskResult
 from django_pgbus.postgres.values import microseconds
 from django_pgbus.schedules import clock, registry, stats
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.firing import Firer
 from django_pgbus.schedules.stats import ScheduleStats
-from django_pgbus.tasks.compat import AnyTaskResult
 from django_pgbus.testing import sql
 
 

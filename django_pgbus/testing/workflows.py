@@ -8,10 +8,10 @@ from typing import Final, TypeVar
 
 from asgiref.sync import sync_to_async
 
+from django_pgbus.compat import AnyTaskResult, TaskResult
 from django_pgbus.conf import ANY_QUEUE, database
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
-from django_pgbus.tasks.compat import AnyTaskResult, TaskResult
 from django_pgbus.testing import sql
 from django_pgbus.testing.inline import run_all, skip_next_delay
 from django_pgbus.worker.config import QueueGroupSpec

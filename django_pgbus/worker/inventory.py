@@ -10,6 +10,7 @@ from typing import Final
 from django.db import DatabaseError
 
 from django_pgbus import features, signals
+from django_pgbus.compat import task_backends
 from django_pgbus.conf import ANY_QUEUE
 from django_pgbus.events.handlers import handlers
 from django_pgbus.queues import stats
@@ -17,7 +18,6 @@ from django_pgbus.schedules.registry import registry
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.routing import FALLBACK_QUEUE
 from django_pgbus.tasks.backend import PgbusBackend
-from django_pgbus.tasks.compat import task_backends
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.task import task_modules
 from django_pgbus.worker import sql

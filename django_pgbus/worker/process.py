@@ -24,6 +24,11 @@ from django_pgbus.brokers.inbox.loop import InboxLoop
 from django_pgbus.conf import PROCESS, get_settings
 from django_pgbus.events import names as event_names
 from django_pgbus.events import subscriptions
+from django_pgbus.execution.executor import Executor, Outcome
+from django_pgbus.execution.shortages import Shortage
+from django_pgbus.execution.stop_signal import StopSignal
+from django_pgbus.execution.timeouts import LeasedWork as Leased
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.isolation import kept_sessions
 from django_pgbus.joblogs import capturing
 from django_pgbus.jobs.outcomes import Rescheduled
@@ -36,14 +41,9 @@ from django_pgbus.schedules import registry as schedules
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.loop import Scheduler
 from django_pgbus.schedules.store import NOTIFICATION as SCHEDULES_CHANGED
+from django_pgbus.signals import call_safely
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.loop import StreamLoop
-from django_pgbus.tasks.execution.executor import Executor, Outcome
-from django_pgbus.tasks.execution.reporting import call_safely
-from django_pgbus.tasks.execution.shortages import Shortage
-from django_pgbus.tasks.execution.stop_signal import StopSignal
-from django_pgbus.tasks.execution.timeouts import LeasedWork as Leased
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.task import process_paths
 from django_pgbus.worker import inventory, sql, stages

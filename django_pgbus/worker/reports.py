@@ -37,10 +37,10 @@ from multiprocessing.connection import Connection, wait
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
+from django_pgbus.execution.runnable import known
 from django_pgbus.plugins.loops import Loop
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution.runnable import known
 from django_pgbus.worker.shared_memory import Scoreboard, Vitals
 
 # The keys of a "state" report. All are optional.

@@ -15,8 +15,8 @@ from collections.abc import Callable, Sequence
 from multiprocessing import reduction
 from typing import Any, Final, Literal, NamedTuple
 
+from django_pgbus.execution.runnable import known
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution.runnable import known
 
 
 class SharedArray:

@@ -24,7 +24,7 @@ from functools import cache
 from types import FrameType
 from typing import Any
 
-from django_pgbus.tasks.execution.stop_signal import StopSignal
+from django_pgbus.execution.stop_signal import StopSignal
 
 # Windows has no SIGQUIT. It runs no worker, but `migrate` imports this module.
 STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, *([signal.SIGQUIT] if hasattr(signal, "SIGQUIT") else []))

@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import Final
 from uuid import UUID
 
-from django_pgbus.tasks.execution.shortages import Shortage
+from django_pgbus.execution.shortages import Shortage
 from django_pgbus.worker import sql
 from django_pgbus.worker.config import QueueGroupSpec, parse_queues
 

@@ -15,7 +15,8 @@ from typing import Final
 
 from django_pgbus.batches import counts
 from django_pgbus.exceptions import InvalidKey, InvalidPayload
-from django_pgbus.jobs import create, document
+from django_pgbus.execution.runnable import scrubber_of
+from django_pgbus.formats import document, payload
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import AdmissionResult, EndedJob, Enqueued, NewJob
@@ -23,8 +24,7 @@ from django_pgbus.jobs.sql import TRACK_STARTED_JOBS
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.requirements import UNBOUND_RULES
-from django_pgbus.tasks import payload, tracing
-from django_pgbus.tasks.execution.runnable import scrubber_of
+from django_pgbus.tasks import create, late_binding, tracing
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import receiving_secrets
 from django_pgbus.tasks.task import with_sensitive
@@ -60,7 +60,7 @@ def _job_of(link: links.Link, chain: links.StoredChain, previous: Delivery, resu
     if scrub := scrubber_of(previous):
         options = options._replace(sensitive=receiving_secrets(task, call.args, call.kwargs, scrub))
     if task is not None:
-        bound = create.link_constraints(with_sensitive(task, options.sensitive), call.args, call.kwargs)
+        bound = late_binding.link_constraints(with_sensitive(task, options.sensitive), call.args, call.kwargs)
     else:  # During a deploy, only other workers may know the task.
         bound = Constraints(requires=frozenset({UNBOUND_RULES} if link.limited else ()))
     around = document_after(previous, options, task=link.task, queue=link.queue, id=id)

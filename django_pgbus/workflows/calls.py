@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple, TypeAlias
 
+from django_pgbus.compat import AnyTask, InvalidTask, Task, TaskResult
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.jobs.document import slot_in
+from django_pgbus.execution import scope
+from django_pgbus.formats.document import slot_in
+from django_pgbus.formats.payload import Payload, prepare
 from django_pgbus.jobs.sql import TRACK_STARTED_JOBS
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.calls import check_arguments
-from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task, TaskResult
-from django_pgbus.tasks.execution import scope
 from django_pgbus.tasks.lookup import checked_path
-from django_pgbus.tasks.payload import Payload, prepare
 
 CallLike: TypeAlias = AnyTask | tuple[AnyTask, Sequence[Any]] | tuple[AnyTask, Sequence[Any], Mapping[str, Any]]
 

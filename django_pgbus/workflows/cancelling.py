@@ -8,14 +8,13 @@ from collections.abc import Callable, Iterator
 from asgiref.sync import sync_to_async
 
 from django_pgbus.exceptions import JobCancelled, TaskTimeout, WorkflowError
-from django_pgbus.jobs import create
-from django_pgbus.jobs.document import Document
+from django_pgbus.execution.outcomes import WorkerStopping
+from django_pgbus.execution.runnable import scrubber_of
+from django_pgbus.formats.document import Document
 from django_pgbus.jobs.outcomes import NewJob
 from django_pgbus.postgres import atomically, retrying
 from django_pgbus.queues import wake
-from django_pgbus.tasks import default_keys, middleware
-from django_pgbus.tasks.execution.outcomes import WorkerStopping
-from django_pgbus.tasks.execution.runnable import scrubber_of
+from django_pgbus.tasks import create, default_keys, middleware
 from django_pgbus.tasks.masking import receiving_secrets
 from django_pgbus.tasks.task import with_sensitive
 from django_pgbus.workflows import compensations, store

@@ -12,11 +12,8 @@ from typing import Any, Self
 
 from asgiref.sync import sync_to_async
 
-from django_pgbus.exceptions import JobNotUnique
-from django_pgbus.jobs import operations
-from django_pgbus.tasks import control, results
-from django_pgbus.tasks.backend import is_foreign
-from django_pgbus.tasks.compat import (
+from django_pgbus import control
+from django_pgbus.compat import (
     DEFAULT_TASK_BACKEND_ALIAS,
     AnyTaskResult,
     TaskError,
@@ -24,7 +21,11 @@ from django_pgbus.tasks.compat import (
     TaskResultDoesNotExist,
     TaskResultStatus,
 )
-from django_pgbus.tasks.payload import Payload
+from django_pgbus.exceptions import JobNotUnique
+from django_pgbus.formats.payload import Payload
+from django_pgbus.jobs import operations
+from django_pgbus.tasks import results
+from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.workflows import links
 from django_pgbus.workflows.children_sql import STORED_LINKS
 

@@ -10,13 +10,12 @@ from typing import Any, Final, NamedTuple, cast
 from asgiref.sync import sync_to_async
 from django.db import transaction
 
+from django_pgbus.compat import AnyTask, AnyTaskResult, InvalidTask
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.jobs import create
-from django_pgbus.jobs.document import Document, to_store
+from django_pgbus.formats.document import Document, to_store
 from django_pgbus.jobs.sql import ALLOCATE_IDS
-from django_pgbus.tasks import default_keys, middleware, rules, tracing
-from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, InvalidTask
+from django_pgbus.tasks import create, default_keys, middleware, rules, tracing
 from django_pgbus.workflows import links
 from django_pgbus.workflows.calls import CallLike, CheckedCall, checked_call, count_for_schedule
 from django_pgbus.workflows.chain_results import ChainResult, result_of_enqueue

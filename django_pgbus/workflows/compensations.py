@@ -11,13 +11,14 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
-from django_pgbus.jobs import constraints, create
+from django_pgbus.jobs import constraints
 from django_pgbus.jobs.outcomes import NewJob
 from django_pgbus.postgres import atomically
 from django_pgbus.postgres.values import numbers
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.walking import JOB_TABLES, Walk
+from django_pgbus.tasks import create
 from django_pgbus.workflows import compensations_sql as sql
 
 ROWS_PER_PAGE: Final = 500

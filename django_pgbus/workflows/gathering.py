@@ -38,16 +38,15 @@ from django_pgbus.exceptions import (
     Snooze,
     WorkflowError,
 )
-from django_pgbus.jobs import create
+from django_pgbus.execution.backoff import try_later_in
+from django_pgbus.execution.runnable import scrubber_of
+from django_pgbus.execution.timeouts import INTERRUPTS
+from django_pgbus.formats.payload import decode_result
 from django_pgbus.jobs.constraints import Constraints, readable
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.postgres import retrying
-from django_pgbus.tasks import rules
-from django_pgbus.tasks.execution.backoff import try_later_in
-from django_pgbus.tasks.execution.runnable import scrubber_of
-from django_pgbus.tasks.execution.timeouts import INTERRUPTS
+from django_pgbus.tasks import create, rules
 from django_pgbus.tasks.masking import receiving_secrets
-from django_pgbus.tasks.payload import decode_result
 from django_pgbus.workflows import children, hooks, mailbox
 from django_pgbus.workflows.calls import CallLike, CheckedCall, checked_call, count_for_schedule
 from django_pgbus.workflows.chains import Chain

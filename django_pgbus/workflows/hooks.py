@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 
-from django_pgbus.jobs import create, operations
+from django_pgbus.execution import scope
+from django_pgbus.jobs import operations
 from django_pgbus.jobs.outcomes import EndedJob, NewJob, Rescheduled
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution import scope
+from django_pgbus.tasks import create
 from django_pgbus.workflows import advancing, children, compensations, mailbox, waking
 
 

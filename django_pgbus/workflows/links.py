@@ -12,10 +12,10 @@ import json
 from typing import Any, Final, NamedTuple
 
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.jobs.document import chain_member, has_chain
+from django_pgbus.formats.document import chain_member, has_chain
+from django_pgbus.formats.payload import decode
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, masked
-from django_pgbus.tasks.payload import decode
 
 _MAX_ID: Final = 2**63 - 1
 _encode: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode

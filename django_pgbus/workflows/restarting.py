@@ -10,17 +10,17 @@ from __future__ import annotations
 from typing import Any, NoReturn
 
 from django_pgbus.exceptions import WorkflowError
-from django_pgbus.jobs import document
+from django_pgbus.execution.outcomes import Restarting
+from django_pgbus.execution.runnable import scrubber_of
+from django_pgbus.formats import document, payload
 from django_pgbus.jobs.constraints import readable
 from django_pgbus.jobs.outcomes import KeyConflict, NewJob
 from django_pgbus.jobs.sql import ALLOCATE_IDS
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.requirements import ORDERED
-from django_pgbus.tasks import payload, rules
+from django_pgbus.tasks import rules
 from django_pgbus.tasks.calls import check_arguments
-from django_pgbus.tasks.execution.outcomes import Restarting
-from django_pgbus.tasks.execution.runnable import scrubber_of
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import receiving_secrets
 from django_pgbus.tasks.task import with_sensitive

@@ -15,11 +15,11 @@ from dataclasses import replace
 from django.db import transaction
 
 from django_pgbus.conf import database
+from django_pgbus.execution import backoff
+from django_pgbus.execution.outcomes import StepExcused
+from django_pgbus.execution.runnable import Call, load
 from django_pgbus.jobs import hooks
 from django_pgbus.postgres import retrying
-from django_pgbus.tasks.execution import backoff
-from django_pgbus.tasks.execution.outcomes import StepExcused
-from django_pgbus.tasks.execution.runnable import Call, load
 from django_pgbus.workflows.run import MAX_NAME_LENGTH, WorkflowRun, decode
 from django_pgbus.workflows.store import WAITING
 

@@ -29,17 +29,17 @@ from django.db import Error, connections, transaction
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, TaskSuperseded, TaskTimeout, WorkflowError
+from django_pgbus.execution import scope, threads
+from django_pgbus.execution.awaiting import main_task
+from django_pgbus.execution.backoff import snooze_seconds
+from django_pgbus.execution.outcomes import StepPending, Suspension, WorkerStopping
+from django_pgbus.execution.runnable import load
+from django_pgbus.execution.timeouts import INTERRUPTS
+from django_pgbus.formats import payload
 from django_pgbus.jobs.outcomes import AwaitedStep
 from django_pgbus.postgres.values import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery, Stop
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import payload
-from django_pgbus.tasks.execution import scope, threads
-from django_pgbus.tasks.execution.awaiting import main_task
-from django_pgbus.tasks.execution.backoff import snooze_seconds
-from django_pgbus.tasks.execution.outcomes import StepPending, Suspension, WorkerStopping
-from django_pgbus.tasks.execution.runnable import load
-from django_pgbus.tasks.execution.timeouts import INTERRUPTS
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.workflows import patience, store
 from django_pgbus.workflows.failures import Failure, Turn, already_stored, seen_among

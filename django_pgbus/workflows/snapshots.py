@@ -28,8 +28,8 @@ from django.utils.datastructures import MultiValueDict
 from django.utils.functional import Promise
 
 from django_pgbus.exceptions import InvalidPayload, WorkflowError
-from django_pgbus.tasks.execution import scope
-from django_pgbus.tasks.execution.timeouts import INTERRUPTS
+from django_pgbus.execution import scope
+from django_pgbus.execution.timeouts import INTERRUPTS
 from django_pgbus.workflows.run import encode_value
 
 TAG: Final = "$"

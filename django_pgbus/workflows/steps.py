@@ -18,20 +18,21 @@ from typing import Any, Final, NoReturn, TypeVar, cast, overload
 from asgiref.sync import sync_to_async
 from django.db import DEFAULT_DB_ALIAS, DatabaseError, Error, connections, transaction
 
+from django_pgbus.compat import AnyTaskResult, TaskResult
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, Snooze, WorkflowError
+from django_pgbus.execution import scope, shortages, stop_signal
+from django_pgbus.execution.awaiting import main_task
+from django_pgbus.execution.backoff import try_later_in
+from django_pgbus.execution.executor import MAX_CONFLICT_TRIES
+from django_pgbus.execution.outcomes import is_rejected_data
+from django_pgbus.execution.reporting import masked
+from django_pgbus.execution.timeouts import INTERRUPTS
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
+from django_pgbus.signals import report_error
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
-from django_pgbus.tasks.compat import AnyTaskResult, TaskResult
-from django_pgbus.tasks.execution import scope, shortages, stop_signal
-from django_pgbus.tasks.execution.awaiting import main_task
-from django_pgbus.tasks.execution.backoff import try_later_in
-from django_pgbus.tasks.execution.executor import MAX_CONFLICT_TRIES
-from django_pgbus.tasks.execution.outcomes import is_rejected_data
-from django_pgbus.tasks.execution.reporting import masked, report_error
-from django_pgbus.tasks.execution.timeouts import INTERRUPTS
 from django_pgbus.workflows import retries, store
 from django_pgbus.workflows.chain_results import ChainResult
 from django_pgbus.workflows.errors import error_from_value, error_to_value

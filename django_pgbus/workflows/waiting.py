@@ -11,10 +11,10 @@ from django.db import transaction
 from django_pgbus.conf import database
 from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import InvalidPayload, ReceiveTimeout, WorkflowError
+from django_pgbus.formats import payload
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.values import from_microseconds
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import payload
 from django_pgbus.workflows import mailbox
 from django_pgbus.workflows.run import (
     MAX_DELAY_SECONDS,

@@ -99,9 +99,9 @@ def pgbus():
 
 def threads(*order):
     set_up()
+    from django_pgbus.execution import scope
+    from django_pgbus.execution.threads import calling_job, job_began
     from django_pgbus.queues.message import current_job
-    from django_pgbus.tasks.execution import scope
-    from django_pgbus.tasks.execution.threads import calling_job, job_began
 
     for library in order:
         globals()[library]()

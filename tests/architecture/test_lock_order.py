@@ -21,7 +21,7 @@ from django_pgbus.batches import finish
 from django_pgbus.breakers import hooks as breaker_hooks
 from django_pgbus.breakers import state as breaker_state
 from django_pgbus.events import claiming, subscriptions
-from django_pgbus.jobs import constraints, create, end, operations, parked, recover
+from django_pgbus.jobs import constraints, end, operations, parked, recover
 from django_pgbus.jobs.claim import lock_leased, pick_up, promote_supported
 from django_pgbus.jobs.outcomes import Cancelled, EndedJob, HeldMessage, NewJob
 from django_pgbus.jobs.parked import promote
@@ -41,7 +41,7 @@ from django_pgbus.queues import sql
 from django_pgbus.queues.message import Level
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.streams import appending, logs
-from django_pgbus.tasks import lifecycle, rules
+from django_pgbus.tasks import late_binding, lifecycle, redriving, rules
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from django_pgbus.workflows import compensations, hooks, mailbox, waking
 from tests.architecture.statements import LockGuard, LockOrderBroken
@@ -354,7 +354,7 @@ def halt_a_key() -> int:
 
 
 def add_a_rate_limit(delivery: Any) -> None:
-    create.bind_late(delivery, ["key"], {}, [Rate(to=1, per=1)])
+    late_binding.bind_late(delivery, ["key"], {}, [Rate(to=1, per=1)])
 
 
 def key_of_a_silent_run() -> str:
@@ -378,7 +378,7 @@ CASES: dict[str, list[Case]] = {
         lambda w: partial(unique_or_error.enqueue, "new"),
     ],
     "jobs.create.bind_late": [lambda w: partial(add_a_rate_limit, w.limited_running)],
-    "jobs.create.redrive": [lambda w: partial(create.redrive, [w.dead.id, w.limited_dead, halt_a_key()])],
+    "jobs.create.redrive": [lambda w: partial(redriving.redrive, [w.dead.id, w.limited_dead, halt_a_key()])],
     "jobs.claim.claim": [lambda w: claim],
     "jobs.claim.promote_supported": [lambda w: partial(promote_supported, "default: teleport", 10)],
     "jobs.claim.pick_up": [lambda w: partial(pick_up, claim()), lambda w: partial(pick_up, claim_events())],

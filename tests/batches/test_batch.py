@@ -30,9 +30,9 @@ from django_pgbus import (
     enqueue_many,
 )
 from django_pgbus.batches import sql
+from django_pgbus.compat import InvalidTask, task_enqueued
 from django_pgbus.models import Batch as Row
 from django_pgbus.models import BatchCount, Delayed, Message, UniquenessKey
-from django_pgbus.tasks.compat import InvalidTask, task_enqueued
 from django_pgbus.testing import run_enqueued
 from tests import jobs
 from tests.batches import tasks

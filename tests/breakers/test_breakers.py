@@ -30,7 +30,8 @@ from django_pgbus import (
 )
 from django_pgbus.breakers import hooks, state, stats, sweeps
 from django_pgbus.breakers.models import Breaker
-from django_pgbus.jobs import create, end, parked, recover
+from django_pgbus.compat import InvalidTask
+from django_pgbus.jobs import end, parked, recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot
@@ -39,7 +40,7 @@ from django_pgbus.queues import requirements
 from django_pgbus.reporting import breakers
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.health import health_report
-from django_pgbus.tasks.compat import InvalidTask
+from django_pgbus.tasks import redriving
 from django_pgbus.tasks.scrubbing import MASK
 from django_pgbus.tasks.task import changed
 from django_pgbus.testing import inline, run_enqueued, run_workflow
@@ -348,7 +349,7 @@ def test_an_error_that_must_not_be_retried_opens_the_breaker_and_ends_its_job():
     first, second = enqueue(call), enqueue(call)
     work()
     assert (DeadLetter.objects.get().id, BlockedExecution.objects.get().id) == (first, second)
-    create.redrive([first])
+    redriving.redrive([first])
     work()
     assert (len(calls), BlockedExecution.objects.count()) == (1, 2)
 
@@ -521,7 +522,7 @@ def test_a_job_that_fails_alone_is_excused_for_a_limited_time_and_again_after_a_
     for _ in range(3):
         assert not DeadLetter.objects.exists()
         let_pass(1)
-    create.redrive([DeadLetter.objects.get().id])
+    redriving.redrive([DeadLetter.objects.get().id])
     let_pass(1)
     assert (len(calls), BlockedExecution.objects.get().id) == (4, id)
 

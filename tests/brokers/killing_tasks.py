@@ -8,7 +8,7 @@ from django.db import transaction
 from django.dispatch import receiver
 
 from django_pgbus import task
-from django_pgbus.tasks.compat import task_enqueued
+from django_pgbus.compat import task_enqueued
 
 
 @task

@@ -19,7 +19,7 @@ from django.db import connection, transaction
 from django_pgbus import current_slot, pause_schedule, recurring, run_schedule, task
 from django_pgbus.contrib.celery import payloads, schedules
 from django_pgbus.exceptions import InvalidSchedule
-from django_pgbus.jobs.document import slot_in
+from django_pgbus.formats.document import slot_in
 from django_pgbus.models import Message, Schedule
 from django_pgbus.schedules import doctor
 from django_pgbus.schedules.registry import registry

@@ -7,10 +7,11 @@ from celery import chord
 from django.db import transaction
 
 from django_pgbus import Batch, current_job, ensures_uniqueness, limits_concurrency, task
+from django_pgbus.compat import InvalidTask
 from django_pgbus.exceptions import JobNotUnique, TaskTimeout
-from django_pgbus.jobs import create, operations
+from django_pgbus.jobs import operations
 from django_pgbus.models import Archived
-from django_pgbus.tasks.compat import InvalidTask
+from django_pgbus.tasks import redriving
 from tests.celery import run_tasks as tasks
 from tests.celery.app import app
 from tests.celery.tasks import add
@@ -120,7 +121,7 @@ def test_the_job_expires():
 def test_a_redriven_job_does_not_expire_and_replaces_its_failure():
     result = signature(perishable).delay()
     run_all()
-    create.redrive([job_of(result).id])
+    redriving.redrive([job_of(result).id])
     execute("UPDATE pgbus_messages SET enqueued_at = enqueued_at - interval '1 hour'")
     run_all()
     assert result.state == "SUCCESS"

@@ -7,8 +7,9 @@ from celery import chord
 from django.core.management import call_command
 
 from django_pgbus import Batch
-from django_pgbus.jobs import create, operations
+from django_pgbus.jobs import operations
 from django_pgbus.queues.sweeps import purge_archive
+from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_enqueued
 from tests.celery import run_tasks as tasks
 from tests.celery.app import app
@@ -24,7 +25,7 @@ def test_a_chord_waits_for_a_redriven_member_that_ends_last(in_chain):
     failing = tasks.fails_then_retries.s().set(task_id="failing")
     result = chord([failing | add.s(0) if in_chain else failing, add.s(1, 1).set(countdown=60)])(tasks.total.s())
     run_enqueued(raise_failures=False)
-    create.redrive([job_of(app.AsyncResult("failing")).id])
+    redriving.redrive([job_of(app.AsyncResult("failing")).id])
     run_enqueued(raise_failures=False)
     run_all()
     assert (result.state, result.result) == ("SUCCESS", 3)
@@ -34,7 +35,7 @@ def test_a_redrive_does_not_end_a_failed_chord_again():
     failing = tasks.fails_once.s().set(task_id="failing")
     result = chord([failing, add.s(1, 1)])(tasks.total.s().on_error(tasks.errback.s()))
     run_all()
-    create.redrive([job_of(app.AsyncResult("failing")).id])
+    redriving.redrive([job_of(app.AsyncResult("failing")).id])
     run_all()
     assert (result.state, tasks.seen) == ("FAILURE", ["run", "ChordError", "run"])
 
@@ -43,7 +44,7 @@ def test_a_member_whose_body_was_refused_completes_its_chord_after_a_redrive(cel
     result = chord([add.s(1, 1).set(task_id="refused", serializer="pickle"), add.s(2, 2)])(tasks.total.s())
     run_all()
     celery_conf(accept_content=["json", "pickle"])
-    assert create.redrive([job_of(app.AsyncResult("refused")).id]).ids
+    assert redriving.redrive([job_of(app.AsyncResult("refused")).id]).ids
     run_all()
     assert (result.state, result.result) == ("SUCCESS", 6)
 

@@ -20,9 +20,9 @@ from sentry_sdk.integrations.logging import LoggingIntegration
 
 from django_pgbus.contrib.celery import hooks
 from django_pgbus.exceptions import InvalidPayload, WorkerLost
+from django_pgbus.execution import timeouts
 from django_pgbus.jobs import end, recover
 from django_pgbus.queues.message import current_job
-from django_pgbus.tasks.execution import timeouts
 from django_pgbus.tasks.policy import Policy
 from django_pgbus.testing import run_enqueued
 from django_pgbus.worker.process import WorkerProcess

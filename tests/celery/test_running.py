@@ -13,9 +13,10 @@ from django.db import OperationalError, transaction
 from kombu.exceptions import ContentDisallowed
 
 from django_pgbus import cancel, current_job
-from django_pgbus.jobs import constraints, create, operations
-from django_pgbus.jobs.document import options_in
+from django_pgbus.formats.document import options_in
+from django_pgbus.jobs import constraints, operations
 from django_pgbus.middleware import Middleware
+from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_enqueued
 from tests.celery import run_tasks as tasks
 from tests.celery.app import app
@@ -118,7 +119,7 @@ def test_exhausted_retries_leave_a_dead_letter_that_can_be_redriven(seen):
     job = job_of(result)
     assert (job.state, job.attempts, options_in(job.payload).max_attempts) == ("dead", 3, 3)
     assert (result.state, seen) == ("FAILURE", ["KeyError"])
-    create.redrive([job.id])
+    redriving.redrive([job.id])
     run_all()
     assert seen == ["KeyError", "KeyError"]
 
@@ -213,7 +214,7 @@ def test_a_redriven_member_is_not_counted_twice_in_its_chord(in_chain):
     failing = tasks.fails_once.s().set(task_id="failing")
     result = chord([failing | add.s(0) if in_chain else failing, add.s(1, 1).set(countdown=60)])(tasks.total.s())
     run_enqueued(raise_failures=False)
-    create.redrive([job_of(app.AsyncResult("failing")).id])
+    redriving.redrive([job_of(app.AsyncResult("failing")).id])
     run_enqueued()
     run_all()
     assert result.state == "SUCCESS"

@@ -188,7 +188,7 @@ def test_the_end_of_a_test_case_logs_nothing(caplog):
 @pytest.mark.parametrize("has_rules", [False, True])
 def test_a_lost_connection_neither_doubles_nor_loses(has_rules, monkeypatch):
     if has_rules:  # Such a job gets its id from a statement of its own.
-        monkeypatch.setattr("django_pgbus.jobs.create.is_plain", lambda *args: False)
+        monkeypatch.setattr("django_pgbus.tasks.create.is_plain", lambda *args: False)
 
     def lose_reply(execute, sql, *args):
         answer = execute(sql, *args)

@@ -23,14 +23,14 @@ from kombu import Exchange, Queue
 from kombu.common import Broadcast
 
 from django_pgbus import Batch
+from django_pgbus.compat import BaseTaskBackend
 from django_pgbus.contrib.celery import sweeps
 from django_pgbus.contrib.celery.models import CeleryId
 from django_pgbus.exceptions import InvalidPayload, InvalidQueue
-from django_pgbus.jobs import document
+from django_pgbus.formats import document
 from django_pgbus.queues.models import Archived, Delayed, Message
 from django_pgbus.routers import PgbusRouter
 from django_pgbus.tasks import tracing
-from django_pgbus.tasks.compat import BaseTaskBackend
 from django_pgbus.testing import assert_enqueued, enqueued, run_enqueued
 from tests.celery import tasks
 from tests.celery.send_tasks import record, seen

@@ -8,7 +8,7 @@ import pytest
 from django.db import connection
 
 from django_pgbus.contrib.celery import running
-from django_pgbus.tasks.execution import shortages
+from django_pgbus.execution import shortages
 from tests.celery.app import app
 from tests.celery.test_running import job_of
 from tests.sessions import until

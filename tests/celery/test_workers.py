@@ -16,8 +16,9 @@ from celery.exceptions import TimeLimitExceeded, WorkerLostError
 
 from django_pgbus import cancel
 from django_pgbus.joblogs.reading import logs_of
-from django_pgbus.jobs import create, operations
+from django_pgbus.jobs import operations
 from django_pgbus.reporting.health import health_report
+from django_pgbus.tasks import redriving
 from django_pgbus.worker.supervisor.supervisor import SHUTDOWN_MARGIN_SECONDS
 from tests.celery import control_tasks
 from tests.celery import run_tasks as tasks
@@ -139,7 +140,7 @@ def test_only_tasks_with_acks_late_run_again_after_a_crash(celery_worker, holdin
     assert (ended(waiting), ended(late), late.state) == (2, None, "SUCCESS")
     assert (runs("once", "began"), runs("late", "began"), job_of(once).state) == (1, 2, "dead")
     until(lambda: runs("errback", "WorkerLostError"))
-    create.redrive([job_of(once).id])
+    redriving.redrive([job_of(once).id])
     until(lambda: runs("once", "ended"))
 
 

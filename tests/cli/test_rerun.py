@@ -12,11 +12,11 @@ from django.contrib.admin.models import LogEntry
 from django.urls import reverse
 
 from django_pgbus import Batch, Debounce, Limit, ensures_uniqueness, task, workflows
+from django_pgbus.compat import task_enqueued
+from django_pgbus.formats.document import JobOptions, options_in
 from django_pgbus.jobs import operations
-from django_pgbus.jobs.document import JobOptions, options_in
 from django_pgbus.middleware import Middleware
 from django_pgbus.models import Archived, Message
-from django_pgbus.tasks.compat import task_enqueued
 from django_pgbus.testing import enqueued, run_enqueued
 from tests.admin import rows
 from tests.cli.terminal import document, pgbus

@@ -17,10 +17,10 @@ from django_pgbus.events import claims, doctor, names, subscriptions, sweeps
 from django_pgbus.events.handlers import find_handler, handlers
 from django_pgbus.events.reconciling import reconcile
 from django_pgbus.exceptions import InvalidHandler
+from django_pgbus.execution import runnable
 from django_pgbus.models import Message, ProcessedEvent, Release, Subscription, Worker
 from django_pgbus.plugins.findings import Grade
 from django_pgbus.releases import known, own
-from django_pgbus.tasks.execution import runnable
 from django_pgbus.testing import deliver_published
 from tests.events import examples
 from tests.events.examples import a_handler

@@ -14,16 +14,16 @@ import pytest
 from django.contrib.auth.models import Group
 
 from django_pgbus import InvalidPayload, publish, signals, subscribe, task
+from django_pgbus.compat import TaskResultDoesNotExist, task_backends, task_enqueued, task_finished, task_started
 from django_pgbus.events import handlers as declared
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import find_handler, handlers
 from django_pgbus.exceptions import InvalidHandler, InvalidTopic
+from django_pgbus.execution import runnable
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message, ProcessedEvent
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.compat import TaskResultDoesNotExist, task_backends, task_enqueued, task_finished, task_started
-from django_pgbus.tasks.execution import runnable
 from django_pgbus.tasks.masking import masked_by_key
 from tests.events import examples
 from tests.events.examples import Notes, ends, nobody_subscribed, note, path_of, run, run_all, seen, take  # noqa: F401

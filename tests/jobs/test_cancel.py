@@ -28,12 +28,12 @@ from django_pgbus import (
     limits_concurrency,
     task,
 )
+from django_pgbus.execution import timeouts
+from django_pgbus.execution.executor import Executor
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import Cancelled, HeldMessage
 from django_pgbus.models import Message
 from django_pgbus.queues import wake
-from django_pgbus.tasks.execution import timeouts
-from django_pgbus.tasks.execution.executor import Executor
 from django_pgbus.testing import run_enqueued
 from django_pgbus.worker.loops import fetch_state
 from django_pgbus.worker.loops.fetch_state import Cancellations

@@ -5,13 +5,14 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import Batch, cancel, workflows
-from django_pgbus.jobs import constraints, create, operations
+from django_pgbus.compat import task_enqueued
+from django_pgbus.execution import runnable
+from django_pgbus.jobs import constraints, operations
 from django_pgbus.limits.concurrency.policy import Limit
 from django_pgbus.models import DeadLetter
 from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.reporting.masking import argument_previews
-from django_pgbus.tasks.compat import task_enqueued
-from django_pgbus.tasks.execution import runnable
+from django_pgbus.tasks import redriving
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.task import PgbusTask
 from django_pgbus.testing import run_enqueued
@@ -41,7 +42,7 @@ def test_a_limit_deployed_before_a_redrive_applies(deploy_a_limit):
     ids = [int(tasks.plain.enqueue(number).id) for number in range(3)]
     queueing.dead_letter(*queueing.claim())
     deploy_a_limit()
-    assert create.redrive(ids).ids == ids
+    assert redriving.redrive(ids).ids == ids
     run_enqueued("nothing")
     assert (list(constrained.slots()), constrained.parked()) == (ids[:1], ids[1:])
 
@@ -50,7 +51,7 @@ def test_a_dead_letter_is_redriven_although_a_new_key_function_fails(deploy_a_li
     id = int(tasks.plain.enqueue(0).id)
     queueing.dead_letter(*queueing.claim())
     deploy_a_limit(key=lambda value: str(1 / value))
-    assert create.redrive([id]).ids == [id]
+    assert redriving.redrive([id]).ids == [id]
 
 
 def test_a_limit_deployed_before_the_next_link_applies(deploy_a_limit):
@@ -81,7 +82,7 @@ def test_a_secret_stays_masked_in_the_child_that_receives_it():
     for _ in range(2):
         assert list(argument_previews(children).values()) == [f"7, {MASK}", '8, "public"']
         assert SECRET not in str([letter.errors for letter in children])
-        create.redrive([letter.id for letter in children])
+        redriving.redrive([letter.id for letter in children])
         run_enqueued(raise_failures=False)
         children = children.all()
 

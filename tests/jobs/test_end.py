@@ -8,12 +8,13 @@ import pytest
 
 from django_pgbus import Batch, workflows
 from django_pgbus.batches import hooks as batch_hooks
-from django_pgbus.jobs import create, end, hooks, operations, recover
+from django_pgbus.execution.executor import Executor
+from django_pgbus.execution.timeouts import TimeoutWatch
+from django_pgbus.jobs import end, hooks, operations, recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.outcomes import Cancelled, Success
 from django_pgbus.limits import promoting
-from django_pgbus.tasks.execution.executor import Executor
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from django_pgbus.tasks import create
 from tests.events.sample_handlers import claim_events, publish_once
 from tests.jobs import noop, option_tasks
 from tests.limits.constrained import alone_or_none, enqueue, one, run

@@ -17,14 +17,15 @@ from django.utils import timezone
 from django_pgbus import Batch, cancel, enqueue_many, run_schedule, schedule, workflows
 from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
 from django_pgbus.brokers.inbox import receiving
+from django_pgbus.compat import InvalidTask, task_enqueued
 from django_pgbus.exceptions import InvalidSchedule
-from django_pgbus.jobs import constraints, create, end, operations, recover
+from django_pgbus.formats.document import options_in
+from django_pgbus.jobs import constraints, end, operations, recover
 from django_pgbus.jobs.claim import pick_up
-from django_pgbus.jobs.document import options_in
 from django_pgbus.limits import promoting
 from django_pgbus.queues import requirements
 from django_pgbus.queues.message import Level
-from django_pgbus.tasks.compat import InvalidTask, task_enqueued
+from django_pgbus.tasks import redriving
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.task import OPTIONS as TASK_OPTIONS
 from django_pgbus.testing import inline, run_enqueued
@@ -105,7 +106,7 @@ def by_inbox(task):
 def by_redrive(task):
     id = int(task.enqueue(SECRET).id)
     queueing.dead_letter(start(id))
-    assert create.redrive([id]).ids == [id]
+    assert redriving.redrive([id]).ids == [id]
 
 
 WAYS = {

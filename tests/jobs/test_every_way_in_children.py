@@ -17,8 +17,9 @@ from django.db import connection, transaction
 
 from django_pgbus import Batch, cancel, unschedule, workflows
 from django_pgbus.brokers.config import MEMORY_TRANSPORT
-from django_pgbus.jobs import create, operations, recover
-from django_pgbus.jobs.document import with_job_options
+from django_pgbus.formats.document import with_job_options
+from django_pgbus.jobs import operations, recover
+from django_pgbus.tasks import redriving
 from tests import queueing
 from tests.brokers.inbox_tasks import inbox_settings
 from tests.jobs import option_tasks as tasks
@@ -126,7 +127,7 @@ def by_redrive(job):
     job.run(orders.give_up)
     job.reaches("dead")
     job.id = None
-    assert create.redrive([id]).ids == [id]
+    assert redriving.redrive([id]).ids == [id]
 
 
 def by_schedule(job):

@@ -7,14 +7,14 @@ import pytest
 from asgiref.sync import async_to_sync
 
 from django_pgbus import Batch, InvalidKey, Limit, Unique, cancel, debounce, enqueue_many, task
+from django_pgbus.compat import InvalidTask, task_enqueued
+from django_pgbus.formats.document import options_in
+from django_pgbus.formats.payload import prepare
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
-from django_pgbus.jobs.document import options_in
 from django_pgbus.limits import promoting
 from django_pgbus.models import Delayed, Message
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.compat import InvalidTask, task_enqueued
-from django_pgbus.tasks.payload import prepare
 from django_pgbus.testing import assert_enqueued, run_enqueued
 from tests.limits.debounced import exclusive, hourly, let_pass, limited, reindex, secret, uncapped
 from tests.mutations import fails_if, without

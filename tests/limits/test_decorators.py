@@ -23,12 +23,12 @@ from django_pgbus import (
     limits_concurrency,
     task,
 )
+from django_pgbus.compat import InvalidTask
 from django_pgbus.jobs import operations
 from django_pgbus.limits.concurrency.policy import Limit
 from django_pgbus.limits.uniqueness.policy import Unique
 from django_pgbus.models import Message, Semaphore, UniquenessKey
 from django_pgbus.tasks import rules
-from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.task import PgbusTask
 from django_pgbus.testing import run_enqueued
 from tests.limits.constrained import claim_and_pick_up, parked, slots

@@ -11,13 +11,13 @@ from django.test.utils import CaptureQueriesContext
 from django_pgbus import CircuitBreaker, Limit, Rate, Unique, signals, task, workflows
 from django_pgbus.breakers import hooks as breaker_hooks
 from django_pgbus.breakers.models import Breaker
-from django_pgbus.jobs import constraints, create, operations
+from django_pgbus.execution import runnable
+from django_pgbus.jobs import constraints, operations
 from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate import policy as rates
 from django_pgbus.models import BlockedExecution
-from django_pgbus.tasks import declarations, rules
-from django_pgbus.tasks.execution import runnable
+from django_pgbus.tasks import declarations, redriving, rules
 from django_pgbus.tasks.task import changed
 from django_pgbus.testing import run_enqueued
 from tests import queueing
@@ -107,7 +107,7 @@ def test_a_redrive_from_code_without_the_limit_keeps_it_and_is_not_refused(deplo
     queueing.dead_letter(*claim_and_pick_up().taken)
     enqueue(push)
     deploy()
-    assert (create.redrive([dead]).ids, parked()) == ([dead], [dead])
+    assert (redriving.redrive([dead]).ids, parked()) == ([dead], [dead])
 
 
 def test_an_old_worker_neither_closes_a_new_breaker_nor_uses_up_its_jobs(deploy):

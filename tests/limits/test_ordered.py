@@ -24,9 +24,10 @@ from django_pgbus import (
 )
 from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
 from django_pgbus.brokers.inbox import receiving
+from django_pgbus.compat import InvalidTask
 from django_pgbus.exceptions import Snooze, TryLater, WorkflowError
 from django_pgbus.jobs import claim as job_claim
-from django_pgbus.jobs import create, end, operations
+from django_pgbus.jobs import end, operations
 from django_pgbus.jobs import sql as jobs_sql
 from django_pgbus.jobs.outcomes import Success
 from django_pgbus.limits import checks, handing_over, promoting
@@ -34,7 +35,7 @@ from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import BlockedExecution, DeadLetter, Slot
 from django_pgbus.queues import sql as queues_sql
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
-from django_pgbus.tasks.compat import InvalidTask
+from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import chain, gather, restart, sleep
 from tests.brokers.inbox_tasks import inbox_settings, job, message
@@ -319,7 +320,7 @@ def test_by_default_the_next_job_follows_a_dead_letter_and_a_redrive_goes_next()
     enqueue(step, "D")
     dead_letter(start())
     dead_letter(start())
-    create.redrive([b, a])
+    redriving.redrive([b, a])
     assert drain() == "C A B D"
 
 
@@ -344,7 +345,7 @@ def test_a_halt_stops_only_its_key():
 def test_a_halt_outlasts_retention_and_ends_with_a_redrive(bulk):
     a = halt()
     assert queues_sql.PURGE_DEAD_LETTERS.count(age="0 seconds", after=0, limit=10) == 0
-    assert create.redrive([a], bulk=bulk).ids == [a]
+    assert redriving.redrive([a], bulk=bulk).ids == [a]
     assert (drain(), slots()) == ("A A B C", {})
 
 

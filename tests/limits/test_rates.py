@@ -15,6 +15,7 @@ import pytest
 from django.db import connection, transaction
 
 from django_pgbus import Batch, Rate, enqueue_many, ensures_uniqueness, limits_concurrency, limits_rate, task
+from django_pgbus.compat import InvalidTask
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import promoting
@@ -29,7 +30,6 @@ from django_pgbus.models import Archived, BlockedExecution, Message, RateLimit, 
 from django_pgbus.models import Batch as BatchRow
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.testing import run_enqueued
 from tests.limits.constrained import as_first_worker_without, claim_and_pick_up, enqueue, keys, parked, slots
 from tests.mutations import fails_if, without_code

@@ -9,9 +9,10 @@ from django_pgbus import Batch
 from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
 from django_pgbus.brokers.inbox import receiving
 from django_pgbus.exceptions import BatchError, JobNotUnique
-from django_pgbus.jobs import constraints, create, operations
+from django_pgbus.jobs import constraints, operations
 from django_pgbus.models import DeadLetter, Delayed, Message, UniquenessKey
 from django_pgbus.queues.requirements import UNBOUND_RULES, UNREGISTERED_WORKER
+from django_pgbus.tasks import late_binding, redriving
 from django_pgbus.tasks.middleware import TenantAware
 from tests import queueing
 from tests.brokers import inbox_tasks as tasks
@@ -74,7 +75,7 @@ def test_a_dead_letter_gains_a_new_rule_in_its_own_tenant(select):
     queueing.dead_letter(*queueing.claim())
     DeadLetter.objects.update(constraints=None)  # as if they had been enqueued before the rule was deployed
     select("initech")
-    assert create.redrive(ids).ids == ids
+    assert redriving.redrive(ids).ids == ids
     assert set(UniquenessKey.objects.values_list("key", flat=True)) == {"acme:inbox-1", "globex:inbox-1", "inbox-1"}
 
 
@@ -84,7 +85,7 @@ def test_a_claimed_job_gains_a_new_rule_in_its_own_tenant(select):
     UniquenessKey.objects.all().delete()
     Message.objects.update(constraints=constraints.Constraints(requires=frozenset({UNBOUND_RULES})).text())
     select(None)
-    assert create.bind_late(queueing.claim_one(worker=UNREGISTERED_WORKER), [{"id": 1}], {})
+    assert late_binding.bind_late(queueing.claim_one(worker=UNREGISTERED_WORKER), [{"id": 1}], {})
     assert [rule.key for rule in constraints.read(operations.find(id).constraints).rules] == ["acme:inbox-1"]
 
 

@@ -11,10 +11,10 @@ from django.test import Client
 from django.urls import reverse
 
 from django_pgbus import Stream, signals
+from django_pgbus.compat import TaskResultStatus
 from django_pgbus.models import Batch, EntryException, Message
 from django_pgbus.observability.mcp.tools import TOOLS
 from django_pgbus.observability.metrics import scrape
-from django_pgbus.tasks.compat import TaskResultStatus
 from django_pgbus.testing import consume_stream, run_enqueued
 from tests.admin import rows
 from tests.factories import (

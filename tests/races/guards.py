@@ -12,11 +12,12 @@ import pytest
 
 from django_pgbus.batches import finish
 from django_pgbus.events import claiming
-from django_pgbus.jobs import claim, constraints, create, end, operations, parked, recover
+from django_pgbus.jobs import claim, constraints, end, operations, parked, recover
 from django_pgbus.limits import acquiring, admission_single, promoting
 from django_pgbus.limits import hooks as limit_hooks
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks import create
 from tests.limits.constrained import claim_and_pick_up, enqueue
 from tests.sessions import POLL_SECONDS, TIMEOUT_SECONDS, Session
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 from django.db import connection
 
+from django_pgbus.execution.executor import Executor
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs import end, recover
 from django_pgbus.jobs.outcomes import Cancelled, HeldMessage
 from django_pgbus.models import Archived, Message
 from django_pgbus.queues import leases, sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.execution.executor import Executor
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests import jobs
 from tests.mutations import mutated_statement
 from tests.queueing import (

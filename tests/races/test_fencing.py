@@ -7,10 +7,10 @@ from dataclasses import replace
 
 import pytest
 
+from django_pgbus.execution.executor import Executor, Superseded
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.models import Message
 from django_pgbus.queues import leases, sql
-from django_pgbus.tasks.execution.executor import Executor, Superseded
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests import jobs
 from tests.mutations import mutated_statement
 from tests.queueing import (

@@ -13,6 +13,7 @@ import pytest
 from django.db import OperationalError, connections
 
 from django_pgbus import signals
+from django_pgbus.execution.executor import Requeued, Superseded
 from django_pgbus.insights.stats import Window, overall
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
@@ -20,7 +21,6 @@ from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues import sql
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.execution.executor import Requeued, Superseded
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.reports import Reporter
 from tests.insights.rows import NUMBERS

@@ -14,10 +14,10 @@ from django.db import OperationalError, connection, connections, transaction
 
 from django_pgbus import cancel, signals, wait_for_result, workflows
 from django_pgbus.exceptions import TaskTimeout, WorkflowError
+from django_pgbus.execution.executor import Superseded
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import Compensation, Delayed
 from django_pgbus.queues.leases import renew
-from django_pgbus.tasks.execution.executor import Superseded
 from django_pgbus.workflows import sql, store
 from tests.architecture.statements import LockGuard
 from tests.queueing import COMMITTED, LEASE, claim_one, expire_leases, holding, release, requeue, state

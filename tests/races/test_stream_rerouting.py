@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 from django.db import connection, transaction
 
+from django_pgbus.execution import runnable
 from django_pgbus.models import DeadLetter, Message, RoutedEntry
 from django_pgbus.streams import groups
 from django_pgbus.streams.consumers import Consumer, consume, consumers
 from django_pgbus.streams.consuming import leases, routing
-from django_pgbus.tasks.execution import runnable
 from django_pgbus.testing import consume_stream, deliver_published
 from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED

@@ -8,13 +8,13 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.utils import OperationalError
 
 from django_pgbus import signals
+from django_pgbus.execution.executor import Committed, Executor, Superseded
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs import end
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
 from django_pgbus.models import Archived
 from django_pgbus.postgres import Statement
 from django_pgbus.queues import leases
-from django_pgbus.tasks.execution.executor import Committed, Executor, Superseded
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests.events.test_publishing import heard
 from tests.mutations import fails_if, without_code
 from tests.queueing import (

@@ -14,8 +14,8 @@ from django.db import OperationalError, connection
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, enqueue_many
-from django_pgbus.jobs import create
 from django_pgbus.jobs import end as job_end
+from django_pgbus.jobs import inserting
 from django_pgbus.jobs.outcomes import Rescheduled
 from django_pgbus.limits import admission, admission_sql
 from django_pgbus.limits.uniqueness import keys as sweeps
@@ -306,7 +306,7 @@ def test_a_slot_passes_any_number_of_held_keys_in_the_same_few_statements():
 
 
 def test_a_bulk_of_more_rows_than_one_statement_takes_is_all_or_none(monkeypatch):
-    monkeypatch.setattr(create, "MAX_ROWS_PER_INSERT", 2)
+    monkeypatch.setattr(inserting, "MAX_ROWS_PER_INSERT", 2)
     real, calls = admission_sql.ADMIT, []
 
     class FailsLater:

@@ -10,6 +10,7 @@ from django.db.models import F
 
 from django_pgbus import cancel, limits_concurrency, signals, subscribe, task
 from django_pgbus.events.handlers import handlers
+from django_pgbus.execution import runnable
 from django_pgbus.jobs import claim, missing_code
 from django_pgbus.limits.rate.pacing import release_expired
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Message, Release, Slot
@@ -17,7 +18,6 @@ from django_pgbus.releases import known, own
 from django_pgbus.releases.known import GRACE, MAX_WAIT
 from django_pgbus.releases.needs import Need
 from django_pgbus.reporting.health import health_report
-from django_pgbus.tasks.execution import runnable
 from django_pgbus.testing import run_enqueued
 from tests.factories import MessageFactory
 from tests.releases import stored

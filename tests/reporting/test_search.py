@@ -12,10 +12,10 @@ from django.utils import timezone
 
 from django_pgbus import task
 from django_pgbus.admin.common import formatting
+from django_pgbus.formats import payload
 from django_pgbus.jobs import stats
 from django_pgbus.reporting import scan
 from django_pgbus.reporting.search import Count, JobFilter, argument_previews, count, find, matching_ids, parse_time
-from django_pgbus.tasks import payload
 from tests.admin import rows
 from tests.cli.terminal import document
 from tests.factories import (

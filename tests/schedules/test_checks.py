@@ -4,8 +4,8 @@ import pytest
 from django.core.checks import WARNING
 
 from django_pgbus import checks, recurring
+from django_pgbus.compat import Task
 from django_pgbus.schedules import registry
-from django_pgbus.tasks.compat import Task
 from tests.jobs import noop
 from tests.schedules.rows import no_schedules_in_code
 

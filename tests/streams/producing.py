@@ -10,12 +10,12 @@ from typing import Any
 from django.db import connections
 
 from django_pgbus import Stream
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from django_pgbus.streams.consuming.loop import StreamLoop
 from django_pgbus.streams.logs_sql import log_table
 from django_pgbus.streams.stream import streams
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests.running import a_plan
 from tests.sessions import Session, execute, sessions, until
 from tests.streams.following import Claimer, a_group, a_stream

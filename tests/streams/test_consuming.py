@@ -20,13 +20,13 @@ from django.db import transaction
 from django.test import override_settings
 
 from django_pgbus import Entry, signals
+from django_pgbus.execution import runnable
 from django_pgbus.models import Archived, Cursor, DeadLetter, EntryException, Message, RangeLease
 from django_pgbus.queues import wake
 from django_pgbus.streams import groups, logs, retry_entries
 from django_pgbus.streams.consuming import claiming, group_runner
 from django_pgbus.streams.consuming import loop as loop_streams
 from django_pgbus.streams.consuming.results import ResultWriter
-from django_pgbus.tasks.execution import runnable
 from tests.events.test_publishing import heard
 from tests.queueing import long_server_uptime  # noqa: F401
 from tests.running import a_plan, a_worker, run_burst

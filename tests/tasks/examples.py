@@ -7,7 +7,7 @@ from datetime import timedelta
 from typing import Any
 
 from django_pgbus import task
-from django_pgbus.tasks.compat import Task
+from django_pgbus.compat import Task
 
 
 @task

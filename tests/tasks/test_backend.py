@@ -16,9 +16,7 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from django_pgbus import PgbusBackend, aenqueue_many, enqueue_many
-from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType, InvalidQueue
-from django_pgbus.models import Delayed, Message
-from django_pgbus.tasks.compat import (
+from django_pgbus.compat import (
     InvalidTask,
     Task,
     TaskResult,
@@ -28,6 +26,8 @@ from django_pgbus.tasks.compat import (
     task_backends,
     task_enqueued,
 )
+from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType, InvalidQueue
+from django_pgbus.models import Delayed, Message
 from tests.tasks import examples
 from tests.tasks.examples import Shop, aadd, add, import_order, login
 

@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 
 from django_pgbus import signals
-from django_pgbus.tasks.execution.backoff import default_delay, delay
+from django_pgbus.execution.backoff import default_delay, delay
 
 ERROR = ValueError("it failed")
 RESULT = object()

@@ -7,12 +7,12 @@ import json
 import pytest
 
 from django_pgbus import Snooze, signals, task
+from django_pgbus.compat import task_finished, task_started
 from django_pgbus.exceptions import TaskTimeout
+from django_pgbus.execution.executor import Committed, Executor, JobRun
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import Archived
-from django_pgbus.tasks.compat import task_finished, task_started
-from django_pgbus.tasks.execution.executor import Committed, Executor, JobRun
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests.factories import DeliveryFactory
 from tests.queueing import COMMITTED, claim_one
 

@@ -9,8 +9,8 @@ import uuid
 import pytest
 from django.db import connection, connections
 
+from django_pgbus.execution.failures import MAX_TRACEBACK_BYTES, describe
 from django_pgbus.postgres import values
-from django_pgbus.tasks.execution.failures import MAX_TRACEBACK_BYTES, describe
 from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.testing import run_enqueued
 from tests.queueing import COMMITTED

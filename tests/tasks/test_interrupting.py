@@ -8,9 +8,9 @@ import time
 import pytest
 
 from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
+from django_pgbus.execution.executor import Executor
+from django_pgbus.execution.timeouts import HARD_MARGIN_SECONDS, TimeoutWatch
 from django_pgbus.jobs.outcomes import DeadLettered
-from django_pgbus.tasks.execution.executor import Executor
-from django_pgbus.tasks.execution.timeouts import HARD_MARGIN_SECONDS, TimeoutWatch
 from tests.queueing import COMMITTED, claim_one, long_server_uptime, put  # noqa: F401
 
 pytestmark = COMMITTED

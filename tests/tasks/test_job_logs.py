@@ -19,11 +19,11 @@ from django.test.utils import CaptureQueriesContext
 from django.utils.log import RequireDebugTrue
 
 from django_pgbus import conf, signals, task
+from django_pgbus.compat import InvalidTask
 from django_pgbus.exceptions import TaskTimeout
 from django_pgbus.joblogs import buffer, capturing, storing, sweeps
 from django_pgbus.joblogs.reading import logs_of
 from django_pgbus.models import StoredLog
-from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.testing import run_enqueued
 from tests.queueing import COMMITTED, claim_one, complete, dead_letter, fail, put

@@ -29,17 +29,17 @@ from django_pgbus import (
     subscribe,
     task,
 )
+from django_pgbus.compat import InvalidTask
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
-from django_pgbus.jobs import document as job_options
+from django_pgbus.execution import outcomes
+from django_pgbus.execution.runnable import Call
+from django_pgbus.formats import document as job_options
 from django_pgbus.jobs import end
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
 from django_pgbus.queues import leases
 from django_pgbus.queues.message import current_job
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.compat import InvalidTask
-from django_pgbus.tasks.execution import outcomes
-from django_pgbus.tasks.execution.runnable import Call
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.mutations import fails_if, without_code
 from tests.queueing import LEASE, claim, holding

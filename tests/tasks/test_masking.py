@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from django_pgbus.tasks.compat import task_backends, task_finished
+from django_pgbus.compat import task_backends, task_finished
 from django_pgbus.tasks.masking import MASK, masked, scrubbed
 from django_pgbus.testing import run_enqueued
 from tests import jobs

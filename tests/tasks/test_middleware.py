@@ -35,14 +35,15 @@ from django_pgbus import (
 from django_pgbus.checks import check_project
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
+from django_pgbus.execution import runnable
+from django_pgbus.execution.timeouts import TimeoutWatch
+from django_pgbus.formats import payload
+from django_pgbus.formats.document import context_in, headers_in
 from django_pgbus.jobs import operations
-from django_pgbus.jobs.document import context_in, headers_in
 from django_pgbus.middleware import Middleware
 from django_pgbus.models import Archived, DeadLetter, Message
 from django_pgbus.reporting.masking import Code, Contents
-from django_pgbus.tasks import lifecycle, middleware, payload, tracing
-from django_pgbus.tasks.execution import runnable
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from django_pgbus.tasks import lifecycle, middleware, tracing
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.running import a_worker, run_burst
 from tests.sessions import TIMEOUT_SECONDS, until

@@ -12,10 +12,10 @@ from django.db import ProgrammingError, transaction
 from django.template import Context, Template
 
 from django_pgbus import Batch, InvalidPayload, Snooze, cancel, enqueue_many, publish, subscribe, task
+from django_pgbus.compat import InvalidTask
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Message
 from django_pgbus.tasks import calls
-from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.testing import run_enqueued
 from tests import jobs
 from tests.sessions import execute

@@ -10,9 +10,9 @@ import pytest
 from asgiref.sync import async_to_sync
 
 from django_pgbus import Batch, enqueue_many, task
+from django_pgbus.compat import Task
 from django_pgbus.models import Message
 from django_pgbus.tasks import patching
-from django_pgbus.tasks.compat import Task
 
 pytestmark = pytest.mark.django_db
 

@@ -20,8 +20,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
-from django_pgbus.tasks import payload
-from django_pgbus.tasks.payload import decode, decode_result, encode, encode_result
+from django_pgbus.formats import payload
+from django_pgbus.formats.payload import decode, decode_result, encode, encode_result
 
 text = st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\x00"))
 leaves = st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | text

@@ -10,14 +10,14 @@ from uuid import UUID
 
 import pytest
 
-from django_pgbus.models import Message
-from django_pgbus.tasks.compat import (
+from django_pgbus.compat import (
     InvalidTask,
     TaskResultDoesNotExist,
     TaskResultMismatch,
     TaskResultStatus,
     task_backends,
 )
+from django_pgbus.models import Message
 from django_pgbus.tasks.lookup import is_missing
 from tests.factories import ArchivedFactory, DeadLetterFactory, DelayedFactory, MessageFactory
 from tests.tasks.examples import add, import_order

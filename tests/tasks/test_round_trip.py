@@ -9,8 +9,8 @@ import pytest
 from django.db import connection
 
 from django_pgbus import enqueue_many
+from django_pgbus.compat import TaskResultStatus
 from django_pgbus.models import DeadLetter
-from django_pgbus.tasks.compat import TaskResultStatus
 from tests.running import run_burst
 from tests.tasks.examples import aadd, add, echo, fails_with, import_order
 

@@ -6,10 +6,10 @@ import pytest
 
 from django_pgbus import Debounce, Limit, Rate, Unique, task
 from django_pgbus.admin.common import formatting
+from django_pgbus.compat import InvalidTask
 from django_pgbus.jobs import constraints
 from django_pgbus.models import BlockedExecution
 from django_pgbus.tasks import rules
-from django_pgbus.tasks.compat import InvalidTask
 
 
 def by_order(order_id):

@@ -10,9 +10,9 @@ from urllib.parse import quote, quote_plus, urlencode
 
 import pytest
 
+from django_pgbus.formats.payload import encode
 from django_pgbus.reporting.masking import Code, Contents
 from django_pgbus.tasks.masking import MASK, without
-from django_pgbus.tasks.payload import encode
 from tests.tasks.examples import import_order
 
 SECRET = "alpha/bravo +é'&<charlie>="

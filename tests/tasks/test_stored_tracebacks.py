@@ -8,8 +8,8 @@ import pytest
 from asgiref.sync import async_to_sync
 
 from django_pgbus import task
-from django_pgbus.tasks.execution.executor import Executor
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from django_pgbus.execution.executor import Executor
+from django_pgbus.execution.timeouts import TimeoutWatch
 from tests.queueing import COMMITTED, claim_one
 
 pytestmark = COMMITTED

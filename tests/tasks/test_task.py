@@ -11,7 +11,7 @@ import django
 import pytest
 
 from django_pgbus import task
-from django_pgbus.tasks.compat import InvalidTask, Task
+from django_pgbus.compat import InvalidTask, Task
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.policy import Policy, policy_of
 from django_pgbus.tasks.task import PgbusTask, transactional_paths

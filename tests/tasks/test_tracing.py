@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from django_pgbus import JobNotUnique, signals
-from django_pgbus.jobs.document import MAX_HEADER_CHARACTERS, Document, headers_in, storable_headers
+from django_pgbus.formats.document import MAX_HEADER_CHARACTERS, Document, headers_in, storable_headers
+from django_pgbus.formats.payload import decode, encode
 from django_pgbus.models import Message
 from django_pgbus.tasks import tracing
-from django_pgbus.tasks.payload import decode, encode
 from django_pgbus.testing import run_enqueued
 from tests import jobs
 from tests.limits import constrained

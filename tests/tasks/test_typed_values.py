@@ -19,11 +19,12 @@ from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.publishing import encode_payload
 from django_pgbus.events.running import decode_event
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType, JobNotUnique
+from django_pgbus.formats import payload
+from django_pgbus.formats.payload import decode, decode_leniently, decode_result, encode, encode_result, encode_value
 from django_pgbus.models import Archived, DeadLetter, Message, Schedule
 from django_pgbus.reporting.masking import Code, Contents
-from django_pgbus.tasks import lifecycle, payload
+from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.masking import MASK, without
-from django_pgbus.tasks.payload import decode, decode_leniently, decode_result, encode, encode_result, encode_value
 from django_pgbus.testing import assert_enqueued, assert_not_enqueued, run_enqueued
 from django_pgbus.testing.events import assert_not_published, assert_published, deliver_published, subscribed
 from tests.running import run_burst

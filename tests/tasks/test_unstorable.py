@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from django_pgbus.compat import TaskResultStatus
 from django_pgbus.models import DeadLetter, QueueState
 from django_pgbus.postgres import values
-from django_pgbus.tasks.compat import TaskResultStatus
 from django_pgbus.testing import run_enqueued
 from tests.queueing import COMMITTED
 from tests.running import run_burst

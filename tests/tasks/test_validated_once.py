@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from django_pgbus import task
+from django_pgbus.compat import InvalidTask
 from django_pgbus.tasks import backend
 from django_pgbus.tasks.backend import PgbusBackend
-from django_pgbus.tasks.compat import InvalidTask
 
 pytestmark = pytest.mark.django_db
 

@@ -10,9 +10,8 @@ from asgiref.sync import async_to_sync
 from django.db import transaction
 from django.db.transaction import TransactionManagementError
 
-from django_pgbus import await_for_result, task, wait_for_result
-from django_pgbus.tasks import control
-from django_pgbus.tasks.compat import TaskResultDoesNotExist
+from django_pgbus import await_for_result, control, task, wait_for_result
+from django_pgbus.compat import TaskResultDoesNotExist
 from django_pgbus.testing import run_enqueued
 from tests.queueing import COMMITTED
 from tests.running import a_worker

@@ -12,9 +12,9 @@ from django.test import TestCase, TransactionTestCase
 from django.utils import timezone, translation
 
 from django_pgbus import enqueue_many
+from django_pgbus.compat import TaskResultStatus, task_finished
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.compat import TaskResultStatus, task_finished
 from django_pgbus.testing import arun_enqueued, run_enqueued
 from tests.testing import tasks
 

@@ -10,7 +10,7 @@ from django.contrib.auth.models import Group
 from django.test import TestCase, override_settings
 
 from django_pgbus import GiveUp, cancel, limits_concurrency, limits_rate, pause_queue, task, workflows
-from django_pgbus.tasks.compat import TaskResult
+from django_pgbus.compat import TaskResult
 from django_pgbus.testing import PgbusTestMixin, arun_workflow, enqueued, run_enqueued, run_workflow
 
 DAY = timedelta(days=1)

@@ -5,7 +5,7 @@ import os
 import pytest
 
 from django_pgbus import conf, task
-from django_pgbus.tasks.compat import InvalidTask
+from django_pgbus.compat import InvalidTask
 from django_pgbus.testing import run_enqueued
 from django_pgbus.worker import config
 from django_pgbus.worker.cpus import usable_cpus

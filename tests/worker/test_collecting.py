@@ -8,10 +8,10 @@ from unittest import mock
 
 import pytest
 
+from django_pgbus.execution.executor import Committed, Requeued
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Level
-from django_pgbus.tasks.execution.executor import Committed, Requeued
 from django_pgbus.worker.loops import completer as module
 from django_pgbus.worker.reports import Reporter, ReportReader, Reports
 from django_pgbus.worker.supervisor import worker_process as read_pacing

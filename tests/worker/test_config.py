@@ -10,8 +10,8 @@ import pytest
 from django.test import override_settings
 
 from django_pgbus import task
+from django_pgbus.compat import InvalidTask
 from django_pgbus.management.commands import runworker
-from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.worker.config import ProcessPlan, QueueGroupSpec, WorkerPlan, make_plan, parse_queues
 from tests.jobs import noop
 

@@ -11,10 +11,10 @@ import pytest
 from asgiref.sync import SyncToAsync
 
 from django_pgbus import signals, task
+from django_pgbus.compat import task_finished, task_started
+from django_pgbus.execution.executor import Executor, Requeued, Success
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
-from django_pgbus.tasks.compat import task_finished, task_started
-from django_pgbus.tasks.execution.executor import Executor, Requeued, Success
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests.factories import DeliveryFactory
@@ -146,7 +146,7 @@ async def blocks_the_loop():
 
 
 def test_an_async_run_past_its_hard_limit_is_stuck_until_it_ends(pool, outcomes, monkeypatch):
-    monkeypatch.setattr("django_pgbus.tasks.execution.timeouts.HARD_MARGIN_SECONDS", 0.0)
+    monkeypatch.setattr("django_pgbus.execution.timeouts.HARD_MARGIN_SECONDS", 0.0)
     loop_released.clear()
     job = own("blocks_the_loop", '{"args": [], "kwargs": {}}')
     watch = pool.executor._watch

@@ -9,13 +9,13 @@ import pytest
 from django.db import ProgrammingError
 
 from django_pgbus import signals
+from django_pgbus.execution.executor import Committed, Requeued, Superseded
 from django_pgbus.insights import counting
 from django_pgbus.insights.counting import Counter, run_outcome_of
 from django_pgbus.insights.recording import Tally
 from django_pgbus.insights.stats import Window, by_queue, by_task, overall
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import RunCount
-from django_pgbus.tasks.execution.executor import Committed, Requeued, Superseded
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import ExitReason

@@ -10,6 +10,7 @@ import pytest
 from django.utils import timezone
 
 from django_pgbus.batches.sweeps import BatchFinisher, OrphanedCounts
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.limits import sweeps as limit_sweeps
 from django_pgbus.models import Archived, Schedule
 from django_pgbus.postgres.own_connection import IN_INDEX_ORDER
@@ -19,7 +20,6 @@ from django_pgbus.releases import known
 from django_pgbus.schedules import loop
 from django_pgbus.streams import logs
 from django_pgbus.streams.consuming import group_runner
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.worker.loops.dispatcher import Dispatcher
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from django_pgbus.workflows.compensations import Unsettled

@@ -12,15 +12,15 @@ from itertools import product
 import pytest
 
 from django_pgbus import task
+from django_pgbus.execution.executor import Executor, JobRun, Requeued, Superseded
+from django_pgbus.execution.outcomes import outcome_if_cancelled
+from django_pgbus.execution.runnable import Call
+from django_pgbus.execution.timeouts import Aborted, TimeoutWatch
 from django_pgbus.jobs import end
 from django_pgbus.jobs.outcomes import Cancelled, Success
 from django_pgbus.models import Archived, DeadLetter, Message
 from django_pgbus.queues.message import Stop
 from django_pgbus.tasks import tracing
-from django_pgbus.tasks.execution.executor import Executor, JobRun, Requeued, Superseded
-from django_pgbus.tasks.execution.outcomes import outcome_if_cancelled
-from django_pgbus.tasks.execution.runnable import Call
-from django_pgbus.tasks.execution.timeouts import Aborted, TimeoutWatch
 from django_pgbus.tasks.middleware import Middleware
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.reports import Reporter

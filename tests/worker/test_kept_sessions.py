@@ -20,8 +20,8 @@ from django.db import connection, connections, transaction
 from django.db.backends.postgresql.base import DatabaseWrapper
 
 from django_pgbus import task
+from django_pgbus.execution.scope import thread_state
 from django_pgbus.isolation import kept_sessions
-from django_pgbus.tasks.execution.scope import thread_state
 from django_pgbus.worker import process
 from django_pgbus.worker.pools import coroutines
 from django_pgbus.worker.pools import threads as thread_pools

@@ -10,10 +10,10 @@ from unittest import mock
 
 import pytest
 
+from django_pgbus.execution.executor import Executor
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs import operations
 from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkItem
-from django_pgbus.tasks.execution.executor import Executor
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.worker.pools import threads
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests import jobs

@@ -17,10 +17,10 @@ from unittest import mock
 import pytest
 from django.db import connection, connections
 
+from django_pgbus.execution.scope import Scope, thread_state
 from django_pgbus.isolation import helper_threads, interception
 from django_pgbus.postgres import cleanup
 from django_pgbus.queues.message import current_job
-from django_pgbus.tasks.execution.scope import Scope, thread_state
 from tests.queueing import COMMITTED
 from tests.sessions import TIMEOUT_SECONDS, execute, until
 
@@ -119,7 +119,7 @@ def test_a_program_gets_its_environment(monkeypatch, as_bytes):
 
 CHANGING_ENVIRONMENT = """
 import os, sys
-from django_pgbus.tasks.execution import programs
+from django_pgbus.execution import programs
 
 removed, kept = [f"REMOVED_{n}" for n in range(50)], [f"KEPT_{n}" for n in range(50)]
 os.environ.update(dict.fromkeys(removed + kept, "1"))

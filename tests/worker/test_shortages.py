@@ -16,12 +16,12 @@ from django_pgbus import publish, task
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import subscribe
 from django_pgbus.exceptions import GiveUp
+from django_pgbus.execution import backoff, shortages
+from django_pgbus.execution.shortages import Shortage
 from django_pgbus.jobs import end, operations
 from django_pgbus.models import DeadLetter, Delayed, Message
 from django_pgbus.reporting.health import SHORTAGES, health_report
 from django_pgbus.streams.consuming import backing_off
-from django_pgbus.tasks.execution import backoff, shortages
-from django_pgbus.tasks.execution.shortages import Shortage
 from django_pgbus.worker import stats
 from django_pgbus.worker.loops import completer
 from django_pgbus.worker.pools import throttle

@@ -8,9 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from django_pgbus.execution import stop_signal
 from django_pgbus.isolation.cleanup import adopt_thread, reset_thread
 from django_pgbus.queues.message import current_job, handler_job
-from django_pgbus.tasks.execution import stop_signal
 from django_pgbus.worker.shutdown import ShutdownRequests
 
 

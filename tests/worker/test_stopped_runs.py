@@ -18,13 +18,13 @@ from asgiref.sync import SyncToAsync, sync_to_async
 from django.db import connections, transaction
 
 from django_pgbus import task
+from django_pgbus.execution import programs
+from django_pgbus.execution.executor import Executor, Requeued, Superseded
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs.outcomes import Cancelled
 from django_pgbus.models import EntryException
 from django_pgbus.postgres import cancelling
 from django_pgbus.streams import logs
-from django_pgbus.tasks.execution import programs
-from django_pgbus.tasks.execution.executor import Executor, Requeued, Superseded
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests.queueing import COMMITTED
 from tests.running import a_plan, a_worker

@@ -11,8 +11,8 @@ from django.contrib.auth.models import Group
 from django.db import ProgrammingError, connections
 
 from django_pgbus import task
-from django_pgbus.tasks.execution import awaiting
-from django_pgbus.tasks.execution.executor import Requeued
+from django_pgbus.execution import awaiting
+from django_pgbus.execution.executor import Requeued
 from tests.queueing import state
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, until
@@ -126,7 +126,7 @@ async def fails_beside_a_call(number):
 
 def test_a_run_that_has_failed_does_not_wait_for_a_call_that_has_not_begun(pool, outcomes, monkeypatch):  # noqa: F811
     judged = threading.Event()
-    monkeypatch.setattr("django_pgbus.tasks.execution.executor.outcome_if_cancelled", lambda call: judged.set())
+    monkeypatch.setattr("django_pgbus.execution.executor.outcome_if_cancelled", lambda call: judged.set())
     started(pool, "blocks")
     assert inside.wait(TIMEOUT_SECONDS)
     started(pool, "fails_beside_a_call")

@@ -20,11 +20,11 @@ from django.db import connection, connections, transaction
 
 from django_pgbus import GiveUp, Snooze, TryLater, Unique, task, workflows
 from django_pgbus.exceptions import JobNotUnique, TaskTimeout
+from django_pgbus.execution import awaiting, scope
+from django_pgbus.execution.executor import Executor
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs import end, recover
 from django_pgbus.jobs.outcomes import StoredOutcome
-from django_pgbus.tasks.execution import awaiting, scope
-from django_pgbus.tasks.execution.executor import Executor
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.workflows import history, patience, store
 from tests.limits.constrained import claim_and_pick_up
 from tests.queueing import requeue

@@ -13,16 +13,16 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import translation
 
 from django_pgbus import Batch, cancel, workflows
+from django_pgbus.compat import InvalidTask, TaskResultDoesNotExist, task_enqueued
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobNotUnique
+from django_pgbus.execution.executor import Executor
+from django_pgbus.execution.timeouts import TimeoutWatch
+from django_pgbus.formats.document import context_in, headers_in
 from django_pgbus.jobs import end, operations, recover
-from django_pgbus.jobs.document import context_in, headers_in
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.models import Batch as StoredBatch
 from django_pgbus.queues.sweeps import purge_archive
 from django_pgbus.tasks import lifecycle, tracing
-from django_pgbus.tasks.compat import InvalidTask, TaskResultDoesNotExist, task_enqueued
-from django_pgbus.tasks.execution.executor import Executor
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import advancing, chain, get_chain, ignore_previous
 from django_pgbus.workflows.chains import MAX_LINKS

@@ -13,13 +13,14 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone, translation
 
 from django_pgbus import GiveUp, InvalidPayload, Limit, Snooze, TryLater, Unique, cancel, task, workflows
-from django_pgbus.jobs import create, operations, recover
-from django_pgbus.jobs.document import context_in
+from django_pgbus.execution import scope
+from django_pgbus.formats.document import context_in
+from django_pgbus.jobs import inserting, operations, recover
 from django_pgbus.models import Compensation, Message
 from django_pgbus.queues import sql as queues_sql
 from django_pgbus.queues.sweeps import purge_archive, purge_dead_letters
 from django_pgbus.reporting.job import read_job
-from django_pgbus.tasks.execution import scope
+from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_workflow
 from django_pgbus.workflows import WorkflowError, compensations
 from tests import queueing
@@ -193,7 +194,7 @@ def test_the_job_is_enqueued_once(ending):
 
 def test_a_redriven_workflow_that_succeeds_enqueues_nothing():
     id = dead_order()
-    create.redrive([id])
+    redriving.redrive([id])
     workflows.send("paid")
     run()
     assert state_of(id) == {"succeeded"}
@@ -223,7 +224,7 @@ def test_the_sweep_tells_a_deleted_dead_letter_from_a_deleted_success():
 
 def test_a_failure_to_enqueue_rolls_the_cancel_back():
     id = dead_order()
-    with mock.patch.object(create, "insert", side_effect=KeyboardInterrupt), pytest.raises(KeyboardInterrupt):
+    with mock.patch.object(inserting, "insert", side_effect=KeyboardInterrupt), pytest.raises(KeyboardInterrupt):
         operations.discard_dead([id])
     assert operations.discard_dead([id]) == [id]
     assert refunds() == [7]

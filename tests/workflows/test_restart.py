@@ -26,10 +26,11 @@ from django_pgbus import (
     task,
     workflows,
 )
-from django_pgbus.jobs import create, end, operations
-from django_pgbus.jobs.document import options_in
+from django_pgbus.formats.document import options_in
+from django_pgbus.jobs import end, operations
 from django_pgbus.models import Batch as BatchRow
 from django_pgbus.models import Compensation, DeadLetter, Message
+from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_workflow
 from django_pgbus.workflows import WorkflowError, advancing
 from tests.limits import constrained
@@ -269,7 +270,7 @@ def test_a_link_is_refused():
 def test_a_child_is_refused_even_after_a_redrive():
     start([series.using(max_attempts=1)])
     child = series.get_result(str(DeadLetter.objects.get(task=series.module_path).id))
-    create.redrive([int(child.id)])
+    redriving.redrive([int(child.id)])
     run()
     child.refresh()
     assert [error.exception_class for error in child.errors] == [WorkflowError] * 2

@@ -9,7 +9,7 @@ import pytest
 from asgiref.sync import async_to_sync
 
 from django_pgbus import InvalidPayload, workflows
-from django_pgbus.tasks.payload import decode_result
+from django_pgbus.formats.payload import decode_result
 from django_pgbus.worker import sql as worker_sql
 from django_pgbus.workflows import mailbox, stats
 from django_pgbus.workflows.models import WorkflowMessageId

@@ -36,6 +36,7 @@ from django_pgbus.admin.schedules.states import (
     skip_reason,
 )
 from django_pgbus.admin.schedules.timing import shown_slots, shown_timing, timing_of, upcoming_context
+from django_pgbus.compat import InvalidTask
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidSchedule
 from django_pgbus.reporting.formatting import path_html
@@ -44,7 +45,6 @@ from django_pgbus.schedules import operations, store
 from django_pgbus.schedules.history import read_runs
 from django_pgbus.schedules.missed import read_skips
 from django_pgbus.schedules.models import Schedule
-from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.lookup import task_at
 
 EDIT: Final = ("pgbus.view_schedule", "pgbus.change_schedule")

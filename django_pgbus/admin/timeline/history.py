@@ -13,7 +13,7 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.timeline.chart import Row
-from django_pgbus.jobs.document import options_in
+from django_pgbus.formats.document import options_in
 from django_pgbus.jobs.outcomes import EXPIRED
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting.filters import aware

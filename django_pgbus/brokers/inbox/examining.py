@@ -16,19 +16,19 @@ from django.db import DatabaseError
 from django_pgbus.brokers import envelope
 from django_pgbus.brokers.config import InboxConfig
 from django_pgbus.brokers.transports.base import Incoming
+from django_pgbus.compat import AnyTask, InvalidTask
 from django_pgbus.conf import get_settings
 from django_pgbus.events import publishing, topics
 from django_pgbus.exceptions import MessageRefused, PgbusError
-from django_pgbus.jobs.document import PLAIN, Document
+from django_pgbus.formats.document import PLAIN, Document
+from django_pgbus.formats.payload import Payload, encode_value
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.values import storable
 from django_pgbus.reprs import short_repr, shorten
 from django_pgbus.tasks import middleware, rules
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.calls import prepare_call
-from django_pgbus.tasks.compat import AnyTask, InvalidTask
 from django_pgbus.tasks.lookup import checked_path, find_task
-from django_pgbus.tasks.payload import Payload, encode_value
 
 MAX_REASON_LENGTH: Final = 1000
 

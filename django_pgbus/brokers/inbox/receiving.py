@@ -33,14 +33,13 @@ from django_pgbus.brokers.transports.base import Incoming
 from django_pgbus.conf import database
 from django_pgbus.events import publishing
 from django_pgbus.exceptions import MessageRefused
-from django_pgbus.jobs import create
 from django_pgbus.jobs.outcomes import Enqueued, NewJob
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.postgres.retrying import is_server_trouble
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.postgres.values import texts
 from django_pgbus.streams import appending
-from django_pgbus.tasks import default_keys, tenant_keys
+from django_pgbus.tasks import create, default_keys, tenant_keys
 
 BATCH_SIZE: Final = 500
 # How long a transaction waits for a key or an id that another transaction holds. The halves of a failed transaction wait

@@ -21,12 +21,12 @@ from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import payloads, sending, sql
 from django_pgbus.contrib.celery.errbacks import Errbacks
+from django_pgbus.execution import timeouts
+from django_pgbus.execution.outcomes import is_temporary
 from django_pgbus.jobs import end
 from django_pgbus.jobs.outcomes import DeadLettered, Enqueued, NewJob, Success
 from django_pgbus.postgres.retrying import DISK_FULL, is_conflict, is_connection_loss, sqlstate
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution import timeouts
-from django_pgbus.tasks.execution.outcomes import is_temporary
 
 RETRY_SECONDS: Final = 0.5
 MAX_TRIES: Final = 10  # for an error that returns although the databases answer

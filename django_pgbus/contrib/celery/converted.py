@@ -13,13 +13,14 @@ from celery.backends.base import DisabledBackend
 from django_pgbus.contrib.celery import payloads, sql
 from django_pgbus.contrib.celery.lookup import celery_app
 from django_pgbus.exceptions import WorkflowError
-from django_pgbus.jobs import constraints, document, operations
+from django_pgbus.execution.runnable import Call, RunnableTask
+from django_pgbus.formats import document
+from django_pgbus.formats.payload import decode_result
+from django_pgbus.jobs import constraints, operations
 from django_pgbus.jobs.outcomes import FoundJobRow
 from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.tasks import rules
-from django_pgbus.tasks.execution.runnable import Call, RunnableTask
 from django_pgbus.tasks.lookup import import_task
-from django_pgbus.tasks.payload import decode_result
 from django_pgbus.tasks.results import history
 
 

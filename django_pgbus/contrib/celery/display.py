@@ -12,7 +12,7 @@ from django.utils.translation import gettext
 from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import canvases, payloads, results, sql
 from django_pgbus.contrib.celery.lookup import configured_app
-from django_pgbus.jobs.document import options_in
+from django_pgbus.formats.document import options_in
 from django_pgbus.reporting.external import External, Result
 from django_pgbus.reporting.masking import code_at
 from django_pgbus.tasks.masking import MASK

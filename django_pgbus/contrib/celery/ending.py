@@ -24,10 +24,10 @@ from celery.local import Proxy
 from django_pgbus.contrib.celery import requests, sending, sql
 from django_pgbus.contrib.celery.committing import Commit
 from django_pgbus.contrib.celery.errbacks import Errbacks, wrap_function
+from django_pgbus.execution.failures import describe
+from django_pgbus.execution.outcomes import error_entry
+from django_pgbus.execution.runnable import Call
 from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Success
-from django_pgbus.tasks.execution.failures import describe
-from django_pgbus.tasks.execution.outcomes import error_entry
-from django_pgbus.tasks.execution.runnable import Call
 
 CANVAS: Final = ("callbacks", "chain", "chord", "errbacks")
 TRUST_CONNECTION_SECONDS: Final = 0.1  # A shorter task is spared the statement that tests its connection.

@@ -8,16 +8,17 @@ from collections.abc import Collection, Sequence
 from itertools import groupby
 from typing import Final
 
+from django_pgbus.compat import TASK_MAX_PRIORITY
 from django_pgbus.conf import get_settings
 from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS, committing, payloads, sending, sql
 from django_pgbus.contrib.celery.lookup import celery_app
-from django_pgbus.jobs import constraints, create
-from django_pgbus.jobs.document import Document
+from django_pgbus.formats.document import Document
+from django_pgbus.jobs import constraints
 from django_pgbus.jobs.outcomes import EndedJob, NewJob
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.split_claimer import StartMarks
-from django_pgbus.tasks.compat import TASK_MAX_PRIORITY
+from django_pgbus.tasks import create
 
 MAX_COPIES: Final = 100  # the most payloads that are in memory at once
 

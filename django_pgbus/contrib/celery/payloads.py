@@ -22,7 +22,7 @@ from kombu import compression, serialization
 from kombu.utils import json as typed_json
 from kombu.utils.encoding import str_to_bytes
 
-from django_pgbus.tasks import payload as arguments
+from django_pgbus.formats import payload as arguments
 
 SHARED_TYPES: Final = ("datetime", "date", "time", "decimal", "uuid")  # pgbus stores these of kombu's types itself
 HIDDEN_REPRS: Final = {"argsrepr": "(...)", "kwargsrepr": "{...}"}

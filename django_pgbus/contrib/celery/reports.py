@@ -25,11 +25,11 @@ from django_pgbus.contrib.celery.committing import Commit
 from django_pgbus.contrib.celery.ending import Ending
 from django_pgbus.contrib.celery.errbacks import Errbacks
 from django_pgbus.contrib.celery.lookup import celery_app
+from django_pgbus.execution.runnable import Call
+from django_pgbus.execution.timeouts import Aborted
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.outcomes import EXPIRED, FoundJobRow, Success
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks.execution.runnable import Call
-from django_pgbus.tasks.execution.timeouts import Aborted
 
 _is_repeating: Final = ContextVar("pgbus_celery_is_repeating", default=False)
 

@@ -6,8 +6,8 @@ import json
 from uuid import uuid4
 
 from django_pgbus.contrib.celery import payloads, storing
-from django_pgbus.jobs import create
 from django_pgbus.jobs.outcomes import AdmissionResult, NewJob
+from django_pgbus.tasks import create
 
 
 def can_repeat(payload: str) -> bool:

@@ -49,17 +49,17 @@ from django_pgbus.contrib.celery.requests import (
     stored_state,
 )
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskTimeout, WorkerLost
+from django_pgbus.execution import shortages
+from django_pgbus.execution.executor import START_RETRY_SECONDS
+from django_pgbus.execution.outcomes import RetryAs, expires_within
+from django_pgbus.execution.runnable import Call, Runnable, RunnableTask
+from django_pgbus.execution.timeouts import Aborted, paused
+from django_pgbus.formats.document import Document, JobOptions, slot_in, with_job_options
 from django_pgbus.jobs import operations
-from django_pgbus.jobs.document import Document, JobOptions, slot_in, with_job_options
 from django_pgbus.jobs.outcomes import NewJob
 from django_pgbus.queues.message import current_job
 from django_pgbus.releases.needs import Need
-from django_pgbus.tasks.execution import shortages
-from django_pgbus.tasks.execution.executor import START_RETRY_SECONDS
-from django_pgbus.tasks.execution.outcomes import RetryAs, expires_within
-from django_pgbus.tasks.execution.reporting import report_error
-from django_pgbus.tasks.execution.runnable import Call, Runnable, RunnableTask
-from django_pgbus.tasks.execution.timeouts import Aborted, paused
+from django_pgbus.signals import report_error
 from django_pgbus.tasks.masking import without
 from django_pgbus.tasks.policy import Policy
 from django_pgbus.tasks.task import task

@@ -17,6 +17,7 @@ from celery.backends.base import DisabledBackend
 from celery.utils.saferepr import saferepr
 from django.db import connections
 
+from django_pgbus.compat import InvalidTask
 from django_pgbus.conf import get_settings
 from django_pgbus.contrib.celery import (
     FEATURE,
@@ -32,16 +33,14 @@ from django_pgbus.contrib.celery.caller import sends_at_once as sends_at_once
 from django_pgbus.contrib.celery.lookup import rate_of
 from django_pgbus.contrib.celery.storing import store as store
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.jobs import create
+from django_pgbus.formats.document import Document, options_in
+from django_pgbus.formats.payload import decode
 from django_pgbus.jobs.constraints import Constraints
-from django_pgbus.jobs.document import Document, options_in
 from django_pgbus.jobs.outcomes import Enqueued, NewJob
 from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.queues.message import current_job
 from django_pgbus.queues.requirements import UNBOUND_RULES
-from django_pgbus.tasks import default_keys, middleware, rules, tracing
-from django_pgbus.tasks.compat import InvalidTask
-from django_pgbus.tasks.payload import decode
+from django_pgbus.tasks import create, default_keys, late_binding, middleware, rules, tracing
 from django_pgbus.tasks.policy import checked_queue
 from django_pgbus.tasks.task import PgbusTask
 
@@ -128,7 +127,7 @@ def _native_constraints(native: Any, job: NewJob, headers: dict[str, Any]) -> Co
         or parent.get("task") == "celery.chord_unlock"
     )
     in_canvas = follows or any(kept["embed"].values()) or headers.get("group") or headers.get("replaced_task_nesting")
-    bind = create.link_constraints if in_canvas else rules.bind
+    bind = late_binding.link_constraints if in_canvas else rules.bind
     return replace(bind(native, *decode(job.payload)), requires=REQUIRED.requires)
 
 

@@ -17,11 +17,12 @@ from django_pgbus.batches import finish
 from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import canvases, connecting
 from django_pgbus.contrib.celery import sending_sql as sql
-from django_pgbus.jobs import create
+from django_pgbus.jobs import inserting
 from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, NewJob
 from django_pgbus.jobs.sql import FIND
 from django_pgbus.postgres.retrying import is_connection_loss, is_login_failure
 from django_pgbus.postgres.timeouts import set_lock_timeout
+from django_pgbus.tasks import create
 
 SENT: Final = create.ENQUEUE._replace(signal="never")  # Celery sends its own signals.
 NO_MARK: Final = timedelta()
@@ -38,7 +39,7 @@ def store(job: NewJob, task_id: str, source: create.Source = SENT, mark: timedel
         register, send, send_later = sql.REGISTER_MEMBER, sql.SEND_MEMBER, sql.SEND_MEMBER_LATER
         params["canvas"] = json.dumps(canvas, ensure_ascii=False)
     if create.is_plain(job, source):
-        [outcome] = create.create([job], source, create.Allocation(send, send_later, params | {"mark": mark}))
+        [outcome] = create.create([job], source, inserting.Allocation(send, send_later, params | {"mark": mark}))
         job.id = outcome.id if isinstance(outcome, Enqueued) else None
         return outcome
     [(job.id,), *_] = register.tuples(**params, mark=NO_MARK)  # A mark says that the job exists.

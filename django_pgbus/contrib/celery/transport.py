@@ -11,10 +11,10 @@ from kombu import serialization
 from kombu.common import Broadcast, maybe_declare
 from kombu.transport import virtual
 
+from django_pgbus.compat import TASK_MAX_PRIORITY
 from django_pgbus.contrib.celery import caller, connecting, control, receiving, sending, url
 from django_pgbus.contrib.celery.errors import as_send_errors
 from django_pgbus.exceptions import InvalidQueue
-from django_pgbus.tasks.compat import TASK_MAX_PRIORITY
 
 # The replies to this thread's latest control command. Celery publishes it on one channel and reads them from another.
 _local: Final = threading.local()

@@ -10,10 +10,10 @@ from typing import Any, ClassVar, Final, Literal, Self, get_args
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
+from django_pgbus.compat import AnyTask
 from django_pgbus.durations import as_seconds
 from django_pgbus.jobs.constraints import Bound, Formats, Texts
 from django_pgbus.queues.requirements import ORDERED
-from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.rules import Key, Rule, choice_problem, count_problem, merging_rule
 
 OnConflict = Literal["block", "discard", "raise"]

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Final
 
+from django_pgbus.compat import AnyTask
 from django_pgbus.durations import as_seconds
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.rules import Key, Rule
 
 MAX_DURATION: Final = timedelta(days=366)

@@ -17,7 +17,7 @@ _LATEST_CALL = "greatest(waiting.enqueued_at, excluded.enqueued_at)"
 # `enqueued_at` is the time of the latest call, so an action that was confirmed before that call leaves the job alone.
 #
 # greatest() keeps a call that has waited for the lock from moving the due time back. least() ignores a NULL `at_most`.
-# The payload of a job that expires starts with its due time (see jobs/document.py), which must move too.
+# The payload of a job that expires starts with its due time (see formats/document.py), which must move too.
 DEBOUNCE = Statement(
     sql=f"""
     WITH asked AS (

@@ -5,7 +5,8 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Sequence
 
-from django_pgbus.jobs.document import with_delay
+from django_pgbus.compat import InvalidTask
+from django_pgbus.formats.document import with_delay
 from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, NewJob, TaskCall
 from django_pgbus.limits.debounce import sql
 from django_pgbus.limits.debounce.policy import Debounce, as_timedelta
@@ -13,7 +14,6 @@ from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import default_keys, tenant_keys
-from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.rules import merging_rule
 
 

@@ -13,7 +13,7 @@ from typing import Final, Protocol
 from django_pgbus.limits.rate import pacing, tokens
 from django_pgbus.limits.rate.tokens import Token
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution.reporting import report_error
+from django_pgbus.signals import report_error
 
 TIMER_IDLE_SECONDS: Final = 1.0
 # The minimum time between two calls of `on_capacity`, which tells the fetch loop that it may be able to claim more

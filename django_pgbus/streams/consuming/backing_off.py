@@ -15,13 +15,13 @@ from functools import lru_cache
 from typing import Final
 
 from django_pgbus import signals
+from django_pgbus.execution import backoff, shortages
 from django_pgbus.postgres.values import storable
 from django_pgbus.streams import sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.calling import scrub_of
 from django_pgbus.streams.consuming.leases import Range, Row
 from django_pgbus.streams.retry_entries import RetryEntry
-from django_pgbus.tasks.execution import backoff, shortages
 from django_pgbus.tasks.masking import MASK
 
 MAX_REASON_LENGTH: Final = 300

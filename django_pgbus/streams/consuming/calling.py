@@ -14,17 +14,18 @@ from asgiref.sync import async_to_sync
 
 from django_pgbus.conf import database
 from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
+from django_pgbus.execution import scope, shortages
+from django_pgbus.execution.failures import FailureDescription, Scrub, describe
+from django_pgbus.formats import payload
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.signals import report_error
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.leases import Range, Row
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
-from django_pgbus.tasks import payload, tracing
-from django_pgbus.tasks.execution import scope, shortages
-from django_pgbus.tasks.execution.failures import FailureDescription, Scrub, describe
-from django_pgbus.tasks.execution.reporting import report_error
+from django_pgbus.tasks import tracing
 from django_pgbus.tasks.masking import MASK, secrets_in, without
 
 # The SQLSTATE of a write on a read-only server, for example when the primary was demoted but the connection stayed

@@ -21,8 +21,10 @@ from typing import Any, Final
 from django.core.cache import caches
 from django.db import connections
 
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.isolation.cleanup import adopt_thread, reset_between_calls, reset_thread
 from django_pgbus.queues import leases
+from django_pgbus.signals import report_error
 from django_pgbus.streams import retry_entries, sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import backing_off, handling, leases, retries
@@ -30,8 +32,6 @@ from django_pgbus.streams.consuming.fence import Fence
 from django_pgbus.streams.consuming.handling import RangeOutcome
 from django_pgbus.streams.consuming.leases import GroupId, Range
 from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
-from django_pgbus.tasks.execution.reporting import report_error
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 
 PREFETCH_RANGES: Final = 1  # ranges (batches of stream entries) claimed in advance while the handler is busy
 # Seconds between checks while an entry waits for an earlier entry with the same ordering key to be handled.

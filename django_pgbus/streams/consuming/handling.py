@@ -24,6 +24,7 @@ from django.db.transaction import TransactionManagementError
 
 from django_pgbus.conf import database
 from django_pgbus.exceptions import TaskSuperseded
+from django_pgbus.execution import backoff
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.postgres.after_commit import isolate_commit_hooks
 from django_pgbus.streams import retry_entries, sql
@@ -43,7 +44,6 @@ from django_pgbus.streams.consuming.calling import (
 from django_pgbus.streams.consuming.leases import EntryFailure, Range, Row
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.retry_entries import RetryEntry
-from django_pgbus.tasks.execution import backoff
 
 # How many times a transaction is repeated after PostgreSQL aborts it because of a conflict with another transaction.
 MAX_CONFLICT_RETRIES: Final = 3

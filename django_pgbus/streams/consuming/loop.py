@@ -19,6 +19,7 @@ from functools import partial
 from typing import Any, Final
 
 from django_pgbus import signals
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.plugins.loops import FIRST_BACKOFF_SECONDS, ConnectedLoop, LoopPlan, backoff
 from django_pgbus.postgres.own_connection import PIN_PLANS, SessionSettings
 from django_pgbus.streams import groups, logs, resuming, sql
@@ -28,7 +29,6 @@ from django_pgbus.streams.consuming.claiming import StreamClaimer, StreamLoopSta
 from django_pgbus.streams.consuming.fence import check_session
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from django_pgbus.streams.consuming.results import ResultWriter
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 
 # How long to keep checking for new entries after a notification from a busy producer, which suppresses its next ones.
 FAST_POLL_SECONDS: Final = 0.055

@@ -20,6 +20,8 @@ from django.db import connections, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import TaskSuperseded
+from django_pgbus.execution import backoff
+from django_pgbus.execution.failures import FailureDescription, describe
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.after_commit import isolate_commit_hooks
 from django_pgbus.streams import retry_entries
@@ -40,8 +42,6 @@ from django_pgbus.streams.consuming.handling import HandlerRun, LeaseLost, Range
 from django_pgbus.streams.consuming.leases import Row
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
-from django_pgbus.tasks.execution import backoff
-from django_pgbus.tasks.execution.failures import FailureDescription, describe
 
 # The most entries of one key that are handled in one run. The limit exists because the statement that stores the
 # outcome, END_BACKLOG, takes time quadratic in the number of entries that remain unfinished.

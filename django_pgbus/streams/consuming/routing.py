@@ -19,6 +19,7 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import ConsumeRefused
+from django_pgbus.formats import payload
 from django_pgbus.postgres.cleanup import savepoint_per_query
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
@@ -31,7 +32,6 @@ from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
 from django_pgbus.streams.consuming.leases import GroupId
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.partitions import in_autocommit
-from django_pgbus.tasks import payload
 
 # The most entries after the consumer group's saved position that one routing transaction reads.
 MAX_SCANNED_ENTRIES: Final = 5000

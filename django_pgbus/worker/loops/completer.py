@@ -9,6 +9,9 @@ from collections.abc import Callable, MutableMapping, Sequence
 from typing import Any, Final
 
 from django_pgbus import signals
+from django_pgbus.execution import outcomes as unstorable
+from django_pgbus.execution import reporting
+from django_pgbus.execution.executor import Committed, Outcome, Requeued, Superseded
 from django_pgbus.insights.counting import Counter
 from django_pgbus.insights.recording import RunOutcome
 from django_pgbus.joblogs.storing import LogWriter
@@ -22,9 +25,6 @@ from django_pgbus.postgres.retrying import DISK_FULL, sqlstate
 from django_pgbus.progress.reporting import ProgressWriter
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution import outcomes as unstorable
-from django_pgbus.tasks.execution import reporting
-from django_pgbus.tasks.execution.executor import Committed, Outcome, Requeued, Superseded
 from django_pgbus.worker.loops.handover import Handover
 from django_pgbus.worker.reports import Reporter
 
@@ -80,7 +80,7 @@ class Completer(ConnectedLoop):
         try:
             delay = self._delay_for(outcome, now)
         except BaseException as error:  # The outcome is queued, so the thread must be woken in any case.
-            reporting.report_error(self.part, error)
+            signals.report_error(self.part, error)
             delay = 0.0
         due = now + delay if delay else 0.0
         if due < self._due:
@@ -179,7 +179,7 @@ class Completer(ConnectedLoop):
         except BaseException as error:
             if self._is_temporary(error):
                 raise
-            reporting.report_error(self.part, error)
+            signals.report_error(self.part, error)
         if len(batch) == 1:
             self._settle_plainly(batch[0])
         else:
@@ -196,10 +196,10 @@ class Completer(ConnectedLoop):
         except BaseException as error:
             if self._is_temporary(error):
                 raise
-            reporting.report_error(self.part, error)
-        reporting.call_safely(self.part, self._reporter.ended, self._held.drop([outcome.delivery]))
+            signals.report_error(self.part, error)
+        signals.call_safely(self.part, self._reporter.ended, self._held.drop([outcome.delivery]))
         self.done += 1
-        reporting.call_safely(self.part, self._on_settled)
+        signals.call_safely(self.part, self._on_settled)
 
     def _settle(self, batch: Sequence[Outcome]) -> None:
         overrides: dict[Delivery, RunOutcome | None] = {}
@@ -231,7 +231,7 @@ class Completer(ConnectedLoop):
         if logger.isEnabledFor(logging.DEBUG):
             for outcome in batch:
                 if isinstance(outcome, (Success, Committed)) and outcome.delivery not in overrides:
-                    reporting.call_safely(self.part, log_success, outcome.delivery, outcome.ran_for)
+                    signals.call_safely(self.part, log_success, outcome.delivery, outcome.ran_for)
         deliveries = [outcome.delivery for outcome in batch]
         self._reporter.ended(self._held.drop(deliveries))
         self.done += len(batch)

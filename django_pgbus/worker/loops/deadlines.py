@@ -6,8 +6,8 @@ import time
 from collections.abc import Callable
 from typing import Final
 
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.plugins.loops import Loop
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 
 # If the loop wakes up late by this many seconds, the whole process was stalled: either a C call held the GIL or the
 # process was suspended.

@@ -14,13 +14,13 @@ from functools import partial
 from typing import Final
 from uuid import UUID
 
+from django_pgbus.execution.executor import Outcome, Requeued
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import Success
 from django_pgbus.limits import handing_over
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution.executor import Outcome, Requeued
-from django_pgbus.tasks.execution.reporting import call_safely
+from django_pgbus.signals import call_safely
 from django_pgbus.worker.loops.consumer import Consumer
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.reports import Reporter

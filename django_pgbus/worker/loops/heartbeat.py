@@ -11,6 +11,7 @@ from uuid import UUID
 
 import django_pgbus
 from django_pgbus import signals
+from django_pgbus.execution import shortages
 from django_pgbus.jobs import hooks
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres import is_connection_loss
@@ -20,7 +21,6 @@ from django_pgbus.queues import leases, requirements
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.releases import own
-from django_pgbus.tasks.execution import shortages
 from django_pgbus.worker import sql
 from django_pgbus.worker.config import ProcessPlan
 

@@ -30,6 +30,10 @@ from typing import Any, Final, NamedTuple, cast
 
 from django_pgbus import patches, signals
 from django_pgbus.conf import get_settings
+from django_pgbus.execution import reporting, scope, shortages
+from django_pgbus.execution.executor import Executor, JobRun, Outcome
+from django_pgbus.execution.stop_signal import StopSignal
+from django_pgbus.execution.timeouts import SignalWatch
 from django_pgbus.isolation import kept_sessions
 from django_pgbus.isolation.cleanup import JobContext, adopt_thread, reset_thread
 from django_pgbus.joblogs import capturing
@@ -38,11 +42,7 @@ from django_pgbus.jobs.outcomes import DeadLettered
 from django_pgbus.progress.reporting import storable_report
 from django_pgbus.queues.message import Delivery, ProgressReport, StartGate, Token
 from django_pgbus.releases import known
-from django_pgbus.tasks.execution import reporting, scope, shortages
-from django_pgbus.tasks.execution.executor import Executor, JobRun, Outcome
-from django_pgbus.tasks.execution.reporting import call_safely
-from django_pgbus.tasks.execution.stop_signal import StopSignal
-from django_pgbus.tasks.execution.timeouts import SignalWatch
+from django_pgbus.signals import call_safely
 from django_pgbus.worker import inheritance, stages
 from django_pgbus.worker.console import FLUSH_SECONDS, exit_now, flush_before_exit
 from django_pgbus.worker.pools.template import Setup, shrink_connection_pools

@@ -6,12 +6,12 @@ import time
 from functools import partial
 
 from django_pgbus.exceptions import TaskTimeout, WorkerLost
+from django_pgbus.execution import scope
+from django_pgbus.execution.executor import JobRun, Outcome, Requeued
+from django_pgbus.execution.outcomes import outcome_if_skipped
+from django_pgbus.execution.runnable import Runnable, known
 from django_pgbus.queues.message import Delivery
 from django_pgbus.releases.known import own_first_seen_at
-from django_pgbus.tasks.execution import scope
-from django_pgbus.tasks.execution.executor import JobRun, Outcome, Requeued
-from django_pgbus.tasks.execution.outcomes import outcome_if_skipped
-from django_pgbus.tasks.execution.runnable import Runnable, known
 from django_pgbus.worker.pools.processes import NotStarted, ProcessPool
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.pools.template import Starter

@@ -10,6 +10,8 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final
 
+from django_pgbus.execution import awaiting
+from django_pgbus.execution.scope import Scope, of_async_job, outside_job
 from django_pgbus.isolation import helper_threads, interception, kept_sessions
 from django_pgbus.isolation.cleanup import (
     JobContext,
@@ -20,9 +22,7 @@ from django_pgbus.isolation.cleanup import (
 )
 from django_pgbus.postgres.cleanup import is_left_open
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution import awaiting
-from django_pgbus.tasks.execution.reporting import call_safely, report_error
-from django_pgbus.tasks.execution.scope import Scope, of_async_job, outside_job
+from django_pgbus.signals import call_safely, report_error
 
 CLEANUP_INTERVAL_SECONDS: Final = 1.0  # seconds between cleanups of database connections while jobs keep running
 

@@ -16,11 +16,11 @@ from typing import Final
 from asgiref.sync import sync_to_async
 
 from django_pgbus.conf import PROCESS, THREAD
+from django_pgbus.execution.awaiting import await_uncancelled
+from django_pgbus.execution.executor import START_RETRY_SECONDS, Executor, JobRun, Outcome, Requeued
+from django_pgbus.execution.runnable import Runnable, known, load
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks.execution.awaiting import await_uncancelled
-from django_pgbus.tasks.execution.executor import START_RETRY_SECONDS, Executor, JobRun, Outcome, Requeued
-from django_pgbus.tasks.execution.reporting import call_safely
-from django_pgbus.tasks.execution.runnable import Runnable, known, load
+from django_pgbus.signals import call_safely
 from django_pgbus.worker import config
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.threads import ThreadPool

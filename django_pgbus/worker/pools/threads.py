@@ -20,7 +20,7 @@ from queue import Empty, SimpleQueue
 from django_pgbus.isolation import kept_sessions
 from django_pgbus.isolation.cleanup import JobContext, adopt_thread, reset_thread
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution.reporting import report_error
+from django_pgbus.signals import report_error
 
 
 class ThreadPool:

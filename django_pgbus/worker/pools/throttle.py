@@ -1,4 +1,4 @@
-"""Make a process claim fewer jobs as it nears `--max-jobs`, or during a shortage (see `tasks/execution/shortages.py`)."""
+"""Make a process claim fewer jobs as it nears `--max-jobs`, or during a shortage (see `execution/shortages.py`)."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from django_pgbus import signals
+from django_pgbus.execution import shortages
+from django_pgbus.execution.shortages import Shortage
 from django_pgbus.isolation import kept_sessions
-from django_pgbus.tasks.execution import shortages
-from django_pgbus.tasks.execution.reporting import send_safely
-from django_pgbus.tasks.execution.shortages import Shortage
+from django_pgbus.signals import send_safely
 
 if TYPE_CHECKING:
     from django_pgbus.worker.pools.queue_group import QueueGroup

@@ -10,8 +10,8 @@ from uuid import UUID
 
 from pydantic import Field
 
+from django_pgbus.formats.document import options_in
 from django_pgbus.jobs import constraints, stats
-from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.stats import DiscardReason
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate.policy import BoundRate

@@ -19,7 +19,7 @@ from dataclasses import is_dataclass
 from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
-from django_pgbus.tasks.typed_values import KEYS, TYPED, to_text
+from django_pgbus.formats.typed_values import KEYS, TYPED, to_text
 
 # The deepest nesting allowed. It is the same as in Ruby's JSON parser, and far below the recursion limits of Python and
 # PostgreSQL.

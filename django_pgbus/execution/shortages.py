@@ -23,10 +23,10 @@ from django.db import DEFAULT_DB_ALIAS
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import GiveUp, TaskTimeout
+from django_pgbus.execution.scope import Scope
 from django_pgbus.postgres.retrying import DISK_FULL, is_connection_loss, sqlstate
 from django_pgbus.postgres.session_state import mark_changed, state_of
 from django_pgbus.queues.message import Delivery, handler_job
-from django_pgbus.tasks.execution.scope import Scope
 from django_pgbus.tasks.results import history
 
 WAIT_SECONDS: Final = 15.0  # how long a job waits in place for a connection

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import sys
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Iterator, Mapping
 from contextvars import Context
 from functools import partial
 from typing import Any, Final
@@ -13,9 +13,10 @@ from typing import Any, Final
 from asgiref.sync import sync_to_async
 
 from django_pgbus import signals
+from django_pgbus.execution.failures import FailureDescription, describe, path_of, rewritten_copy
+from django_pgbus.execution.runnable import Call, load
 from django_pgbus.queues.message import Delivery, current_job
-from django_pgbus.tasks.execution.failures import FailureDescription, describe, path_of, rewritten_copy
-from django_pgbus.tasks.execution.runnable import Call, load
+from django_pgbus.signals import call_safely, report_error, send_safely
 from django_pgbus.tasks.masking import MASK, Masked
 from django_pgbus.tasks.policy import policy_of
 
@@ -48,33 +49,6 @@ def _without_messages(error: BaseException) -> BaseException:
         return rewritten_copy(error, lambda _: MASK)
     except BaseException:
         return Masked(path_of(error))
-
-
-def report_error(part: str, error: BaseException) -> None:
-    """Send `loop_failed` for an unexpected error in the worker step named `part`. This never raises."""
-    try:
-        signals.loop_failed.send_robust(sender=None, part=part, exception=error)
-    except BaseException as second_error:
-        signals.write_to_stderr(
-            f"A receiver of loop_failed failed on a {type(error).__name__} in the {part}.", second_error
-        )
-
-
-def call_safely(part: str, step: Callable[..., object], *args: Any) -> None:
-    """Call a step of the worker that a job can do without. If it raises, report that under the name `part`."""
-    try:
-        step(*args)
-    except BaseException as error:
-        report_error(part, error)
-
-
-def send_safely(send: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-    """Call a function that sends a signal. If it raises, report that and return None."""
-    try:
-        return send(*args, **kwargs)
-    except BaseException as error:  # send_robust() catches only Exception and SystemExit.
-        report_error(signals.RECEIVER, masked(error, kwargs.get("delivery") or current_job.get()))
-        return None
 
 
 async def asend_safely(sending: Awaitable[None]) -> None:

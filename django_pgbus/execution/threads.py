@@ -26,8 +26,8 @@ from types import MethodType
 from typing import Any, Final, NamedTuple
 
 from django_pgbus import patches
+from django_pgbus.execution import scope
 from django_pgbus.queues.message import Delivery, Token, current_job, handler_job
-from django_pgbus.tasks.execution import scope
 
 
 class _Origin(NamedTuple):

@@ -20,14 +20,15 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
 
 from django_pgbus.conf import database
-from django_pgbus.jobs.document import context_in
+from django_pgbus.execution.failures import describe
+from django_pgbus.execution.outcomes import Committed, Outcome
+from django_pgbus.execution.reporting import masked
+from django_pgbus.execution.runnable import Call, Runnable
+from django_pgbus.execution.timeouts import INTERRUPTS, TimeoutWatch
+from django_pgbus.formats.document import context_in
 from django_pgbus.jobs.outcomes import EXPIRED, Cancelled, DeadLettered, Rescheduled, Success
 from django_pgbus.postgres.cleanup import depth
-from django_pgbus.tasks.execution.failures import describe
-from django_pgbus.tasks.execution.outcomes import Committed, Outcome
-from django_pgbus.tasks.execution.reporting import masked, report_error
-from django_pgbus.tasks.execution.runnable import Call, Runnable
-from django_pgbus.tasks.execution.timeouts import INTERRUPTS, TimeoutWatch
+from django_pgbus.signals import report_error
 from django_pgbus.tasks.middleware import JobInfo, JobOutcome, Middleware, installed
 
 T = TypeVar("T")

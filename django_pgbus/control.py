@@ -13,8 +13,17 @@ from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.transaction import TransactionManagementError
 
+from django_pgbus.compat import (
+    DEFAULT_TASK_BACKEND_ALIAS,
+    AnyTaskResult,
+    TaskResult,
+    TaskResultDoesNotExist,
+    task_backends,
+)
 from django_pgbus.conf import database
 from django_pgbus.durations import as_seconds
+from django_pgbus.execution import scope, threads, wrapping
+from django_pgbus.execution.runnable import Call, load
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.operations import pause_queue as pause_queue
 from django_pgbus.jobs.operations import resume_queue as resume_queue
@@ -22,15 +31,6 @@ from django_pgbus.queues import message
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
-from django_pgbus.tasks.compat import (
-    DEFAULT_TASK_BACKEND_ALIAS,
-    AnyTaskResult,
-    TaskResult,
-    TaskResultDoesNotExist,
-    task_backends,
-)
-from django_pgbus.tasks.execution import scope, threads, wrapping
-from django_pgbus.tasks.execution.runnable import Call, load
 from django_pgbus.tasks.middleware import JobInfo
 
 

@@ -6,7 +6,7 @@ Only this module knows its members and their order:
     {"slot":"2026-01-01T09:00:00+01:00",     the run time for which a schedule enqueued the job
      "options":{"max_attempts":2},           the overrides of `using()`, the expiry and inherited secrets
      "chain":{"ids":[7,8],"next":[...]},     the links that follow (`workflows/links.py`)
-     "args":[],"kwargs":{},"types":[...],    the body (`tasks/payload.py`); an event has "payload" and "headers" instead
+     "args":[],"kwargs":{},"types":[...],    the body (`formats/payload.py`); an event has "payload" and "headers" instead
      "context":{"language":"de"},            what the middleware captured
      "trace":{"traceparent":"..."}}          the tracing headers
 
@@ -23,7 +23,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple
 
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.tasks.payload import decode_value
+from django_pgbus.formats.payload import decode_value
 
 PLAIN_PREFIX: Final = '{"args"'  # A payload that starts like this has no slot, options or chain.
 # The most characters allowed in all header names and values together. W3C Baggage requires support for this size.

@@ -30,16 +30,7 @@ from django.db import DatabaseError, Error, OperationalError, connections, trans
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout, WorkerLost
-from django_pgbus.jobs import create, end, hooks
-from django_pgbus.jobs.document import PLAIN_PREFIX, for_error_entry, has_chain, options_in
-from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Rescheduled, Success
-from django_pgbus.postgres.cleanup import restore_connections
-from django_pgbus.postgres.early_commit import has_reached_commit
-from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
-from django_pgbus.queues.message import Delivery, StartGate, Stop
-from django_pgbus.releases.needs import Need
-from django_pgbus.tasks import tracing
-from django_pgbus.tasks.execution import (
+from django_pgbus.execution import (
     awaiting,
     backoff,
     outcomes,
@@ -51,14 +42,14 @@ from django_pgbus.tasks.execution import (
     waiting,
     wrapping,
 )
-from django_pgbus.tasks.execution.awaiting import (
+from django_pgbus.execution.awaiting import (
     await_uncancelled,
     await_while_leased,
     await_with_timeout,
     caught_cancellation,
 )
-from django_pgbus.tasks.execution.failures import FailureDescription, describe, path_of, while_handling
-from django_pgbus.tasks.execution.outcomes import (
+from django_pgbus.execution.failures import FailureDescription, describe, path_of, while_handling
+from django_pgbus.execution.outcomes import (
     Committed,
     Outcome,
     Requeued,
@@ -71,15 +62,19 @@ from django_pgbus.tasks.execution.outcomes import (
     record_for_tracing,
     snoozed,
 )
-from django_pgbus.tasks.execution.reporting import (
-    asend_safely,
-    masked,
-    report_error,
-    report_failure,
-    send_safely,
-)
-from django_pgbus.tasks.execution.runnable import Call, Runnable, RunnableTask, load
-from django_pgbus.tasks.execution.timeouts import Aborted, TimeoutWatch
+from django_pgbus.execution.reporting import asend_safely, masked, report_failure
+from django_pgbus.execution.runnable import Call, Runnable, RunnableTask, load
+from django_pgbus.execution.timeouts import Aborted, TimeoutWatch
+from django_pgbus.formats.document import PLAIN_PREFIX, for_error_entry, has_chain, options_in
+from django_pgbus.jobs import end, hooks
+from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Rescheduled, Success
+from django_pgbus.postgres.cleanup import restore_connections
+from django_pgbus.postgres.early_commit import has_reached_commit
+from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
+from django_pgbus.queues.message import Delivery, StartGate, Stop
+from django_pgbus.releases.needs import Need
+from django_pgbus.signals import report_error, send_safely
+from django_pgbus.tasks import late_binding, tracing
 from django_pgbus.tasks.masking import Masked
 from django_pgbus.tasks.results import history
 
@@ -277,7 +272,7 @@ class Executor:
         """
         call, task = run.call, runnable.task if isinstance(runnable, RunnableTask) else None
         try:
-            is_parked = create.bind_late(run.delivery, call.args, call.kwargs, runnable.rules, task)
+            is_parked = late_binding.bind_late(run.delivery, call.args, call.kwargs, runnable.rules, task)
         except OperationalError as error:
             return self.snooze_unstarted(run, "binding of new rules", error)
         return Requeued(delivery=run.delivery, ran_for=0.0) if is_parked else None

@@ -24,18 +24,7 @@ from django.dispatch import Signal
 from django.utils import timezone
 
 from django_pgbus import features
-from django_pgbus.conf import get_settings
-from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
-from django_pgbus.jobs import constraints
-from django_pgbus.jobs.document import PLAIN_PREFIX, JobOptions, options_in
-from django_pgbus.postgres.values import first_missing, server_encoding
-from django_pgbus.queues.message import Delivery, current_job, handler_job
-from django_pgbus.releases.known import has_own_release
-from django_pgbus.releases.needs import Need
-from django_pgbus.signals import asend_to_each, send_to_each
-from django_pgbus.tasks import payload, results, signatures
-from django_pgbus.tasks.calls import arguments_error
-from django_pgbus.tasks.compat import (
+from django_pgbus.compat import (
     AnyTask,
     AnyTaskResult,
     TaskContext,
@@ -44,6 +33,18 @@ from django_pgbus.tasks.compat import (
     task_finished,
     task_started,
 )
+from django_pgbus.conf import get_settings
+from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
+from django_pgbus.formats import payload
+from django_pgbus.formats.document import PLAIN_PREFIX, JobOptions, options_in
+from django_pgbus.jobs import constraints
+from django_pgbus.postgres.values import first_missing, server_encoding
+from django_pgbus.queues.message import Delivery, current_job, handler_job
+from django_pgbus.releases.known import has_own_release
+from django_pgbus.releases.needs import Need
+from django_pgbus.signals import asend_to_each, send_to_each
+from django_pgbus.tasks import results, signatures
+from django_pgbus.tasks.calls import arguments_error
 from django_pgbus.tasks.listeners import has_effect, only_django_listens
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import MASK, secrets_of, without

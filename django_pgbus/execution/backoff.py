@@ -9,7 +9,7 @@ from django_pgbus import signals
 from django_pgbus.conf import get_settings
 from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import GiveUp, Snooze, TryLater
-from django_pgbus.tasks.execution.failures import Scrub, describe
+from django_pgbus.execution.failures import Scrub, describe
 from django_pgbus.tasks.policy import Backoff
 
 # The longest retry delay, about thirty years. A longer delay is a mistake, and could overflow a datetime.

@@ -24,8 +24,8 @@ from types import FrameType
 from typing import Final, Protocol
 
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
+from django_pgbus.execution import scope
 from django_pgbus.queues.message import Delivery, Stop
-from django_pgbus.tasks.execution import scope
 from django_pgbus.tasks.policy import Policy
 
 HARD_MARGIN_SECONDS: Final = 10.0  # seconds between a job's timeout and its hard limit

@@ -18,9 +18,9 @@ from contextvars import Context, ContextVar
 from typing import Any, Final, TypeVar
 
 from django_pgbus import signals
+from django_pgbus.execution import programs
 from django_pgbus.postgres import cancelling
 from django_pgbus.queues.message import Delivery, current_job, handler_job
-from django_pgbus.tasks.execution import programs
 
 T = TypeVar("T")
 

@@ -10,7 +10,9 @@ from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.exceptions import InvalidPayload, JobExpired, Snooze
-from django_pgbus.jobs.document import for_error_entry, options_in
+from django_pgbus.execution.failures import FailureDescription, describe, path_of, while_handling
+from django_pgbus.execution.runnable import Call
+from django_pgbus.formats.document import for_error_entry, options_in
 from django_pgbus.jobs.outcomes import (
     EXPIRED,
     AwaitedStep,
@@ -24,10 +26,8 @@ from django_pgbus.jobs.outcomes import (
 )
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
 from django_pgbus.queues.message import Delivery, Stop
+from django_pgbus.signals import send_safely
 from django_pgbus.tasks import tracing
-from django_pgbus.tasks.execution.failures import FailureDescription, describe, path_of, while_handling
-from django_pgbus.tasks.execution.reporting import send_safely
-from django_pgbus.tasks.execution.runnable import Call
 
 
 class Committed(BareOutcome):

@@ -5,12 +5,12 @@ from __future__ import annotations
 import time
 import traceback
 
+from django_pgbus.execution import outcomes
+from django_pgbus.execution.runnable import Call, need_of
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
 from django_pgbus.queues.message import Delivery
 from django_pgbus.releases import known
 from django_pgbus.releases.needs import Need
-from django_pgbus.tasks.execution import outcomes
-from django_pgbus.tasks.execution.runnable import Call, need_of
 
 
 def need_after(error: BaseException, delivery: Delivery) -> Need:

@@ -24,9 +24,9 @@ from typing import Any, Final, NamedTuple
 
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.formats.normalize import MAX_DEPTH, deeper_than, to_json_types
+from django_pgbus.formats.typed_values import TYPES, restore
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks.normalize import MAX_DEPTH, deeper_than, to_json_types
-from django_pgbus.tasks.typed_values import TYPES, restore
 
 orjson: Any = import_module("orjson") if find_spec("orjson") else None
 _STRICT = orjson and (

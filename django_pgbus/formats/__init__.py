@@ -1,0 +1,8 @@
+"""
+The stored formats of a job, which workers of every release must be able to read.
+
+    document.py        the JSON document in the `payload` column
+    payload.py         the arguments inside that document, and the return value
+    normalize.py       convert a value to JSON types, or say which part is invalid
+    typed_values.py    UUIDs, decimals, dates and times
+"""

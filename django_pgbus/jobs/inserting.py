@@ -1,0 +1,97 @@
+"""Insert the rows of new jobs. Every job of a task gets here through `create()` in `tasks/create.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import nullcontext
+from datetime import datetime, timedelta
+from itertools import groupby
+from typing import Any, Final, NamedTuple
+
+from django.db import transaction
+
+from django_pgbus.conf import database
+from django_pgbus.jobs import constraints, hooks
+from django_pgbus.jobs.outcomes import (
+    AdmissionResult,
+    Enqueued,
+    NewJob,
+)
+from django_pgbus.postgres import Statement
+from django_pgbus.postgres.values import from_microseconds, json_texts, microseconds_of_binary
+from django_pgbus.queues import sql, wake
+from django_pgbus.queues.message import Level
+
+MAX_ROWS_PER_INSERT: Final = 1000
+# fmt: on
+
+
+class Allocation(NamedTuple):
+    """The statements with which a feature records a job's id while it inserts the job. See `sql.send_with_new_id()`."""
+
+    send: Statement
+    send_later: Statement
+    params: Mapping[str, Any]
+
+
+def insert(jobs: Sequence[NewJob], allocation: Allocation | None = None) -> list[AdmissionResult]:
+    """Insert jobs for `create()`, or for a hook that it has called. Jobs without rules take the cheapest statement."""
+    first = jobs[0]
+    if allocation is not None:
+        more = {"constraints": first.constraints.text(), **allocation.params}
+        if first.due is None:
+            return [_insert_single(allocation.send, first, **more)]
+        return [*_insert_later(allocation.send_later, first, payload=first.payload, **more)]
+    created: list[AdmissionResult] = []
+    is_single = len(jobs) == 1 and first.due is None and first.batch is None
+    if first.id is not None or first.constraints is not constraints.NO_CONSTRAINTS:
+        if is_single and first.id is not None and first.enqueued_at is None and not first.constraints.rules:
+            return [_insert_single(sql.SEND_WITH_ID, first, id=first.id, constraints=first.constraints.text())]
+        for _, same_due in groupby(jobs, key=lambda job: job.due):
+            created += hooks.admit(list(same_due))[0]
+    elif is_single:
+        return [_insert_single(sql.SEND, first)]
+    else:
+        with transaction.atomic(using=database()) if len(jobs) > MAX_ROWS_PER_INSERT else nullcontext():
+            for start in range(0, len(jobs), MAX_ROWS_PER_INSERT):
+                created += _insert_plain(jobs[start : start + MAX_ROWS_PER_INSERT])
+    if first.batch is not None or first.id is not None:
+        stored = (job for job, outcome in zip(jobs, created, strict=True) if isinstance(outcome, Enqueued))
+        if members := [job for job in stored if job.batch is not None]:
+            hooks.members_added(members)
+    return created
+
+
+def _insert_single(statement: Statement, job: NewJob, **more: Any) -> Enqueued:
+    more.update(queue=job.queue, priority=job.priority, task=job.task, backend=job.backend, payload=job.payload)
+    row, _ = wake.insert_and_notify(statement, sql.NOTIFY_NEW, **more)
+    return Enqueued(row.id, from_microseconds(microseconds_of_binary(row.enqueued_at)))
+
+
+def _insert_plain(jobs: Sequence[NewJob]) -> list[Enqueued]:
+    first = jobs[0]
+    more = {"batch": first.batch, "payloads": json_texts([job.payload for job in jobs])}
+    if first.due is not None:
+        return _insert_later(sql.SEND_LATER, first, **more)
+    ready = sorted(
+        sql.SEND_MANY.tuples(queue=first.queue, priority=first.priority, task=first.task, backend=first.backend, **more)
+    )
+    wake.after_commit({Level(first.queue, first.priority): min(position for _, position, _ in ready)})
+    return [Enqueued(id, from_microseconds(at)) for id, _, at in ready]
+
+
+def _insert_later(statement: Statement, first: NewJob, **more: Any) -> list[Enqueued]:
+    level, due = Level(first.queue, first.priority), first.due
+    rows = statement.rows(
+        queue=first.queue,
+        priority=first.priority,
+        task=first.task,
+        backend=first.backend,
+        due_at=due if isinstance(due, datetime) else None,
+        due_in=due if isinstance(due, timedelta) else None,
+        **more,
+    )
+    # Jobs that are already due have gone straight to their queue, and have a position.
+    positions = [row.position for row in rows if row.position is not None]
+    wake.after_commit({level: min(positions, default=0)}, None if positions else {first.queue: rows[0].due_in})
+    return [Enqueued(row.id, row.enqueued_at) for row in rows]
