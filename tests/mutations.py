@@ -115,7 +115,7 @@ def resolve_statement(name: str) -> tuple[Any, str]:
     folder, _, name = name.rpartition(".")
     modules = [module for module in sql_modules() if name in vars(module)]
     if len(modules) > 1:
-        modules = [module for module in modules if module.__name__.endswith(f".{folder or 'queues'}.sql")]
+        modules = [module for module in modules if module.__package__.endswith(f".{folder or 'queues'}")]
     assert len(modules) == 1, f"Expected one statement named {name}, found {len(modules)}. Check the name and folder."
     return modules[0], name
 

@@ -33,7 +33,7 @@ from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, PickedUp
 from django_pgbus.jobs.recover import requeue_holders
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
-from django_pgbus.queues import sql
+from django_pgbus.queues import outcome_sql
 from django_pgbus.queues.message import Delivery, token_arrays
 
 # The most tries to claim an event. A try is repeated if the conflicting claim is deleted before it can be read.
@@ -130,7 +130,7 @@ def _decide_unclaimed(decisions: EventDecisions, delivery: Delivery, claim: Even
 
 def _store(decisions: EventDecisions) -> None:
     if skipped := sorted(decisions.skipped, key=lambda one: one[0].id):
-        sql.SKIP.tuples(
+        outcome_sql.SKIP.tuples(
             ids=[delivery.id for delivery, *_ in skipped],
             deliveries=[delivery.delivery for delivery, *_ in skipped],
             notes=[reason for _, reason, _ in skipped],
@@ -140,7 +140,7 @@ def _store(decisions: EventDecisions) -> None:
         )
         claim_table.count_skipped([(reason, delivery.task) for delivery, reason, _ in skipped])
     if waiting := sorted(decisions.waiting, key=lambda one: one[0].id):
-        sql.RESCHEDULE.tuples(
+        outcome_sql.RESCHEDULE.tuples(
             **token_arrays([delivery for delivery, _ in waiting]),
             delays=[delay for _, delay in waiting],
             reasons=["owned"] * len(waiting),

@@ -8,7 +8,7 @@ from uuid import UUID
 from django_pgbus.jobs import hooks, missing_code, parked
 from django_pgbus.jobs.outcomes import PickedUp, ReadyRow
 from django_pgbus.postgres import atomically
-from django_pgbus.queues import requirements, sql
+from django_pgbus.queues import lease_sql, requirements
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level, token_arrays
 from django_pgbus.releases.needs import Need
@@ -77,5 +77,6 @@ def lock_leased(deliveries: Sequence[Delivery], lock_timeout: str | None) -> set
     Locks: messages.
     """
     return {
-        deliveries[index] for (index,) in sql.LOCK_LEASED.tuples(**token_arrays(deliveries), lock_timeout=lock_timeout)
+        deliveries[index]
+        for (index,) in lease_sql.LOCK_LEASED.tuples(**token_arrays(deliveries), lock_timeout=lock_timeout)
     }

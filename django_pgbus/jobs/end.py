@@ -36,7 +36,7 @@ from django_pgbus.jobs.sql import DISCARD_IF_REQUESTED, FIND
 from django_pgbus.postgres import atomically, retrying
 from django_pgbus.postgres.early_commit import can_append_commit
 from django_pgbus.postgres.values import from_microseconds, seconds, texts
-from django_pgbus.queues import sql
+from django_pgbus.queues import lease_sql, outcome_sql
 from django_pgbus.queues.message import Delivery, Level, token_arrays
 
 Outcome = TypeVar("Outcome", bound=StoredOutcome)
@@ -76,7 +76,7 @@ def complete(outcomes: Sequence[Success], now: float) -> dict[int, bool]:
     """
 
     def write(ordered: Sequence[Success]) -> dict[int, bool]:
-        rows = sql.SUCCEED.tuples(**success_arrays(ordered, now))
+        rows = outcome_sql.SUCCEED.tuples(**success_arrays(ordered, now))
         written = {id: False for id, _ in rows}
         followed = (one.delivery for one in ordered if one.delivery.next_link is not None)
         if restarting := [run.id for run in followed if run.id in written and not document.has_chain(run.payload)]:
@@ -107,16 +107,16 @@ def complete_transactional(success: Success, *, may_commit: bool = False) -> boo
     if may_commit and not _uses_feature(success) and can_append_commit():
         run.ended = True  # The job's row is archived on purpose: the heartbeat must not report a lost lease.
         try:
-            sql.SUCCEED_AND_COMMIT.count(**params)
+            outcome_sql.SUCCEED_AND_COMMIT.count(**params)
         except DatabaseError as error:
             run.ended = False
-            if sql.LEASE_LOST not in str(error).partition("\n")[0]:  # Later lines may quote the statement.
+            if outcome_sql.LEASE_LOST not in str(error).partition("\n")[0]:  # Later lines may quote the statement.
                 raise
             return False
         return True
 
     def write(ordered: Sequence[Success]) -> dict[int, bool]:
-        ((archived,),) = sql.SUCCEED_ONE.tuples(**params)
+        ((archived,),) = outcome_sql.SUCCEED_ONE.tuples(**params)
         return {run.id: False} if archived else {}
 
     if not (may_commit and _uses_feature(success)):
@@ -175,7 +175,9 @@ def dead_letter(outcomes: Sequence[DeadLettered], now: float) -> dict[int, bool]
     """
 
     def write(ordered: Sequence[DeadLettered]) -> dict[int, bool]:
-        rows = sql.DEAD_LETTER.tuples(**_failure_arrays(ordered, now), not_run=[int(one.not_run) for one in ordered])
+        rows = outcome_sql.DEAD_LETTER.tuples(
+            **_failure_arrays(ordered, now), not_run=[int(one.not_run) for one in ordered]
+        )
         return {id: discarded for id, discarded, _ in rows}
 
     return _store(write, outcomes, "dead")
@@ -209,11 +211,13 @@ def transition_for(outcome: StoredOutcome) -> Transition:
 
 
 def _reschedule(ordered: Sequence[Rescheduled], now: float) -> dict[int, bool]:
-    rows = sql.RESCHEDULE.tuples(**_failure_arrays(ordered, now), delays=[one.delay for one in ordered])
+    rows = outcome_sql.RESCHEDULE.tuples(**_failure_arrays(ordered, now), delays=[one.delay for one in ordered])
     written = {id: discarded for id, discarded, _ in rows}
     for one in ordered:
         if (new := one.replacement) is not None and written.get(one.delivery.id) is False:
-            sql.REPLACE_DELAYED.count(id=one.delivery.id, payload=new.payload, queue=new.queue, priority=new.priority)
+            outcome_sql.REPLACE_DELAYED.count(
+                id=one.delivery.id, payload=new.payload, queue=new.queue, priority=new.priority
+            )
     return written
 
 
@@ -285,7 +289,7 @@ def settled_before(deliveries: Sequence[Delivery]) -> set[int]:
     by_id = {d.id: d for d in deliveries}
     rows = [
         row
-        for row in sql.SETTLED.rows(ids=sorted(by_id))
+        for row in outcome_sql.SETTLED.rows(ids=sorted(by_id))
         if by_id[row.id].enqueued_at == from_microseconds(row.enqueued_at)
     ]
     return {row.id for row in rows if by_id[row.id].delivery == row.delivery}
@@ -307,8 +311,8 @@ def fail_timed_out(
     row: FoundJobRow | None = FIND.row(id=id)
     if row is None or row.state != "running" or row.delivery != delivery:
         return None
-    current = [at for _, _, at, _ in sql.LEASES.tuples(ids=[id]) if claimed_at in {None, at}]
-    state = sql.LEASE_STATES.row(ids=[id], lease="0 seconds")
+    current = [at for _, _, at, _ in lease_sql.LEASES.tuples(ids=[id]) if claimed_at in {None, at}]
+    state = lease_sql.LEASE_STATES.row(ids=[id], lease="0 seconds")
     if not current or state is None:
         return None
     error = json.dumps(

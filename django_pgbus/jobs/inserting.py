@@ -19,7 +19,7 @@ from django_pgbus.jobs.outcomes import (
 )
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.values import from_microseconds, json_texts, microseconds_of_binary
-from django_pgbus.queues import sql, wake
+from django_pgbus.queues import insert_sql, level_sql, wake
 from django_pgbus.queues.message import Level
 
 MAX_ROWS_PER_INSERT: Final = 1000
@@ -27,7 +27,7 @@ MAX_ROWS_PER_INSERT: Final = 1000
 
 
 class Allocation(NamedTuple):
-    """The statements with which a feature records a job's id while it inserts the job. See `sql.send_with_new_id()`."""
+    """The statements with which a feature records a job's id while it inserts the job. See `send_with_new_id()`."""
 
     send: Statement
     send_later: Statement
@@ -46,11 +46,11 @@ def insert(jobs: Sequence[NewJob], allocation: Allocation | None = None) -> list
     is_single = len(jobs) == 1 and first.due is None and first.batch is None
     if first.id is not None or first.constraints is not constraints.NO_CONSTRAINTS:
         if is_single and first.id is not None and first.enqueued_at is None and not first.constraints.rules:
-            return [_insert_single(sql.SEND_WITH_ID, first, id=first.id, constraints=first.constraints.text())]
+            return [_insert_single(insert_sql.SEND_WITH_ID, first, id=first.id, constraints=first.constraints.text())]
         for _, same_due in groupby(jobs, key=lambda job: job.due):
             created += hooks.admit(list(same_due))[0]
     elif is_single:
-        return [_insert_single(sql.SEND, first)]
+        return [_insert_single(insert_sql.SEND, first)]
     else:
         with transaction.atomic(using=database()) if len(jobs) > MAX_ROWS_PER_INSERT else nullcontext():
             for start in range(0, len(jobs), MAX_ROWS_PER_INSERT):
@@ -64,7 +64,7 @@ def insert(jobs: Sequence[NewJob], allocation: Allocation | None = None) -> list
 
 def _insert_single(statement: Statement, job: NewJob, **more: Any) -> Enqueued:
     more.update(queue=job.queue, priority=job.priority, task=job.task, backend=job.backend, payload=job.payload)
-    row, _ = wake.insert_and_notify(statement, sql.NOTIFY_NEW, **more)
+    row, _ = wake.insert_and_notify(statement, level_sql.NOTIFY_NEW, **more)
     return Enqueued(row.id, from_microseconds(microseconds_of_binary(row.enqueued_at)))
 
 
@@ -72,9 +72,11 @@ def _insert_plain(jobs: Sequence[NewJob]) -> list[Enqueued]:
     first = jobs[0]
     more = {"batch": first.batch, "payloads": json_texts([job.payload for job in jobs])}
     if first.due is not None:
-        return _insert_later(sql.SEND_LATER, first, **more)
+        return _insert_later(insert_sql.SEND_LATER, first, **more)
     ready = sorted(
-        sql.SEND_MANY.tuples(queue=first.queue, priority=first.priority, task=first.task, backend=first.backend, **more)
+        insert_sql.SEND_MANY.tuples(
+            queue=first.queue, priority=first.priority, task=first.task, backend=first.backend, **more
+        )
     )
     wake.after_commit({Level(first.queue, first.priority): min(position for _, position, _ in ready)})
     return [Enqueued(id, from_microseconds(at)) for id, _, at in ready]

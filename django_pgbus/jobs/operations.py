@@ -19,7 +19,7 @@ from django_pgbus.jobs.outcomes import Discarded, DiscardedRow, EndedJob, FoundJ
 from django_pgbus.jobs.recover import requeue
 from django_pgbus.jobs.sql import FIND
 from django_pgbus.postgres import atomically, retrying
-from django_pgbus.queues import queue, sql, stats, wake
+from django_pgbus.queues import insert_sql, operation_sql, queue, stats, wake
 from django_pgbus.queues.queue import check_name
 from django_pgbus.queues.stats import Count, QueuePause
 
@@ -41,7 +41,7 @@ def run_now(ids: Iterable[int]) -> RunNow:
     wanted = sorted(asked)
 
     def transition() -> tuple[list[ReadyRow], set[int]]:
-        moved: list[ReadyRow] = sql.RUN_NOW.rows(ids=wanted)
+        moved: list[ReadyRow] = insert_sql.RUN_NOW.rows(ids=wanted)
         due = parked.make_due_now(wanted)
         parked.promote_after_commit(due.values())
         return moved, set(due)
@@ -62,7 +62,7 @@ def requeue_running(ids: Iterable[int], seen_at: datetime | None = None) -> list
 
     Locks: messages, semaphore_slots, uniqueness_keys.
     """
-    rows = retrying(lambda: sql.RUNNING_AS_SEEN.rows(ids=sorted(set(ids)), seen_at=seen_at))
+    rows = retrying(lambda: operation_sql.RUNNING_AS_SEEN.rows(ids=sorted(set(ids)), seen_at=seen_at))
     return requeue([(row.id, row.delivery, row.claimed_at) for row in rows], even_running=True)
 
 
@@ -91,7 +91,7 @@ def cancel(ids: Iterable[int], *, force: bool = False, children: bool = True) ->
             break
         # Check without locking whether the missed jobs have just moved to another table or have restarted, and retry only
         # those. A retry locks `pgbus_messages` after other tables, against the lock order, so it runs only when needed.
-        moved = {row.id for row in sql.WAITING_OR_RUNNING.rows(ids=sorted(missed))}
+        moved = {row.id for row in operation_sql.WAITING_OR_RUNNING.rows(ids=sorted(missed))}
         later = successors(missed - moved)
         targets = {id: later.get(target, target) for id, target in targets.items()}
         wanted = sorted((moved | set(later.values())) - ended - marked)
@@ -107,15 +107,15 @@ def successors(ids: Collection[int]) -> dict[int, int]:
 def _cancel_once(wanted: list[int], *, force: bool, children: bool) -> tuple[list[EndedJob], set[int]]:
     """Return the waiting jobs that were archived, and the ids of the running jobs that got a cancel request."""
     with transaction.atomic(using=database()):
-        jobs = list(map(EndedJob.from_row, sql.DISCARD_READY.rows(ids=wanted)))
-        if marked := {row.id for row in sql.MARK_DISCARD.rows(ids=wanted)}:
+        jobs = list(map(EndedJob.from_row, operation_sql.DISCARD_READY.rows(ids=wanted)))
+        if marked := {row.id for row in operation_sql.MARK_DISCARD.rows(ids=wanted)}:
             if force:
-                sql.MARK_INTERRUPT.count(ids=sorted(marked))
+                operation_sql.MARK_INTERRUPT.count(ids=sorted(marked))
             wake.once_committed(lambda: wake.notify([wake.CANCELLED]))
             if children:
                 hooks.on_cancel_requested(marked, force=force)
         if rest := [id for id in wanted if id not in marked]:
-            jobs += map(EndedJob.from_row, sql.DISCARD_DELAYED.rows(ids=rest))
+            jobs += map(EndedJob.from_row, operation_sql.DISCARD_DELAYED.rows(ids=rest))
             hooks.before_cancel_parked(jobs)
             jobs += parked.discard(rest)
         end(replace(job, is_parent=children, force=force) if job.is_parent else job for job in jobs)
@@ -133,11 +133,11 @@ def cancel_queued(ids: Iterable[int], seen_at: datetime | None = None) -> list[i
     wanted = sorted(set(ids))
 
     def transition() -> list[int]:
-        gone: list[DiscardedRow] = sql.DISCARD_READY.rows(ids=wanted)
+        gone: list[DiscardedRow] = operation_sql.DISCARD_READY.rows(ids=wanted)
         delayed = (
             [id for (id,) in jobs_sql.LOCK_DELAYED_AS_SEEN.tuples(ids=wanted, seen_at=seen_at)] if seen_at else wanted
         )
-        gone += sql.DISCARD_DELAYED.rows(ids=delayed)
+        gone += operation_sql.DISCARD_DELAYED.rows(ids=delayed)
         end(map(EndedJob.from_row, gone))
         return sorted(row.id for row in gone)
 
@@ -149,7 +149,7 @@ def discard_dead(ids: Iterable[int]) -> list[int]:
     wanted = sorted(set(ids))
 
     def transition() -> list[int]:
-        rows = sql.DISCARD_DEAD.rows(ids=wanted)
+        rows = operation_sql.DISCARD_DEAD.rows(ids=wanted)
         if halting := [EndedJob(row.id, "discarded", constrained=True) for row in rows if row.holds_slot]:
             hooks.before_cancel_parked(halting)
         # A dead letter has already released everything else, and its batch has counted it.
@@ -197,7 +197,7 @@ def replace_pause(
     Locks: queue_states.
     """
     with transaction.atomic(using=database()):
-        sql.LOCK_QUEUE_STATE.count(queue=check_name(name))
+        operation_sql.LOCK_QUEUE_STATE.count(queue=check_name(name))
         before = stats.pauses().queues.get(name)
         if before and until is not None:
             queue.resume(name)

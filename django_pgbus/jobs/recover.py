@@ -18,7 +18,7 @@ from django_pgbus.jobs.outcomes import (
 )
 from django_pgbus.postgres import atomically, retrying
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
-from django_pgbus.queues import queue, sql
+from django_pgbus.queues import lease_sql, queue
 from django_pgbus.queues.message import Delivery, Token
 
 
@@ -97,9 +97,9 @@ def _lock_contended(deliveries: Sequence[Delivery]) -> set[Delivery]:
 
     Locks: messages (skipping).
     """
-    leases = set(sql.LEASES.tuples(ids=[d.id for d in deliveries]))
+    leases = set(lease_sql.LEASES.tuples(ids=[d.id for d in deliveries]))
     leased = [d for d in deliveries if (*d.token, True) in leases]
-    locked_here = {id for (id,) in sql.LOCK_UNLESS_LOCKED.tuples(ids=[d.id for d in leased])}
+    locked_here = {id for (id,) in lease_sql.LOCK_UNLESS_LOCKED.tuples(ids=[d.id for d in leased])}
     return {d for d in leased if d.id not in locked_here}
 
 
@@ -142,13 +142,15 @@ def requeue_expired(ids: Iterable[int], lease: float) -> list[int]:
     wanted = sorted(set(ids))
 
     def transition() -> list[ReadyRow]:
-        released: list[ReadyRow] = sql.REQUEUE_EXPIRED.rows(
+        released: list[ReadyRow] = lease_sql.REQUEUE_EXPIRED.rows(
             ids=wanted, lease=f"{lease} seconds", lost=queue.WORKER_LOST_MESSAGE
         )
         requeued_ids = {row.id for row in released}
         if rest := [id for id in wanted if id not in requeued_ids]:
             unknown = [None] * len(rest)
-            marked = sql.DISCARD_MARKED.rows(ids=rest, deliveries=unknown, claimed_at=unknown, lease=f"{lease} seconds")
+            marked = lease_sql.DISCARD_MARKED.rows(
+                ids=rest, deliveries=unknown, claimed_at=unknown, lease=f"{lease} seconds"
+            )
             end(map(EndedJob.from_row, marked))
         return released
 
@@ -177,9 +179,9 @@ def requeue_holders(holders: Sequence[tuple[int, int]]) -> set[int]:
 
 def lock_lease_states(ids: Sequence[int]) -> tuple[set[int], list[LeaseStateRow]]:
     """Lock the ready or running jobs that no one else has locked. Return their ids, and the leases of all such jobs."""
-    locked = {id for (id,) in sql.LOCK_UNLESS_LOCKED.tuples(ids=ids)}
+    locked = {id for (id,) in lease_sql.LOCK_UNLESS_LOCKED.tuples(ids=ids)}
     # A second statement gets a new snapshot, so it sees renewals that committed before the rows were locked.
-    return locked, sql.LEASE_STATES.rows(ids=ids, lease=f"{get_settings().VISIBILITY_TIMEOUT} seconds")
+    return locked, lease_sql.LEASE_STATES.rows(ids=ids, lease=f"{get_settings().VISIBILITY_TIMEOUT} seconds")
 
 
 def requeue_runs(
@@ -195,7 +197,7 @@ def requeue_runs(
     """
 
     def transition() -> list[RequeuedRow]:
-        returned: list[RequeuedRow] = sql.REQUEUE.rows(
+        returned: list[RequeuedRow] = lease_sql.REQUEUE.rows(
             **_token_arrays(runs),
             counted=[run.counted for run in runs],
             suspects=[run.suspect for run in runs],
@@ -208,7 +210,7 @@ def requeue_runs(
             if (row := requeued.get(run.id))
         ]
         if rest := [run for run in runs if run.id not in requeued]:
-            jobs += map(EndedJob.from_row, sql.DISCARD_MARKED.rows(**_token_arrays(rest), lease="0 seconds"))
+            jobs += map(EndedJob.from_row, lease_sql.DISCARD_MARKED.rows(**_token_arrays(rest), lease="0 seconds"))
         end(job for job in jobs if not (keeps_claims and job.event))
         return returned
 

@@ -439,7 +439,7 @@ ALLOCATE_IDS = Statement(
 )
 
 # Returns a string that changes after a restart, crash recovery or failover, any of which can lose commits. See
-# queues/sql.py.
+# queues/fragments.py.
 SERVER = Statement(
     sql=f"""
     SELECT {SERVER_IDENTITY} AS server

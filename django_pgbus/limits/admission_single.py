@@ -25,7 +25,7 @@ from django_pgbus.limits.uniqueness.policy import BoundKey
 from django_pgbus.postgres import is_conflict
 from django_pgbus.postgres.after_commit import collect, in_autocommit
 from django_pgbus.postgres.follow_up import row_then
-from django_pgbus.queues import sql as queue_sql
+from django_pgbus.queues import level_sql as queue_sql
 from django_pgbus.queues import wake
 from django_pgbus.tasks.rules import as_declared_now
 

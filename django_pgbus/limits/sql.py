@@ -19,7 +19,7 @@ from django_pgbus.jobs.sql import FIRST_PARKED_JOBS, RELEASED_RECHECK
 from django_pgbus.limits.overrides.sql import override, slots_allowed
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import JOB, is_ordered, job, lease_expired, queue_paused, same_claim
-from django_pgbus.queues.sql import ARCHIVE_SUCCEEDED, DELETE_SUCCEEDED
+from django_pgbus.queues.outcome_sql import ARCHIVE_SUCCEEDED, DELETE_SUCCEEDED
 
 # --- Finding the next job for a slot or a uniqueness key ------------------------------------------------------
 

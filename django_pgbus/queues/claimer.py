@@ -25,7 +25,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from django_pgbus.postgres.values import from_microseconds, numbers, texts
-from django_pgbus.queues import sql
+from django_pgbus.queues import claim_sql
 from django_pgbus.queues.message import Delivery, Level
 
 # A worker normally looks for jobs only above the last position that it claimed. It waits this long before it moves that
@@ -33,10 +33,10 @@ from django_pgbus.queues.message import Delivery, Level
 # (busy producers skip most of them).
 FLOOR_DELAY_SECONDS: Final = 0.050
 # A poll also searches the positions that claims no longer scan, to find missed jobs and expired leases. It reads at
-# most this many rows per queue and priority. The value must match the LIMIT in sql.POLL.
+# most this many rows per queue and priority. The value must match the LIMIT in claim_sql.POLL.
 MAX_RESCAN_ROWS: Final = 5000
 MAX_CHECKPOINTS: Final = 8
-EXPIRED, LEASED, FREE = 2, 1, 0  # a job's state in the result of sql.POLL: lease expired, leased, or ready
+EXPIRED, LEASED, FREE = 2, 1, 0  # a job's state in the result of claim_sql.POLL: lease expired, leased, or ready
 
 
 @dataclass(slots=True)
@@ -139,7 +139,7 @@ class Claimer:
         Locks: messages (skipping).
         """
         began = time.monotonic()
-        rows = sql.CLAIM.tuples(**self.level_arrays(levels), limit=limit, worker=worker, lease=f"{lease} seconds")
+        rows = claim_sql.CLAIM.tuples(**self.level_arrays(levels), limit=limit, worker=worker, lease=f"{lease} seconds")
         return self.read_claim(rows, levels, limit, began, lease)
 
     def level_arrays(self, levels: Sequence[Level]) -> dict[str, Any]:
@@ -217,7 +217,7 @@ class Claimer:
         save_checkpoint = (
             is_rescan and reached != self._checkpointed_floors and len(self._checkpoints) < MAX_CHECKPOINTS
         )
-        rows = (sql.POLL_FOR_POOL if self.skipped else sql.POLL).tuples(
+        rows = (claim_sql.POLL_FOR_POOL if self.skipped else claim_sql.POLL).tuples(
             **({"skipped": self.skipped() if is_rescan else "{}"} if self.skipped else {}),
             mark=save_checkpoint,
             queues=list(queues),
@@ -260,7 +260,7 @@ class Claimer:
     def _read(
         self, rows: list[Any], rescanned: list[Level], reached: dict[Level, int], *, save_checkpoint: bool
     ) -> PollResult:
-        """Build the poll result from the rows of `sql.POLL`, and update the positions at which later scans start."""
+        """Build the poll result from the rows of `claim_sql.POLL`, and update the positions at which later scans start."""
         polled = PollResult({}, set(), {}, [], set())
         below: dict[Level, list[tuple[int, int, int]]] = {level: [] for level in rescanned}
         still_leased: dict[int, Level] = {}

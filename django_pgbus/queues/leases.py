@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from django_pgbus import features
-from django_pgbus.queues import sql
+from django_pgbus.queues import lease_sql
 from django_pgbus.queues.message import Delivery, token_arrays
 
 
@@ -85,7 +85,7 @@ def renew(held: HeldDeliveries, lease: float) -> RenewalResult:
         return beat
     sent = time.monotonic()
     renewed = dict(
-        sql.RENEW.tuples(
+        lease_sql.RENEW.tuples(
             **token_arrays(deliveries),
             started=[d.started for d in deliveries],
             lease=f"{lease} seconds",
@@ -113,7 +113,7 @@ def renew(held: HeldDeliveries, lease: float) -> RenewalResult:
         else:
             missing.append(delivery)
     if missing:
-        now = set(sql.LEASES.tuples(ids=[d.id for d in missing]))
+        now = set(lease_sql.LEASES.tuples(ids=[d.id for d in missing]))
         for delivery in missing:
             # The row is also gone if this process has just stored the job's outcome. Do not report that as a lost lease.
             if (

@@ -10,7 +10,7 @@ from typing import Final
 from uuid import UUID
 
 from django_pgbus.exceptions import InvalidQueue
-from django_pgbus.queues import sql
+from django_pgbus.queues import insert_sql, lease_sql, operation_sql
 from django_pgbus.queues.message import Token
 
 MAX_NAME_LENGTH: Final = 200
@@ -57,18 +57,18 @@ def held_by(worker: UUID) -> list[Token]:
     Only the first `MAX_HELD_SCAN_ROWS` jobs of each queue and priority are searched. A job further back is requeued
     later, when its lease expires.
     """
-    return sql.HELD_BY.tuples(worker=worker, limit=MAX_HELD_SCAN_ROWS)
+    return lease_sql.HELD_BY.tuples(worker=worker, limit=MAX_HELD_SCAN_ROWS)
 
 
 def pause(queue: str, by: str = "") -> None:
     """Pause a queue. Workers stop claiming from it within a second, and running jobs finish. Locks: queue_states."""
-    sql.PAUSE.count(queue=check_name(queue), by=by[:200])
+    operation_sql.PAUSE.count(queue=check_name(queue), by=by[:200])
 
 
 def pause_until(queue: str, until: datetime | timedelta, by: str = "") -> datetime | None:
     """Pause a queue for a while. Return when the pause ends, or None if the call changed nothing. Locks: queue_states."""
     _check_until(until)
-    row = sql.PAUSE_UNTIL.row(
+    row = operation_sql.PAUSE_UNTIL.row(
         queue=check_name(queue),
         by=by[:200],
         until=until if isinstance(until, datetime) else None,
@@ -91,7 +91,7 @@ def _check_until(until: object) -> None:
 
 def resume(queue: str) -> bool:
     """Resume a queue, and return True if it was paused. Locks: queue_states."""
-    return sql.RESUME.count(queue=check_name(queue)) > 0
+    return operation_sql.RESUME.count(queue=check_name(queue)) > 0
 
 
 def move_due(queues: Sequence[str], limit: int = MAX_JOBS_PER_MOVE) -> list[tuple[str, int, bool, int]]:
@@ -104,5 +104,5 @@ def move_due(queues: Sequence[str], limit: int = MAX_JOBS_PER_MOVE) -> list[tupl
     """
     if not queues:
         return []
-    moved = sql.MOVE_DUE.tuples(queues=list(queues), limit=limit)
+    moved = insert_sql.MOVE_DUE.tuples(queues=list(queues), limit=limit)
     return [(queue, priority, False, position) for queue, priority, position in moved]

@@ -15,7 +15,7 @@ from uuid import UUID
 
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.values import texts
-from django_pgbus.queues import sql
+from django_pgbus.queues import claim_sql
 from django_pgbus.queues.claimer import Claimer, PollResult
 from django_pgbus.queues.message import Delivery, Level, Token
 
@@ -26,7 +26,7 @@ class StartMarks(NamedTuple):
     """
     How a feature records starts in the claim. Both statements get the claim's parameters and `params`.
 
-    `claim` extends `sql.claim_for_pools()`, and marks nothing if it takes more jobs than there are `ready_children`.
+    `claim` extends `claim_sql.claim_for_pools()`, and marks nothing if it takes more jobs than there are `ready_children`.
     `find` returns the `Token` of each job that the worker has leased and that `claim` may have marked.
     """
 
@@ -95,7 +95,7 @@ class SplitClaimer(Claimer):
             params |= {f"{name}_{key}": value for key, value in own.items()}
         marks = self._marks if ready_children > 0 and True in wanted else None
         try:
-            rows = marks.claim.tuples(**params, **marks.params) if marks else sql.CLAIM_FOR_POOLS.tuples(**params)
+            rows = marks.claim.tuples(**params, **marks.params) if marks else claim_sql.CLAIM_FOR_POOLS.tuples(**params)
         except BaseException:
             self._in_doubt += [(time.monotonic() + lease, params | marks.params)] if marks else []
             raise

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
-from django_pgbus.queues import sql, stats_sql
+from django_pgbus.queues import operation_sql, stats_sql
 
 MAX_COUNT: Final = 10_000
 ROW_BUDGET: Final = 100_000
@@ -175,7 +175,7 @@ def ahead(queue: str, priority: int, suspect: bool, position: int) -> Count:  # 
 
 def interrupted_ids(ids: Iterable[int]) -> set[int]:
     """Return those of the jobs whose workers have been asked to interrupt them."""
-    return {row.id for row in sql.DISCARD_REQUESTS.rows(ids=list(ids)) if row.interrupt_requested}
+    return {row.id for row in operation_sql.DISCARD_REQUESTS.rows(ids=list(ids)) if row.interrupt_requested}
 
 
 def running_ids() -> list[int]:

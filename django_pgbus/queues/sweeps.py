@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from django_pgbus import features
 from django_pgbus.conf import get_settings
 from django_pgbus.postgres import Statement
-from django_pgbus.queues import queue, sql, wake
+from django_pgbus.queues import level_sql, queue, retention_sql, wake
 from django_pgbus.queues.message import Level
 from django_pgbus.queues.purging import Bookmark, next_batch
 
@@ -36,12 +36,12 @@ def find_levels() -> int:
 
     Locks: levels.
     """
-    return wake.write_levels({Level(row.queue, row.priority, row.suspect) for row in sql.FIND_LEVELS.rows()})
+    return wake.write_levels({Level(row.queue, row.priority, row.suspect) for row in level_sql.FIND_LEVELS.rows()})
 
 
 def move_overdue() -> int:
     """Make due jobs ready, including those in queues without a worker. Return the count. Locks: delayed (skipping)."""
-    queues = [row.queue for row in sql.FIND_DELAYED_QUEUES.rows()]
+    queues = [row.queue for row in level_sql.FIND_DELAYED_QUEUES.rows()]
     moved = queue.move_due(queues, MAX_ROWS_PER_SWEEP)
     wake.wake_for(moved)
     return len(moved)
@@ -53,7 +53,7 @@ def delete_unused_levels() -> int:
 
     Locks: levels (skipping).
     """
-    return sql.DELETE_UNUSED_LEVELS.count(limit=MAX_ROWS_PER_SWEEP)
+    return level_sql.DELETE_UNUSED_LEVELS.count(limit=MAX_ROWS_PER_SWEEP)
 
 
 def purge_archive(bookmark: Bookmark | None = None) -> int:
@@ -63,7 +63,7 @@ def purge_archive(bookmark: Bookmark | None = None) -> int:
     Locks: archive (skipping); then, in separate transactions, compensations (skipping), steps (skipping),
     workflow_waits (skipping).
     """
-    return _purge(sql.PURGE_ARCHIVE, bookmark, get_settings().ARCHIVE_RETENTION)
+    return _purge(retention_sql.PURGE_ARCHIVE, bookmark, get_settings().ARCHIVE_RETENTION)
 
 
 def purge_dead_letters(bookmark: Bookmark | None = None) -> int:
@@ -73,7 +73,7 @@ def purge_dead_letters(bookmark: Bookmark | None = None) -> int:
     Locks: dead_letters (skipping); then, in separate transactions, compensations (skipping), steps (skipping),
     workflow_waits (skipping).
     """
-    return _purge(sql.PURGE_DEAD_LETTERS, bookmark, get_settings().DEAD_LETTER_RETENTION)
+    return _purge(retention_sql.PURGE_DEAD_LETTERS, bookmark, get_settings().DEAD_LETTER_RETENTION)
 
 
 def _purge(statement: Statement, bookmark: Bookmark | None, age: float) -> int:

@@ -24,7 +24,7 @@ from django_pgbus.postgres import Statement
 from django_pgbus.postgres.after_commit import CommitHook, shared_hook
 from django_pgbus.postgres.follow_up import row_then
 from django_pgbus.postgres.listen import Calm, encode
-from django_pgbus.queues import sql
+from django_pgbus.queues import level_sql
 from django_pgbus.queues.message import Level
 
 # --- Decide which commits a producer sends a notification for -----------------------------------------------
@@ -263,7 +263,7 @@ def write_levels(levels: Iterable[Level]) -> int:
     An existing row is rewritten only if it is over ten minutes old. Return the number of rows written. Locks: levels.
     """
     queues, priorities, suspects = zip(*levels, strict=True) if (levels := list(levels)) else ((), (), ())
-    return sql.REGISTER_LEVELS.count(queues=list(queues), priorities=list(priorities), suspects=list(suspects))
+    return level_sql.REGISTER_LEVELS.count(queues=list(queues), priorities=list(priorities), suspects=list(suspects))
 
 
 def notify(notifications: list[list[Any]]) -> bool:
@@ -276,9 +276,9 @@ def notify(notifications: list[list[Any]]) -> bool:
     if not notifications:
         return False
     if len(notifications) == 1:
-        rows = sql.NOTIFY_ONE.tuples(note=encode(notifications[0]))
+        rows = level_sql.NOTIFY_ONE.tuples(note=encode(notifications[0]))
     else:
-        rows = sql.NOTIFY.tuples(notes=[encode(notification) for notification in notifications])
+        rows = level_sql.NOTIFY.tuples(notes=[encode(notification) for notification in notifications])
     return _is_new_server(rows[0][-1])
 
 

@@ -18,7 +18,7 @@ from django_pgbus.jobs.outcomes import (
 )
 from django_pgbus.postgres import atomically
 from django_pgbus.postgres.values import texts
-from django_pgbus.queues import sql
+from django_pgbus.queues import operation_sql
 from django_pgbus.tasks.create import (
     REDRIVE,
     create,
@@ -47,7 +47,7 @@ def redrive(ids: Iterable[int], *, bulk: bool | None = None) -> Redriven:
         bulk = len(wanted) > 1 or not isinstance(ids, (list, tuple, set, frozenset))
 
     def transition() -> tuple[Redriven, list[ReadyRow]]:
-        letters: list[StoredJobRow] = sql.LOCK_DEAD.rows(ids=wanted)
+        letters: list[StoredJobRow] = operation_sql.LOCK_DEAD.rows(ids=wanted)
         skipped: dict[int, int] = {}
         for found in hooks.abandoned([letter.id for letter in letters]) if bulk else ():
             skipped |= found
@@ -57,7 +57,7 @@ def redrive(ids: Iterable[int], *, bulk: bool | None = None) -> Redriven:
         outcomes = dict(zip(ruled, create(list(ruled.values()), REDRIVE), strict=True))
         refused = {id: one for id, one in outcomes.items() if not isinstance(one, Enqueued)}
         if admitted := [id for id in ruled if id not in refused]:
-            sql.DELETE_DEAD.count(ids=admitted)
+            operation_sql.DELETE_DEAD.count(ids=admitted)
         ready = _move_back([letter for letter in letters if letter.id not in ruled])
         moved = {*admitted, *(row.id for row in ready)}
         members = {one.id: one.batch_id for one in letters if one.batch_id is not None and one.id in moved}
@@ -102,5 +102,5 @@ def _with_rules(letter: StoredJobRow, task: AnyTask | None) -> NewJob | None:
 def _move_back(letters: Sequence[StoredJobRow]) -> list[ReadyRow]:
     payloads = {one.id: text for one in letters if (text := document.without_expiry(one.payload)) != one.payload}
     if payloads:
-        sql.REWRITE_DEAD.count(ids=list(payloads), payloads=texts(list(payloads.values())))
-    return sql.REDRIVE.rows(ids=[letter.id for letter in letters]) if letters else []
+        operation_sql.REWRITE_DEAD.count(ids=list(payloads), payloads=texts(list(payloads.values())))
+    return operation_sql.REDRIVE.rows(ids=[letter.id for letter in letters]) if letters else []

@@ -31,8 +31,8 @@ from django_pgbus.jobs.sql import FIND_DUE_QUEUES
 from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.rate.backlog import Backlog
 from django_pgbus.progress.reporting import store_reports
+from django_pgbus.queues import level_sql as queues_sql
 from django_pgbus.queues import requirements
-from django_pgbus.queues import sql as queues_sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import results

@@ -18,7 +18,7 @@ from django_pgbus.jobs import hooks, parked
 from django_pgbus.jobs.outcomes import ReadyRow, Rescheduled, notify_ready
 from django_pgbus.postgres import atomically
 from django_pgbus.postgres.after_commit import collect
-from django_pgbus.queues import sql, wake
+from django_pgbus.queues import insert_sql, wake
 from django_pgbus.queues.message import Delivery
 from django_pgbus.workflows import mailbox, mailbox_sql
 from django_pgbus.workflows.mailbox import Sleeper
@@ -135,7 +135,7 @@ def _wake(sleepers: Sequence[Sleeper]) -> int:
 
     def transition() -> tuple[list[ReadyRow], set[parked.Awaited], int]:
         delayed = [id for (id,) in mailbox_sql.LOCK_DELAYED.tuples(**waits)]
-        ready: list[ReadyRow] = sql.RUN_NOW.rows(ids=delayed) if delayed else []
+        ready: list[ReadyRow] = insert_sql.RUN_NOW.rows(ids=delayed) if delayed else []
         limited = mailbox_sql.LOCK_PARKED.tuples(**waits) if len(delayed) < len(set(waits["ids"])) else []
         awaited = set(parked.make_due_now([id for (id,) in limited]).values())
         return ready, awaited, mailbox_sql.END_WAITS.count(**waits)

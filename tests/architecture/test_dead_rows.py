@@ -7,7 +7,7 @@ import uuid
 import pytest
 
 from django_pgbus.postgres.own_connection import PIN_PLANS
-from django_pgbus.queues import sql
+from django_pgbus.queues import claim_sql
 from django_pgbus.queues.claimer import Claimer
 from tests.architecture.plans import explained
 from tests.queueing import COMMITTED, DEFAULT, claim, complete, put
@@ -30,7 +30,7 @@ def pages_read(floor: int) -> int:
         "worker": uuid.uuid4(),
     }
     PIN_PLANS.tuples()
-    top, *_ = explained(sql.CLAIM.sql, given, analyze=True)
+    top, *_ = explained(claim_sql.CLAIM.sql, given, analyze=True)
     return sum(top[f"{whose} {how} Blocks"] for whose in ("Shared", "Local") for how in ("Hit", "Read"))
 
 

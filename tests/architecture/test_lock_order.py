@@ -37,7 +37,7 @@ from django_pgbus.models import (
     StreamLog,
 )
 from django_pgbus.postgres import LOCK_ORDER
-from django_pgbus.queues import sql
+from django_pgbus.queues import level_sql, operation_sql
 from django_pgbus.queues.message import Level
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.streams import appending, logs
@@ -101,15 +101,15 @@ pytestmark = COMMITTED
 def test_the_lock_recorder_detects_an_inversion() -> None:
     with connection.execute_wrapper(LockGuard()), pytest.raises(LockOrderBroken, match="messages locked after levels"):
         with transaction.atomic():
-            sql.REGISTER_LEVELS.count(queues=["a"], priorities=[0], suspects=[False])
-            sql.MARK_DISCARD.count(ids=[1])
+            level_sql.REGISTER_LEVELS.count(queues=["a"], priorities=[0], suspects=[False])
+            operation_sql.MARK_DISCARD.count(ids=[1])
 
 
 def test_lock_order_is_checked_per_transaction() -> None:
     guard = LockGuard()
     with connection.execute_wrapper(guard):
-        sql.REGISTER_LEVELS.count(queues=["a"], priorities=[0], suspects=[False])
-        sql.MARK_DISCARD.count(ids=[1])
+        level_sql.REGISTER_LEVELS.count(queues=["a"], priorities=[0], suspects=[False])
+        operation_sql.MARK_DISCARD.count(ids=[1])
     assert guard.seen == ["levels", "messages"]
 
 
@@ -373,12 +373,12 @@ def time_out(delivery: Any) -> None:
 Case = Callable[[World], Callable[[], Any]]
 EVERY_KIND = attrgetter("running", "marked", "limited_running", "event_running", "event_marked")
 CASES: dict[str, list[Case]] = {
-    "jobs.create.create": [
+    "tasks.create.create": [
         lambda w: partial(debounced.enqueue, "new"),
         lambda w: partial(unique_or_error.enqueue, "new"),
     ],
-    "jobs.create.bind_late": [lambda w: partial(add_a_rate_limit, w.limited_running)],
-    "jobs.create.redrive": [lambda w: partial(redriving.redrive, [w.dead.id, w.limited_dead, halt_a_key()])],
+    "tasks.late_binding.bind_late": [lambda w: partial(add_a_rate_limit, w.limited_running)],
+    "tasks.redriving.redrive": [lambda w: partial(redriving.redrive, [w.dead.id, w.limited_dead, halt_a_key()])],
     "jobs.claim.claim": [lambda w: claim],
     "jobs.claim.promote_supported": [lambda w: partial(promote_supported, "default: teleport", 10)],
     "jobs.claim.pick_up": [lambda w: partial(pick_up, claim()), lambda w: partial(pick_up, claim_events())],

@@ -10,8 +10,8 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.postgres.own_connection import PIN_PLANS
-from django_pgbus.queues import sql
 from tests.architecture.plans import explained_prepared
+from tests.mutations import resolve_statement
 from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.sessions import execute, sessions
 
@@ -92,7 +92,7 @@ def planner(request, django_db_setup, django_db_blocker):
 
 def plan_of(name):
     """Return the nodes of a plan from the top down, each as (kind, table, kinds above it)."""
-    nodes = explained_prepared(getattr(sql, name).sql, ARGUMENTS[name])
+    nodes = explained_prepared(getattr(*resolve_statement(name)).sql, ARGUMENTS[name])
     return [(node["Node Type"], node.get("Relation Name"), node["Above"]) for node in nodes]
 
 
@@ -134,6 +134,6 @@ def test_without_the_planner_settings_a_bad_plan_is_chosen(planner, request):
 def test_the_arguments_are_in_the_order_of_their_names():
     """What is explained is what the code sends: PREPARE numbers the names as they come."""
     for name, given in {"CLAIM": "lease worker queues priorities suspects floors limit"}.items():
-        text = getattr(sql, name).sql
+        text = getattr(*resolve_statement(name)).sql
         names = given.split()
         assert sorted(names, key=lambda one: text.index(f"%({one})s")) == names

@@ -18,7 +18,7 @@ ALLOWED = (
     *("admin", "admin.errors", "admin.errors.entry"),
     *("log", "log.isolation", "log.core"),
     *("postgres", "postgres.driver", "postgres.locks", "postgres.retrying", "postgres.statement", "postgres.values"),
-    *("queues", "releases", "tasks", "tasks.compat", "tasks.listeners", "worker"),
+    *("queues", "releases", "tasks", "compat", "tasks.listeners", "worker"),
     *("limits.concurrency", "limits.overrides", "limits.rate", "limits.uniqueness"),
     *(f"{feature}{module}" for feature in FEATURES for module in ("", ".apps", ".log")),
     "*.models",

@@ -33,7 +33,7 @@ from django_pgbus.jobs.outcomes import Success
 from django_pgbus.limits import checks, handing_over, promoting
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import BlockedExecution, DeadLetter, Slot
-from django_pgbus.queues import sql as queues_sql
+from django_pgbus.queues import retention_sql
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_enqueued
@@ -344,7 +344,7 @@ def test_a_halt_stops_only_its_key():
 @pytest.mark.parametrize("bulk", [False, True])
 def test_a_halt_outlasts_retention_and_ends_with_a_redrive(bulk):
     a = halt()
-    assert queues_sql.PURGE_DEAD_LETTERS.count(age="0 seconds", after=0, limit=10) == 0
+    assert retention_sql.PURGE_DEAD_LETTERS.count(age="0 seconds", after=0, limit=10) == 0
     assert redriving.redrive([a], bulk=bulk).ids == [a]
     assert (drain(), slots()) == ("A A B C", {})
 

@@ -67,7 +67,7 @@ def test_the_drivers_query_cache_can_hold_every_statement_of_an_application():
         "django_pgbus.limits.admission_sql.ADMIT_AGAIN",  # Only an enqueue whose first try was not final sends these.
         "django_pgbus.limits.admission_sql.ADMIT_AFTER_CANCEL",
         "django_pgbus.limits.sql.HAND_OVER",  # Only the completer's dedicated connection sends it.
-        "django_pgbus.queues.sql.POLL_FOR_POOL",  # Only the fetch loop's dedicated connection sends it.
+        "django_pgbus.queues.claim_sql.POLL_FOR_POOL",  # Only the fetch loop's dedicated connection sends it.
         "django_pgbus.reporting.sql.CANDIDATES",  # Only operators' searches send it, and it reads thousands of rows.
     ]
 

@@ -10,11 +10,11 @@ from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs import end, recover
 from django_pgbus.jobs.outcomes import Cancelled, HeldMessage
 from django_pgbus.models import Archived, Message
-from django_pgbus.queues import leases, sql
+from django_pgbus.queues import claim_sql, leases
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
 from tests import jobs
-from tests.mutations import mutated_statement
+from tests.mutations import mutated_statement, resolve_statement
 from tests.queueing import (
     COMMITTED,
     DEFAULT,
@@ -174,7 +174,7 @@ def test_a_discard_takes_its_locks_in_order():
     seen = []
 
     def note(run, text, *args):
-        seen.extend(name for name in order if getattr(sql, name).sql == text)
+        seen.extend(name for name in order if getattr(*resolve_statement(name)).sql == text)
         return run(text, *args)
 
     with connection.execute_wrapper(note):
@@ -233,5 +233,5 @@ def test_a_claim_that_ignored_leases_would_rerun_a_marked_job(monkeypatch):
     lifecycle.discard([id])
     expire_leases(id)
     assert claim() == []
-    monkeypatch.setattr(sql, "CLAIM", mutated_statement("CLAIM", "AND candidate.leased_until IS NULL"))
+    monkeypatch.setattr(claim_sql, "CLAIM", mutated_statement("CLAIM", "AND candidate.leased_until IS NULL"))
     assert [d.id for d in claim()] == [id]

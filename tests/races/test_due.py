@@ -10,8 +10,8 @@ from django.utils import timezone
 
 from django_pgbus.jobs import recover
 from django_pgbus.models import Archived, Delayed, Message
+from django_pgbus.queues import insert_sql, sweeps, wake
 from django_pgbus.queues import queue as delayed
-from django_pgbus.queues import sql, sweeps, wake
 from tests.queueing import COMMITTED, claim, claim_one, fail, insert, insert_many, make_due, put, state, work
 from tests.running import a_worker
 from tests.sessions import execute, sessions, until
@@ -151,5 +151,5 @@ def test_the_time_a_transaction_takes_is_not_added_to_the_delay(monkeypatch):
 
 
 def test_the_mover_uses_the_index_and_a_stable_clock():
-    assert "statement_timestamp()" in sql.MOVE_DUE.sql
-    assert "SKIP LOCKED" in sql.MOVE_DUE.sql
+    assert "statement_timestamp()" in insert_sql.MOVE_DUE.sql
+    assert "SKIP LOCKED" in insert_sql.MOVE_DUE.sql

@@ -19,11 +19,12 @@ from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits.concurrency import slots as slot_verbs
 from django_pgbus.models import Archived, Message, ProcessedEvent, Slot, Subscription
-from django_pgbus.queues import leases, queue, sql
+from django_pgbus.queues import leases, queue
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
 from tests.events import sample_handlers
 from tests.limits.constrained import alone, alone_and_one, enqueue, keys, one, run
+from tests.mutations import resolve_statement
 from tests.queueing import (
     COMMITTED,
     DEFAULT,
@@ -58,16 +59,16 @@ def lose_everything_from(delivery):
 def change_server():
     """Change what identifies the server, as crash recovery does; other test databases must not notice."""
     for name in ("CLAIM", "POLL", "NOTIFY", "NOTIFY_ONE", "NOTIFY_NEW"):
-        statement = getattr(sql, name)
+        statement = getattr(*resolve_statement(name))
         text = statement.sql.replace("pg_stat_get_bgwriter_stat_reset_time()", "to_timestamp(0)")
         assert text != statement.sql
-        setattr(sql, name, replace(statement, sql=text))
+        setattr(*resolve_statement(name), replace(statement, sql=text))
 
 
 @pytest.fixture(autouse=True)
 def same_server_afterwards(monkeypatch):
     for name in ("CLAIM", "POLL", "NOTIFY", "NOTIFY_ONE", "NOTIFY_NEW"):
-        monkeypatch.setattr(sql, name, getattr(sql, name))
+        monkeypatch.setattr(*resolve_statement(name), getattr(*resolve_statement(name)))
     yield
     claims.completed.clear()
 

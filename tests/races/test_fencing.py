@@ -10,9 +10,9 @@ import pytest
 from django_pgbus.execution.executor import Executor, Superseded
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.models import Message
-from django_pgbus.queues import leases, sql
+from django_pgbus.queues import leases
 from tests import jobs
-from tests.mutations import mutated_statement
+from tests.mutations import mutated_statement, resolve_statement
 from tests.queueing import (
     COMMITTED,
     LEASE,
@@ -81,7 +81,8 @@ def test_a_superseded_delivery_changes_nothing(ending, supersede, guarded, monke
     row = Message.objects.values().get(id=id)
     if not guarded:
         monkeypatch.setattr(
-            sql, statement, mutated_statement(statement, *(not_leased if supersede is released else older))
+            *resolve_statement(statement),
+            mutated_statement(statement, *(not_leased if supersede is released else older)),
         )
     untouched = not end(delivery) and Message.objects.filter(id=id).values().first() == row
     # A renewal whose guard against older deliveries is missing would lengthen its successor's lease.

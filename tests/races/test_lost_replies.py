@@ -18,13 +18,12 @@ from django_pgbus.insights.stats import Window, overall
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
-from django_pgbus.queues import sql
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.reports import Reporter
 from tests.insights.rows import NUMBERS
-from tests.mutations import fails_if, without_code
+from tests.mutations import fails_if, resolve_statement, without_code
 from tests.queueing import (
     COMMITTED,
     ERROR,
@@ -103,19 +102,19 @@ def completer():
 
 def losing_its_reply(monkeypatch, name):
     """Let the connection be lost after the next statement of this name took effect."""
-    statement = getattr(sql, name)
+    statement = getattr(*resolve_statement(name))
 
     class Lost:
         sql, locks = statement.sql, statement.locks
 
         def tuples(self, **params):
             statement.tuples(**params)
-            monkeypatch.setattr(sql, name, statement)
+            monkeypatch.setattr(*resolve_statement(name), statement)
             raise OperationalError("server closed the connection unexpectedly")
 
         rows = tuples
 
-    monkeypatch.setattr(sql, name, Lost())
+    monkeypatch.setattr(*resolve_statement(name), Lost())
 
 
 @pytest.mark.parametrize(

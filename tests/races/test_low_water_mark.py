@@ -14,9 +14,9 @@ from unittest import mock
 import pytest
 from django.db import connection
 
-from django_pgbus.queues import sql
+from django_pgbus.queues import claim_sql
 from django_pgbus.queues.claimer import Claimer
-from tests.mutations import fails_if, mutated_statement, without_code
+from tests.mutations import fails_if, mutated_statement, resolve_statement, without_code
 from tests.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, complete, put
 from tests.sessions import execute, sessions, until
 
@@ -182,7 +182,7 @@ def test_an_idle_worker_takes_no_transaction_ids(line):
 def test_a_bound_by_the_snapshots_xmax_would_lose_a_message(line, monkeypatch):
     """What the transaction id is for: a producer that runs can sit at or above xmax, and would be passed over."""
     monkeypatch.setattr(
-        sql,
+        claim_sql,
         "POLL",
         mutated_statement("POLL", "pg_current_xact_id()::text", "pg_snapshot_xmax(pg_current_snapshot())::text"),
     )
@@ -227,9 +227,9 @@ def test_every_insert_into_the_queue_takes_its_transaction_id_before_its_positio
     )[0][0]
     assert default.index("pg_current_xact_id()") < default.index("pgbus_position")
     for name in ("SEND", "SEND_WITH_ID", "SEND_MANY", "SEND_LATER", "MOVE_DUE", "REDRIVE"):
-        text = getattr(sql, name).sql
+        text = getattr(*resolve_statement(name)).sql
         (columns,) = [part.split(")")[0] for part in text.split("INSERT INTO pgbus_messages (")[1:]]
         assert "position" not in columns, name
     for name in ("REQUEUE", "REQUEUE_EXPIRED"):
-        text = getattr(sql, name).sql
+        text = getattr(*resolve_statement(name)).sql
         assert text.index("FOR UPDATE OF message") < text.index("nextval('pgbus_position')"), name

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.models import DeadLetter, Message
-from django_pgbus.queues import sql
 from django_pgbus.tasks import lifecycle
+from tests.mutations import resolve_statement
 from tests.queueing import COMMITTED, claim_one, complete, dead_letter, put, state
 from tests.sessions import TIMEOUT_SECONDS, sessions
 
@@ -88,7 +88,7 @@ def test_an_action_that_hits_a_conflict_is_retried_as_a_whole(dead, decide, monk
     from django.db import OperationalError
 
     name = {redrive: "REDRIVE", lifecycle.discard_dead: "DISCARD_DEAD"}[decide]
-    real, tries = getattr(sql, name), []
+    real, tries = getattr(*resolve_statement(name)), []
 
     class Conflict(OperationalError):
         sqlstate = "40P01"
@@ -100,6 +100,6 @@ def test_an_action_that_hits_a_conflict_is_retried_as_a_whole(dead, decide, monk
                 raise Conflict("deadlock")
             return real.rows(**params)
 
-    monkeypatch.setattr(sql, name, Once())
+    monkeypatch.setattr(*resolve_statement(name), Once())
     assert decide(id for id in [dead]) == [dead]
     assert tries == [[dead], [dead]]

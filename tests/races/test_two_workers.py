@@ -9,7 +9,7 @@ from django.db import connections
 
 from django_pgbus.jobs import recover
 from django_pgbus.models import Archived, Message
-from django_pgbus.queues import sql
+from django_pgbus.queues import claim_sql
 from django_pgbus.queues.claimer import Claimer
 from tests.mutations import mutated_statement
 from tests.queueing import COMMITTED, DEFAULT, LEASE, Level, claim, claim_one, complete, put
@@ -71,7 +71,7 @@ def test_a_job_claimed_between_snapshot_and_lock_is_skipped(monkeypatch):
         one.open()
         one.sql("SELECT pg_advisory_xact_lock(%s)", lock)
         first = one.do(claim, limit=2)
-        monkeypatch.setattr(sql, "CLAIM", slow)
+        monkeypatch.setattr(claim_sql, "CLAIM", slow)
         late = two.begin(claim, limit=4)  # its snapshot is from before the commit
         two.wait_until_blocked()
         one.commit()

@@ -63,7 +63,7 @@ def transactional(fails):
 
 
 KINDS = [plain, awaited, transactional]
-EXECUTOR = "tasks.execution.executor:"
+EXECUTOR = "execution.executor:"
 
 # The jobs are on their way to a thread.
 AFTER_THE_CLAIM = [
@@ -75,7 +75,7 @@ AFTER_THE_CLAIM = [
 BEFORE_THE_CALL = [
     EXECUTOR + "load",
     EXECUTOR + "Executor._prepare",
-    "tasks.execution.wrapping:attach",
+    "execution.wrapping:attach",
     "worker.reports:Reporter.started",
     EXECUTOR + "outcome_if_skipped",
     "tasks.tracing:running_delivery",
@@ -91,7 +91,7 @@ IN_THE_FAILURE = [
 # The job does not depend on these steps, or has already succeeded.
 BESIDE_THE_JOB = [
     "worker.pools.queue_group:known",
-    "tasks.execution.wrapping:send_outcome",
+    "execution.wrapping:send_outcome",
     EXECUTOR + "record_for_tracing",
     "worker.loops.completer:Completer._delay_for",
     "progress.reporting:ProgressWriter.write",

@@ -13,7 +13,7 @@ from django_pgbus import enqueue_many, limits_rate, task
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.listen import decode, encode
 from django_pgbus.postgres.own_connection import PIN_PLANS
-from django_pgbus.queues import claimer, sql, wake
+from django_pgbus.queues import claim_sql, claimer, wake
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.worker.loops import fetch_state
@@ -218,4 +218,4 @@ def test_parked_jobs_of_both_pools_are_claimed(pools):
 
 
 def test_both_parts_of_a_rescan_pass_over_the_other_pool():
-    assert re.findall(r"(\w+)\.task NOT IN", sql.POLL_FOR_POOL.sql) == ["message", "line"]
+    assert re.findall(r"(\w+)\.task NOT IN", claim_sql.POLL_FOR_POOL.sql) == ["message", "line"]

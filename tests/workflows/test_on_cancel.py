@@ -17,7 +17,7 @@ from django_pgbus.execution import scope
 from django_pgbus.formats.document import context_in
 from django_pgbus.jobs import inserting, operations, recover
 from django_pgbus.models import Compensation, Message
-from django_pgbus.queues import sql as queues_sql
+from django_pgbus.queues import operation_sql
 from django_pgbus.queues.sweeps import purge_archive, purge_dead_letters
 from django_pgbus.reporting.job import read_job
 from django_pgbus.tasks import redriving
@@ -204,7 +204,7 @@ def test_a_redriven_workflow_that_succeeds_enqueues_nothing():
 
 def test_the_sweep_finds_a_cancel_by_an_older_release():
     job = start(order)
-    queues_sql.DISCARD_DELAYED.rows(ids=[int(job.id)])
+    operation_sql.DISCARD_DELAYED.rows(ids=[int(job.id)])
     age_everything()
     assert purge_archive() == 0
     assert compensations.Unsettled().sweep() == 1
@@ -376,7 +376,7 @@ def test_cancelling_another_workflow_gains_no_statement():
 @COMMITTED
 @pytest.mark.parametrize("commits", [True, False])
 def test_two_sweeps_enqueue_the_job_once(commits):
-    queues_sql.DISCARD_DELAYED.rows(ids=[int(start(order).id)])
+    operation_sql.DISCARD_DELAYED.rows(ids=[int(start(order).id)])
     enqueued, checked = threading.Event(), threading.Event()
 
     def first():

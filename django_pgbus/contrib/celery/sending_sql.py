@@ -1,7 +1,7 @@
 """The SQL that stores a Celery message."""
 
 from django_pgbus.postgres.statement import Statement
-from django_pgbus.queues.sql import send_later_with_new_id, send_with_new_id
+from django_pgbus.queues.insert_sql import send_later_with_new_id, send_with_new_id
 
 # Allocates the id of a job that is about to be created. If the job is not created, the sweep deletes the row. The sweep
 # needs no fractions of a second, so those of `check_at` carry the mark that FIND_SENT looks for.

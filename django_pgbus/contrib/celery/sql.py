@@ -2,9 +2,9 @@
 
 from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS
 from django_pgbus.postgres.statement import Statement
+from django_pgbus.queues.claim_sql import claim_for_pools
 from django_pgbus.queues.fragments import above_floor, levels_of
 from django_pgbus.queues.requirements import UNBOUND_RULES
-from django_pgbus.queues.sql import claim_for_pools
 
 WORKER_LOST = "django_pgbus.exceptions.WorkerLost"
 _HAS_MESSAGE = f"""constraints::jsonb -> 0 @> '["{FEATURE}"]' AND task <> '{REPORT_ENDS}'"""

@@ -23,7 +23,7 @@ from django.db import connections
 
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.isolation.cleanup import adopt_thread, reset_between_calls, reset_thread
-from django_pgbus.queues import leases
+from django_pgbus.queues import leases as job_leases
 from django_pgbus.signals import report_error
 from django_pgbus.streams import retry_entries, sql
 from django_pgbus.streams.consumers import Consumer
@@ -159,7 +159,7 @@ class GroupRunner:
             item.lease.recalled = self._recalling
             self._held.add(item.lease)
             self._waiting += 1
-        leases.report_ranges(self.consumer.name, [one for lease in self.held() for one in lease.holds])
+        job_leases.report_ranges(self.consumer.name, [one for lease in self.held() for one in lease.holds])
         # If the lease has already expired, mark it as lost. The supervisor cannot have renewed the lease on this
         # process's behalf, because the lease has only just been reported to the supervisor.
         if time.monotonic() - item.lease.confirmed_at > item.lease.lasts:

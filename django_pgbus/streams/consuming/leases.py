@@ -17,7 +17,7 @@ from operator import itemgetter
 from typing import Any, Final
 
 from django_pgbus.exceptions import ConsumeRefused
-from django_pgbus.queues import leases
+from django_pgbus.queues.leases import last_confirmed
 from django_pgbus.streams import sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
 from django_pgbus.streams.partitions import in_autocommit
@@ -97,9 +97,7 @@ class StreamLease:
         since = time.monotonic() - self.lasts
         # A lease that looks expired may still be valid: the supervisor process renews it while a C call holds the GIL
         # and blocks this process's heartbeat thread.
-        return self.superseded or (
-            self.confirmed_at < since and leases.last_confirmed(self.confirmed_at, self.lasts) < since
-        )
+        return self.superseded or (self.confirmed_at < since and last_confirmed(self.confirmed_at, self.lasts) < since)
 
 
 @dataclass(slots=True, kw_only=True, eq=False)

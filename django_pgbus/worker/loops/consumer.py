@@ -33,7 +33,7 @@ from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres.listen import Calm
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import is_connection_loss
-from django_pgbus.queues import leases, requirements, sql, sweeps, wake
+from django_pgbus.queues import lease_sql, leases, requirements, sweeps, wake
 from django_pgbus.queues.claimer import Claimer, Floor, PollResult
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
@@ -739,7 +739,9 @@ class Consumer(ConnectedLoop):
         No lease expires in the first lease period after PostgreSQL starts. On a database that starts on demand, every
         burst would be over by then.
         """
-        return bool(sql.ANY_LAPSED.row(queues=[queue for queue in self._queues() if queue not in self._paused]).found)
+        return bool(
+            lease_sql.ANY_LAPSED.row(queues=[queue for queue in self._queues() if queue not in self._paused]).found
+        )
 
     def _adopt_new_server(self) -> None:
         """Discard the cached state after a failover. If this fails, the next poll is due at once and tries again."""

@@ -9,7 +9,7 @@ from typing import Final
 from django_pgbus.jobs import claim
 from django_pgbus.jobs.outcomes import PickedUp
 from django_pgbus.postgres.retrying import is_conflict
-from django_pgbus.queues import sql
+from django_pgbus.queues import operation_sql
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.worker.pools.queue_group import QueueGroup
@@ -176,7 +176,7 @@ class Cancellations:
         }
         if not jobs:
             return
-        for id, delivery, claimed_at, forced in sql.DISCARD_REQUESTS.tuples(ids=[id for id, _, _ in jobs]):
+        for id, delivery, claimed_at, forced in operation_sql.DISCARD_REQUESTS.tuples(ids=[id for id, _, _ in jobs]):
             if (job := jobs.get((id, delivery, claimed_at))) is None:
                 continue  # The job has been claimed again since, and the cancel request is for that run.
             if not job.discard:

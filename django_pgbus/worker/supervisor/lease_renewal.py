@@ -23,7 +23,7 @@ from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres.own_connection import PIN_PLANS, STATEMENT_TIMEOUT
 from django_pgbus.queues import leases
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.streams.consuming import leases
+from django_pgbus.streams.consuming import leases as range_leases
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.shared_memory import Vitals
 from django_pgbus.worker.supervisor.child_state import HeldJob
@@ -39,7 +39,7 @@ class Renewal:
 
     worker: uuid.UUID
     jobs: list[HeldJob]
-    ranges: list[leases.LeaseId]
+    ranges: list[range_leases.LeaseId]
     vitals: Vitals
     asked_at: float
 
@@ -144,7 +144,7 @@ def renew(renewal: Renewal, lease: float) -> None:
     held.add(_as_delivery(job) for job in renewal.jobs)
     leases.renew(held, lease)
     if renewal.ranges:
-        leases.renew(renewal.ranges, lease)
+        range_leases.renew(renewal.ranges, lease)
 
 
 def _as_delivery(job: HeldJob) -> Delivery:

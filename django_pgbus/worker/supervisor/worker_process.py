@@ -280,7 +280,7 @@ def run(
         inheritance.reset_signals_in_forks((*STOP_SIGNALS, PROBE_SIGNAL), DUMP_STACKS_SIGNAL)
         _answer_probes(vitals, echoes)
         leases.series = vitals.renewals
-        leases.report_ranges = lambda group, leases: pipe.send(("ranges", {group: leases}))
+        leases.report_ranges = lambda group, held: pipe.send(("ranges", {group: held}))
         use_database(plan.database)
         if plan.log_level is not None:
             log_to_stderr(plan.log_level)

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from django.db import connection
 
 from django_pgbus import enqueue_many
-from django_pgbus.queues import sql
+from django_pgbus.queues import insert_sql
 from tools.benchmarks.payload import ARGUMENTS, TEXT
 from tools.benchmarks.project import driver, tasks
 
@@ -29,7 +29,7 @@ def single() -> int:
 
 
 def statement() -> int:
-    sql.SEND.tuples(queue="default", priority=0, task=VALUES[2], backend="default", payload=TEXT)
+    insert_sql.SEND.tuples(queue="default", priority=0, task=VALUES[2], backend="default", payload=TEXT)
     return 1
 
 

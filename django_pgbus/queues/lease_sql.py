@@ -1,0 +1,257 @@
+"""The statements that renew, read and lock leases, and requeue claimed jobs that have no outcome."""
+
+from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import (
+    ATTEMPTS,
+    HAS_COMPENSATIONS,
+    JOB,
+    USES_ATTEMPT,
+    errors_with,
+    job,
+    lease_expired,
+    same_claim,
+)
+
+# Whether a job of these queues has a lease that has run out, even if it does not count as expired yet. A burst asks
+# once these queues have no ready jobs, so only leased rows are read.
+ANY_LAPSED = Statement(
+    sql="""
+    SELECT EXISTS (
+        SELECT
+        FROM unnest(%(queues)s::text[]) AS mine (queue)
+        CROSS JOIN LATERAL (
+            SELECT leased_until
+            FROM pgbus_messages
+            WHERE queue = mine.queue
+            ORDER BY priority, suspect, position
+            LIMIT 10000
+        ) AS message
+        WHERE message.leased_until < statement_timestamp()
+    ) AS found
+    """
+)
+
+# Renews all leases of one process. An expired lease is never renewed. The exception is the first lease period after
+# PostgreSQL starts, during which no lease counts as expired.
+RENEW = Statement(
+    sql=f"""
+    WITH mine AS (
+        SELECT message.id, held.started
+        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(started)s::boolean[])
+             AS held (id, delivery, claimed_at, started)
+        JOIN pgbus_messages AS message ON message.id = ANY (ARRAY[held.id])
+        WHERE {same_claim("held")}
+          AND (message.leased_until > statement_timestamp()
+               OR (message.leased_until IS NOT NULL
+                   AND statement_timestamp() < pg_postmaster_start_time() + %(lease)s::interval))
+        FOR NO KEY UPDATE OF message SKIP LOCKED
+    )
+    UPDATE pgbus_messages AS message
+    SET leased_until = statement_timestamp() + %(lease)s::interval,
+        started = message.started OR mine.started
+    FROM mine
+    WHERE message.id = ANY (ARRAY[mine.id])
+    RETURNING message.id, message.discard_requested
+    """,
+    locks=("messages",),
+)
+
+LEASES = Statement(
+    sql="""
+    SELECT message.id, message.delivery, (extract(epoch FROM message.claimed_at) * 1000000)::bigint AS claimed_at,
+           message.leased_until IS NOT NULL AS leased
+    FROM pgbus_messages AS message
+    WHERE message.id = ANY (%(ids)s::bigint[])
+    """
+)
+
+# Locks the jobs that the caller still has leased, and returns their indexes in the given arrays. `lock_timeout` is set
+# for the rest of the transaction. The CTE runs before the first row is locked, so the timeout applies to this
+# statement too.
+LOCK_LEASED = Statement(
+    sql=f"""
+    WITH timeout_set AS MATERIALIZED (
+        SELECT set_config('lock_timeout', coalesce(%(lock_timeout)s::text, current_setting('lock_timeout')), true)
+    )
+    SELECT held.nth - 1 AS index
+    FROM timeout_set
+    CROSS JOIN pgbus_messages AS message
+    JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
+         WITH ORDINALITY AS held (id, delivery, claimed_at, nth) ON held.id = message.id
+    WHERE message.id = ANY (%(ids)s::bigint[])
+      AND {same_claim("held")}
+      AND message.leased_until IS NOT NULL
+    ORDER BY message.id
+    FOR UPDATE OF message
+    """,
+    locks=("messages",),
+)
+
+# Locks jobs before their concurrency slot, uniqueness key or claim on an event is revoked. A job whose row is already
+# locked is skipped, because its worker is alive or its outcome is being stored.
+LOCK_UNLESS_LOCKED = Statement(
+    sql="""
+    SELECT message.id
+    FROM pgbus_messages AS message
+    WHERE message.id = ANY (%(ids)s::bigint[])
+    ORDER BY message.id
+    FOR UPDATE SKIP LOCKED
+    """,
+    locks=("messages",),
+)
+
+LEASE_STATES = Statement(
+    sql=f"""
+    SELECT message.id, message.delivery, {USES_ATTEMPT} AS started, message.leased_until IS NOT NULL AS leased,
+           {lease_expired("message")} AS lease_expired, {ATTEMPTS} AS attempts
+    FROM pgbus_messages AS message
+    WHERE message.id = ANY (%(ids)s::bigint[])
+    ORDER BY message.id
+    """
+)
+
+
+_ERRORS_WITH_WORKER_LOST = errors_with(f"""
+    jsonb_build_object(
+        'exception', 'django_pgbus.exceptions.WorkerLost',
+        'traceback', %(lost)s::text,
+        'worker', message.worker,
+        'attempt', {ATTEMPTS},
+        'started_at', message.claimed_at,
+        'failed_at', statement_timestamp())
+""")
+
+# Requeues jobs whose claim ended without an outcome. Either the worker gave the job back (no attempt is counted), or its
+# process died (the job may be marked as a suspect, to be rerun in isolation). `claimed_at` may be NULL if the caller has
+# read and locked the row in this transaction.
+REQUEUE = Statement(
+    sql=f"""
+    WITH mine AS (
+        SELECT message.id, held.counted, held.suspect
+        FROM pgbus_messages AS message
+        JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(counted)s::boolean[],
+                    %(suspects)s::boolean[])
+             AS held (id, delivery, claimed_at, counted, suspect) ON held.id = message.id
+        WHERE message.id = ANY (%(ids)s::bigint[])
+          AND message.delivery = held.delivery
+          AND (held.claimed_at IS NULL OR message.claimed_at = to_timestamp(held.claimed_at / 1e6))
+          AND message.leased_until IS NOT NULL
+          AND NOT message.discard_requested
+        ORDER BY message.id
+        FOR UPDATE OF message
+    )
+    UPDATE pgbus_messages AS message
+    SET leased_until = NULL,
+        delivery = message.delivery + 1,
+        attempts = {ATTEMPTS} - CASE WHEN mine.counted THEN 0 ELSE 1 END,
+        errors = CASE WHEN NOT mine.counted THEN message.errors ELSE {_ERRORS_WITH_WORKER_LOST} END,
+        suspect = message.suspect OR mine.suspect,
+        started = false,
+        ready_at = statement_timestamp(),
+        position = nextval('pgbus_position')
+    FROM mine
+    WHERE message.id = ANY (ARRAY[mine.id])
+    RETURNING message.id, message.queue, message.priority, message.suspect, message.position,
+              message.constraints IS NOT NULL AS constrained, message.event_id
+    """,
+    locks=("messages",),
+    again=("messages",),
+)
+
+# Finds the jobs that an exited process still has leased. The worker column is not indexed, because a claim would then
+# not be a HOT update. Searching the first jobs of each queue and priority is enough, since workers claim the lowest
+# positions first.
+HELD_BY = Statement(
+    sql="""
+    SELECT front.id, front.delivery, (extract(epoch FROM front.claimed_at) * 1000000)::bigint AS claimed_at
+    FROM (
+        SELECT queue, priority, suspect
+        FROM pgbus_levels
+        ORDER BY queue, priority, suspect
+        LIMIT 1000
+    ) AS level
+    CROSS JOIN LATERAL (
+        SELECT message.id, message.delivery, message.claimed_at, message.worker, message.leased_until
+        FROM pgbus_messages AS message
+        WHERE message.queue = level.queue
+          AND message.priority = level.priority
+          AND message.suspect = level.suspect
+        ORDER BY message.position
+        LIMIT %(limit)s::int
+    ) AS front
+    WHERE front.worker = %(worker)s::uuid
+      AND front.leased_until IS NOT NULL
+    ORDER BY front.id
+    """
+)
+
+# Requeues the jobs whose expired leases a poll has found, and marks them as suspects, to be rerun in isolation. The
+# delivery number is not incremented: the missing lease blocks writes from the old worker until the next claim increments
+# it. Normally each job that had started counts an attempt. But if one of a process's started jobs was already a suspect
+# from an earlier crash, only that job counts an attempt.
+REQUEUE_EXPIRED = Statement(
+    sql=f"""
+    WITH expired AS (
+        SELECT message.id, message.worker, message.suspect, {USES_ATTEMPT} AS started
+        FROM pgbus_messages AS message
+        WHERE message.id = ANY (%(ids)s::bigint[])
+          AND {lease_expired("message")}
+          AND NOT message.discard_requested
+        ORDER BY message.id
+        FOR UPDATE OF message SKIP LOCKED
+    ), judged AS (
+        SELECT expired.id,
+               expired.started AND (expired.suspect OR NOT EXISTS (
+                   SELECT 1
+                   FROM expired AS other
+                   WHERE other.worker = expired.worker
+                     AND other.suspect
+                     AND other.started
+               )) AS counted
+        FROM expired
+    )
+    UPDATE pgbus_messages AS message
+    SET leased_until = NULL,
+        attempts = {ATTEMPTS} - CASE WHEN judged.counted THEN 0 ELSE 1 END,
+        errors = CASE WHEN NOT judged.counted THEN message.errors ELSE {_ERRORS_WITH_WORKER_LOST} END,
+        suspect = true,
+        started = false,
+        ready_at = statement_timestamp(),
+        position = nextval('pgbus_position')
+    FROM judged
+    WHERE message.id = ANY (ARRAY[judged.id])
+    RETURNING message.id, message.queue, message.priority, message.suspect, message.position
+    """,
+    locks=("messages",),
+)
+
+# Archives cancelled jobs as discarded when their worker has stopped or crashed, instead of requeueing them. A job whose
+# row is locked is skipped, and a later poll finds it once its lease has expired.
+DISCARD_MARKED = Statement(
+    sql=f"""
+    WITH mine AS (
+        SELECT message.id
+        FROM pgbus_messages AS message
+        JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
+             AS held (id, delivery, claimed_at) ON held.id = message.id
+        WHERE message.id = ANY (%(ids)s::bigint[])
+          AND message.discard_requested
+          AND (held.claimed_at IS NULL OR message.claimed_at = to_timestamp(held.claimed_at / 1e6))
+          AND (message.delivery = held.delivery
+               OR (held.delivery IS NULL
+                   AND {lease_expired("message")}))
+        ORDER BY message.id
+        FOR UPDATE OF message SKIP LOCKED
+    ), gone AS (
+        DELETE FROM pgbus_messages AS message
+        WHERE message.id = ANY (ARRAY(SELECT id FROM mine))
+        RETURNING {job("message")}, message.worker, message.claimed_at
+    )
+    INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
+    SELECT {JOB}, 'discarded', '', worker, claimed_at
+    FROM gone
+    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery, {HAS_COMPENSATIONS}
+    """,
+    locks=("messages",),
+    again=("messages",),
+)

@@ -1,0 +1,129 @@
+"""The statements that record which queues and priorities have jobs, and notify workers."""
+
+from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import (
+    SERVER_IDENTITY,
+)
+
+REGISTER_LEVELS = Statement(
+    sql="""
+    INSERT INTO pgbus_levels AS level (queue, priority, suspect)
+    SELECT DISTINCT used.queue, used.priority, used.suspect
+    FROM unnest(%(queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[])
+         AS used (queue, priority, suspect)
+    ORDER BY used.queue, used.priority, used.suspect
+    ON CONFLICT (queue, priority, suspect) DO UPDATE
+    SET seen_at = statement_timestamp()
+    WHERE level.seen_at < statement_timestamp() - interval '10 minutes'
+    """,
+    locks=("levels",),
+)
+
+# Lists each (queue, priority, suspect flag) that has jobs. This statement and FIND_DELAYED_QUEUES use loose index scans:
+# one probe per result row, however many jobs there are.
+FIND_LEVELS = Statement(
+    sql="""
+    WITH RECURSIVE used AS (
+        (
+            SELECT queue, priority, suspect
+            FROM pgbus_messages
+            ORDER BY queue, priority, suspect
+            LIMIT 1
+        )
+        UNION ALL
+        SELECT following.queue, following.priority, following.suspect
+        FROM used
+        CROSS JOIN LATERAL (
+            SELECT message.queue, message.priority, message.suspect
+            FROM pgbus_messages AS message
+            WHERE (message.queue, message.priority, message.suspect) > (used.queue, used.priority, used.suspect)
+            ORDER BY message.queue, message.priority, message.suspect
+            LIMIT 1
+        ) AS following
+    )
+    SELECT queue, priority, suspect
+    FROM used
+    LIMIT 10000
+    """
+)
+
+FIND_DELAYED_QUEUES = Statement(
+    sql="""
+    WITH RECURSIVE used AS (
+        (
+            SELECT queue
+            FROM pgbus_delayed
+            ORDER BY queue
+            LIMIT 1
+        )
+        UNION ALL
+        SELECT following.queue
+        FROM used
+        CROSS JOIN LATERAL (
+            SELECT delayed.queue
+            FROM pgbus_delayed AS delayed
+            WHERE delayed.queue > used.queue
+            ORDER BY delayed.queue
+            LIMIT 1
+        ) AS following
+    )
+    SELECT queue
+    FROM used
+    LIMIT 10000
+    """
+)
+
+DELETE_UNUSED_LEVELS = Statement(
+    sql="""
+    DELETE FROM pgbus_levels AS level
+    USING (
+        SELECT stale.queue, stale.priority, stale.suspect
+        FROM pgbus_levels AS stale
+        WHERE stale.seen_at < statement_timestamp() - interval '1 day'
+          AND NOT EXISTS (
+              SELECT 1
+              FROM pgbus_messages AS message
+              WHERE message.queue = stale.queue
+                AND message.priority = stale.priority
+                AND message.suspect = stale.suspect
+              OFFSET 0
+          )
+          AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.queue = stale.queue OFFSET 0)
+        ORDER BY stale.queue, stale.priority, stale.suspect
+        LIMIT %(limit)s::int
+        FOR UPDATE OF stale SKIP LOCKED
+    ) AS unused
+    WHERE level.queue = unused.queue
+      AND level.priority = unused.priority
+      AND level.suspect = unused.suspect
+    """,
+    locks=("levels",),
+)
+
+# Sends notifications to the workers. NOTIFY takes a transaction id, so its commit would wait for a disk flush.
+# synchronous_commit is turned off because a notification lost in a crash only delays the job until the next poll.
+NOTIFY = Statement(
+    sql=f"""
+    SELECT set_config('synchronous_commit', 'off', true), pg_notify('pgbus', note),
+           {SERVER_IDENTITY} AS server
+    FROM unnest(%(notes)s::text[]) AS notes (note)
+    """
+)
+
+# NOTIFY for a single notification, which is what an enqueue usually sends. Without an array the statement is quicker to
+# plan, so the job starts sooner.
+NOTIFY_ONE = Statement(
+    sql=f"""
+    SELECT set_config('synchronous_commit', 'off', true), pg_notify('pgbus', %(note)s::text),
+           {SERVER_IDENTITY} AS server
+    """
+)
+
+# NOTIFY_ONE for the ready job that this session has just committed. See `wake.insert_and_notify()`.
+NOTIFY_NEW = Statement(
+    sql=f"""
+    SELECT set_config('synchronous_commit', 'off', true),
+           pg_notify('pgbus', %(note_start)s::text || currval('pgbus_position') || %(note_end)s::text),
+           {SERVER_IDENTITY} AS server
+    """
+)

@@ -1,0 +1,286 @@
+"""The statements of an operator's actions: discard, redrive, pause and resume."""
+
+from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import (
+    HAS_COMPENSATIONS,
+    JOB,
+    job,
+)
+
+# `is_parent`, here and below, is true for a workflow that has enqueued child jobs, which must be cancelled too.
+DISCARD_READY = Statement(
+    sql=f"""
+    WITH mine AS (
+        SELECT message.id
+        FROM pgbus_messages AS message
+        WHERE message.id = ANY (%(ids)s::bigint[])
+          AND message.leased_until IS NULL
+        ORDER BY message.id
+        FOR UPDATE OF message
+    ), gone AS (
+        DELETE FROM pgbus_messages AS message
+        WHERE message.id = ANY (ARRAY(SELECT id FROM mine))
+        RETURNING {job("message")}
+    )
+    INSERT INTO pgbus_archive ({JOB}, outcome)
+    SELECT {JOB}, 'discarded'
+    FROM gone
+    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery,
+              EXISTS (
+                  SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
+              ) AS is_parent,
+              {HAS_COMPENSATIONS}
+    """,
+    locks=("messages",),
+)
+
+DISCARD_DELAYED = Statement(
+    sql=f"""
+    WITH mine AS (
+        SELECT delayed.id
+        FROM pgbus_delayed AS delayed
+        WHERE delayed.id = ANY (%(ids)s::bigint[])
+        ORDER BY delayed.id
+        FOR UPDATE OF delayed
+    ), gone AS (
+        DELETE FROM pgbus_delayed AS delayed
+        WHERE delayed.id = ANY (ARRAY(SELECT id FROM mine))
+        RETURNING {job("delayed")}
+    )
+    INSERT INTO pgbus_archive ({JOB}, outcome)
+    SELECT {JOB}, 'discarded'
+    FROM gone
+    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery,
+              EXISTS (
+                  SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
+              ) AS is_parent,
+              {HAS_COMPENSATIONS}
+    """,
+    locks=("delayed",),
+)
+
+MARK_DISCARD = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT message.id
+        FROM pgbus_messages AS message
+        WHERE message.id = ANY (%(ids)s::bigint[])
+          AND message.leased_until IS NOT NULL
+        ORDER BY message.id
+        FOR NO KEY UPDATE OF message
+    )
+    UPDATE pgbus_messages AS message
+    SET discard_requested = true
+    WHERE message.id = ANY (ARRAY(SELECT id FROM mine))
+    RETURNING message.id
+    """,
+    locks=("messages",),
+)
+
+# Marks running jobs to be interrupted. Run it after MARK_DISCARD in the same transaction, which has already locked the
+# rows.
+MARK_INTERRUPT = Statement(
+    sql="""
+    UPDATE pgbus_messages AS message
+    SET interrupt_requested = true
+    WHERE message.id = ANY (%(ids)s::bigint[])
+    """,
+    locks=("messages",),
+)
+
+DISCARD_REQUESTS = Statement(
+    sql="""
+    SELECT message.id, message.delivery, (extract(epoch FROM message.claimed_at) * 1000000)::bigint AS claimed_at,
+           message.interrupt_requested
+    FROM pgbus_messages AS message
+    WHERE message.id = ANY (%(ids)s::bigint[])
+      AND message.discard_requested
+    """
+)
+
+# Finds which of these jobs are leased, except those claimed after the operator saw them (`seen_at`) and those that have
+# a discard request.
+RUNNING_AS_SEEN = Statement(
+    sql="""
+    SELECT message.id, message.delivery, (extract(epoch FROM message.claimed_at) * 1000000)::bigint AS claimed_at
+    FROM pgbus_messages AS message
+    WHERE message.id = ANY (%(ids)s::bigint[])
+      AND message.leased_until IS NOT NULL
+      AND NOT message.discard_requested
+      AND (%(seen_at)s::timestamptz IS NULL OR message.claimed_at <= %(seen_at)s::timestamptz)
+    ORDER BY message.id
+    """
+)
+
+WAITING_OR_RUNNING = Statement(
+    sql="""
+    SELECT id FROM pgbus_messages WHERE id = ANY (%(ids)s::bigint[])
+    UNION ALL
+    SELECT id FROM pgbus_delayed WHERE id = ANY (%(ids)s::bigint[])
+    UNION ALL
+    SELECT id FROM pgbus_blocked_executions WHERE id = ANY (%(ids)s::bigint[])
+    ORDER BY id
+    """
+)
+
+# Requeues dead letters. The delivery number keeps rising, the attempt count restarts at 0, and the error history is
+# kept. The job leaves its batch, which has already counted it as failed.
+REDRIVE = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT letter.id
+        FROM pgbus_dead_letters AS letter
+        WHERE letter.id = ANY (%(ids)s::bigint[])
+        ORDER BY letter.id
+        FOR UPDATE OF letter
+    ), gone AS (
+        DELETE FROM pgbus_dead_letters AS letter
+        WHERE letter.id = ANY (ARRAY(SELECT id FROM mine))
+        RETURNING letter.id, letter.queue, letter.priority, letter.task, letter.backend, letter.payload,
+                  letter.delivery, letter.errors, letter.constraints, letter.event_id, letter.topic, letter.enqueued_at
+    )
+    INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, delivery, attempts, errors,
+                                constraints, event_id, topic, enqueued_at)
+    SELECT id, queue, priority, task, backend, payload, delivery + 1, 0, errors, constraints,
+           event_id, topic, enqueued_at
+    FROM gone
+    ORDER BY id
+    RETURNING id, queue, priority, suspect, position
+    """,
+    locks=("dead_letters",),
+    again=("dead_letters",),
+)
+
+LOCK_DEAD = Statement(
+    sql="""
+    SELECT letter.id, letter.queue, letter.priority, letter.task, letter.backend, letter.payload::text AS payload,
+           letter.delivery, letter.errors::text AS errors, letter.constraints::text AS constraints, letter.enqueued_at,
+           letter.batch_id, letter.event_id, letter.topic
+    FROM pgbus_dead_letters AS letter
+    WHERE letter.id = ANY (%(ids)s::bigint[])
+    ORDER BY letter.id
+    FOR UPDATE OF letter
+    """,
+    locks=("dead_letters",),
+)
+
+# Replaces the constraints of a claimed job that has not started.
+SET_CONSTRAINTS = Statement(
+    sql="""
+    UPDATE pgbus_messages
+    SET constraints = %(constraints)s::json
+    WHERE id = %(id)s::bigint
+      AND delivery = %(delivery)s::int
+      AND leased_until IS NOT NULL
+    """,
+    locks=("messages",),
+)
+
+# Replaces the payloads of dead letters that LOCK_DEAD has locked.
+REWRITE_DEAD = Statement(
+    sql="""
+    UPDATE pgbus_dead_letters AS letter
+    SET payload = rewritten.payload::json
+    FROM unnest(%(ids)s::bigint[], %(payloads)s::text[]) AS rewritten (id, payload)
+    WHERE letter.id = ANY (ARRAY[rewritten.id])
+    """,
+    locks=("dead_letters",),
+    again=("dead_letters",),
+)
+
+DELETE_DEAD = Statement(
+    sql="""
+    DELETE FROM pgbus_dead_letters
+    WHERE id = ANY (%(ids)s::bigint[])
+    """,
+    locks=("dead_letters",),
+    again=("dead_letters",),
+)
+
+DISCARD_DEAD = Statement(
+    sql=f"""
+    WITH mine AS (
+        SELECT letter.id
+        FROM pgbus_dead_letters AS letter
+        WHERE letter.id = ANY (%(ids)s::bigint[])
+        ORDER BY letter.id
+        FOR UPDATE OF letter
+    ), gone AS (
+        DELETE FROM pgbus_dead_letters AS letter
+        WHERE letter.id = ANY (ARRAY(SELECT id FROM mine))
+        RETURNING {job("letter")}, letter.worker, letter.started_at
+    )
+    INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
+    SELECT {JOB}, 'discarded', 'It was a dead letter.', worker, started_at
+    FROM gone
+    RETURNING id,
+              EXISTS (
+                  SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
+              ) AS is_parent,
+              EXISTS (SELECT FROM pgbus_semaphore_slots WHERE message_id = pgbus_archive.id OFFSET 0) AS holds_slot,
+              {HAS_COMPENSATIONS}
+    """,
+    locks=("dead_letters",),
+)
+
+# Locks a queue's row, and creates it if necessary so that two first pauses also wait for each other.
+LOCK_QUEUE_STATE = Statement(
+    sql="""
+    INSERT INTO pgbus_queue_states AS state (queue, paused_by)
+    VALUES (%(queue)s::text, '')
+    ON CONFLICT (queue) DO UPDATE SET paused_by = state.paused_by
+    """,
+    locks=("queue_states",),
+)
+
+# Pauses a queue until it is resumed. This replaces a timed pause.
+PAUSE = Statement(
+    sql="""
+    INSERT INTO pgbus_queue_states AS state (queue, paused_at, paused_by)
+    VALUES (%(queue)s::text, statement_timestamp(), %(by)s::text)
+    ON CONFLICT (queue) DO UPDATE
+    SET paused_at = coalesce(state.paused_at, excluded.paused_at),
+        paused_by = CASE WHEN state.paused_at IS NULL THEN excluded.paused_by ELSE state.paused_by END,
+        timed_pause_at = NULL,
+        paused_until = NULL
+    """,
+    locks=("queue_states",),
+)
+
+# Pauses a queue until a given time, and returns that time. Returns no row, and changes nothing, if the time has passed,
+# or if the queue has a manual pause or a timed one that lasts longer. Nothing is written when the pause ends: every
+# reader compares `paused_until` with the clock.
+PAUSE_UNTIL = Statement(
+    sql="""
+    INSERT INTO pgbus_queue_states AS state (queue, timed_pause_at, paused_until, paused_by)
+    SELECT %(queue)s::text, statement_timestamp(), asked.until, %(by)s::text
+    FROM (
+        SELECT coalesce(%(until)s::timestamptz, statement_timestamp() + make_interval(secs => %(seconds)s::float8))
+    ) AS asked (until)
+    WHERE asked.until > statement_timestamp()
+    ON CONFLICT (queue) DO UPDATE
+    SET timed_pause_at = CASE
+            WHEN state.paused_until > statement_timestamp() THEN state.timed_pause_at
+            ELSE excluded.timed_pause_at
+        END,
+        paused_until = excluded.paused_until,
+        paused_by = excluded.paused_by
+    WHERE state.paused_at IS NULL
+      AND (state.paused_until IS NULL OR state.paused_until < excluded.paused_until)
+    RETURNING paused_until
+    """,
+    locks=("queue_states",),
+)
+
+RESUME = Statement(
+    sql="""
+    UPDATE pgbus_queue_states
+    SET paused_at = NULL,
+        timed_pause_at = NULL,
+        paused_until = NULL,
+        paused_by = ''
+    WHERE queue = %(queue)s::text
+      AND (paused_at IS NOT NULL OR paused_until > statement_timestamp())
+    """,
+    locks=("queue_states",),
+)

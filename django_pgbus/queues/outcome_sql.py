@@ -1,0 +1,193 @@
+"""The statements that store the outcome of a claimed job by moving the job out of the messages table."""
+
+from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import (
+    ATTEMPTS,
+    JOB,
+    errors_with,
+    job,
+    same_claim,
+)
+
+_ATTEMPTS_UNLESS_SNOOZED = f"{ATTEMPTS} - CASE WHEN outcome.reason IN ('snoozed', 'owned') THEN 1 ELSE 0 END"
+_OUTCOME_ERROR = """
+    outcome.error::jsonb || jsonb_build_object(
+        'started_at', statement_timestamp() - make_interval(secs => outcome.ended_ago + outcome.ran_for),
+        'failed_at', statement_timestamp() - make_interval(secs => outcome.ended_ago))
+"""
+_ERRORS_WITH_OUTCOME = f"CASE WHEN outcome.error IS NULL THEN message.errors ELSE {errors_with(_OUTCOME_ERROR)} END"
+
+# Archives jobs that succeeded. The arrays are sorted by id and each row is found through the primary key, so rows are
+# locked in ascending order. A worker that has lost a job cannot archive it: the delivery number and claim time must
+# match, and the job must still be leased. A result's second line, if any, holds its types (payload.RESULT_SEPARATOR).
+# `HAND_OVER` in limits/sql.py shares the statement's two halves.
+DELETE_SUCCEEDED = f"""
+    DELETE FROM pgbus_messages AS message
+    USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(results)s::text[],
+                 %(ran_for)s::float8[], %(ended_ago)s::float8[])
+          AS outcome (id, delivery, claimed_at, result, ran_for, ended_ago)
+    WHERE message.id = ANY (ARRAY[outcome.id])
+      AND {same_claim("outcome")}
+      AND message.leased_until IS NOT NULL
+    RETURNING {job("message")},
+              message.worker, message.discard_requested, outcome.result, outcome.ran_for, outcome.ended_ago
+"""
+ARCHIVE_SUCCEEDED = f"""
+    INSERT INTO pgbus_archive ({JOB}, outcome, result, result_types, note, worker, started_at, finished_at)
+    SELECT {JOB}, 'succeeded', split_part(result, chr(10), 1)::json, nullif(split_part(result, chr(10), 2), '')::json,
+           CASE WHEN discard_requested THEN 'The discard came too late.' ELSE '' END,
+           worker,
+           statement_timestamp() - make_interval(secs => ended_ago + ran_for),
+           statement_timestamp() - make_interval(secs => ended_ago)
+    FROM done
+"""
+SUCCEED = Statement(
+    sql=f"WITH done AS ({DELETE_SUCCEEDED}) {ARCHIVE_SUCCEEDED} RETURNING id, batch_id",
+    locks=("messages",),
+)
+
+# Does the same as SUCCEED for one job that has just ended, and returns whether it archived the job. It is for connections
+# on which statements are not prepared, because PostgreSQL keeps the plan of the function. A migration defines the function,
+# so a change to SUCCEED or to the job's columns needs a migration that replaces it.
+SUCCEED_ONE = Statement(
+    sql="""
+    SELECT pgbus_archive_success(
+        %(id)s::bigint, %(delivery)s::int, %(claimed_at)s::float8, %(result)s::text, %(ran_for)s::float8
+    )
+    """,
+    locks=("messages",),
+)
+
+# Does the same and commits. If the job was not archived, the cast fails, so that PostgreSQL skips the COMMIT.
+LEASE_LOST = "pgbus rolls back a job that has lost its lease"
+SUCCEED_AND_COMMIT = Statement(
+    sql=f"SELECT (CASE WHEN ({SUCCEED_ONE.sql}) THEN '1' ELSE '{LEASE_LOST}' END)::int; COMMIT",
+    locks=("messages",),
+)
+
+# Reschedules failed or snoozed jobs. A job with a discard request is archived as discarded instead.
+RESCHEDULE = Statement(
+    sql=f"""
+    WITH gone AS (
+        DELETE FROM pgbus_messages AS message
+        USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(delays)s::float8[],
+                     %(reasons)s::text[], %(errors)s::text[], %(ran_for)s::float8[], %(ended_ago)s::float8[])
+              AS outcome (id, delivery, claimed_at, delay, reason, error, ran_for, ended_ago)
+        WHERE message.id = ANY (ARRAY[outcome.id])
+          AND {same_claim("outcome")}
+          AND message.leased_until IS NOT NULL
+        RETURNING {job("message", attempts=_ATTEMPTS_UNLESS_SNOOZED, errors=_ERRORS_WITH_OUTCOME)},
+                  message.worker, message.discard_requested,
+                  outcome.delay, outcome.reason, outcome.ran_for, outcome.ended_ago
+    ), later AS (
+        INSERT INTO pgbus_delayed ({JOB}, due_at, reason)
+        SELECT {JOB}, statement_timestamp() + make_interval(secs => delay), reason
+        FROM gone
+        WHERE NOT discard_requested
+    ), discarded AS (
+        INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
+        SELECT {JOB}, 'discarded', '', worker, statement_timestamp() - make_interval(secs => ended_ago + ran_for)
+        FROM gone
+        WHERE discard_requested
+    )
+    SELECT id, discard_requested, batch_id
+    FROM gone
+    """,
+    locks=("messages",),
+    again=("messages",),
+)
+
+# Changes a job that RESCHEDULE has delayed in this transaction.
+REPLACE_DELAYED = Statement(
+    sql="""
+    UPDATE pgbus_delayed
+    SET payload = %(payload)s::json,
+        queue = %(queue)s::text,
+        priority = %(priority)s::smallint
+    WHERE id = %(id)s::bigint
+    """,
+    locks=("delayed",),
+)
+
+# Dead-letters jobs. One that has expired, has failed as expected or has a discard request is archived as discarded.
+DEAD_LETTER = Statement(
+    sql=f"""
+    WITH gone AS (
+        DELETE FROM pgbus_messages AS message
+        USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(reasons)s::text[],
+                     %(not_run)s::int[], %(errors)s::text[], %(ran_for)s::float8[], %(ended_ago)s::float8[])
+              AS outcome (id, delivery, claimed_at, reason, not_run, error, ran_for, ended_ago)
+        WHERE message.id = ANY (ARRAY[outcome.id])
+          AND {same_claim("outcome")}
+          AND message.leased_until IS NOT NULL
+        RETURNING {job("message", attempts=f"{ATTEMPTS} - outcome.not_run", errors=_ERRORS_WITH_OUTCOME)},
+                  message.worker,
+                  message.discard_requested OR outcome.reason IN ('expired', 'expected failure') AS discard_requested,
+                  outcome.reason = 'expired' AND NOT message.discard_requested AS expired, outcome.not_run,
+                  outcome.reason, outcome.ran_for, outcome.ended_ago
+    ), dead AS (
+        INSERT INTO pgbus_dead_letters ({JOB}, reason, worker, started_at)
+        SELECT {JOB}, reason, worker, statement_timestamp() - make_interval(secs => ended_ago + ran_for)
+        FROM gone
+        WHERE NOT discard_requested
+    ), discarded AS (
+        INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
+        SELECT {JOB}, 'discarded', CASE WHEN expired OR reason = 'expected failure' THEN reason ELSE '' END, worker,
+               CASE WHEN NOT expired OR not_run = 0
+                    THEN statement_timestamp() - make_interval(secs => ended_ago + ran_for) END
+        FROM gone
+        WHERE discard_requested
+    )
+    SELECT id, discard_requested, batch_id
+    FROM gone
+    """,
+    locks=("messages",),
+)
+
+# Archives claimed jobs without running them, because another job has handled the same event or is handling it. No
+# attempt is counted.
+SKIP = Statement(
+    sql=f"""
+    WITH gone AS (
+        DELETE FROM pgbus_messages AS message
+        USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(notes)s::text[]) AS skipped (id, delivery, note)
+        WHERE message.id = ANY (ARRAY[skipped.id])
+          AND message.delivery = skipped.delivery
+          AND message.leased_until IS NOT NULL
+        RETURNING {job("message", attempts="message.attempts - 1")},
+                  message.worker, message.discard_requested, skipped.note
+    )
+    INSERT INTO pgbus_archive ({JOB}, outcome, note, worker)
+    SELECT {JOB},
+           CASE WHEN discard_requested THEN 'discarded' ELSE 'skipped' END, note, worker
+    FROM gone
+    RETURNING id
+    """,
+    locks=("messages",),
+    again=("messages",),
+)
+
+# Lets a worker that lost the reply to its COMMIT find out whether its outcomes were stored. For each job, this returns
+# the delivery number (the claim counter) of the last run that has a stored outcome. A rescheduled job may already be
+# ready again, or even claimed again, so the messages table is searched too. A requeued job does not match by mistake,
+# because it either has its `suspect` flag set or has a higher delivery number. The caller compares `enqueued_at`, since
+# a different job can get the same id after a failover.
+SETTLED = Statement(
+    sql="""
+    SELECT id, delivery, (extract(epoch FROM enqueued_at) * 1000000)::bigint AS enqueued_at
+    FROM (
+        SELECT id, delivery, enqueued_at FROM pgbus_archive WHERE id = ANY (%(ids)s::bigint[])
+        UNION ALL
+        SELECT id, delivery, enqueued_at FROM pgbus_delayed WHERE id = ANY (%(ids)s::bigint[])
+        UNION ALL
+        SELECT id, delivery, enqueued_at FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[])
+        UNION ALL
+        SELECT id, delivery, enqueued_at FROM pgbus_blocked_executions WHERE id = ANY (%(ids)s::bigint[])
+        UNION ALL
+        SELECT id, delivery - CASE WHEN leased_until IS NULL THEN 0 ELSE 1 END, enqueued_at
+        FROM pgbus_messages
+        WHERE id = ANY (%(ids)s::bigint[])
+          AND suspect IS NOT TRUE -- "NOT suspect" could make the planner choose the index pgbus_messages_line
+    ) AS stored
+    """
+)
