@@ -24,7 +24,7 @@ from tests.queueing import COMMITTED, claim, complete, expire_leases, put, relea
 from tests.races.guards import patch_lifecycle, skipping_promotion_check, started
 from tests.running import a_worker
 from tests.sessions import execute, sessions, until
-from tests.worker.test_fetch_loop import worker  # noqa: F401  (a fixture)
+from tests.worker.test_consumer import worker  # noqa: F401  (a fixture)
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -41,7 +41,7 @@ from tests.queueing import (
 )
 from tests.races.test_lost_replies import completer, success, superseded  # noqa: F401  (fixtures)
 from tests.sessions import execute
-from tests.worker.test_fetch_loop import worker  # noqa: F401  (a fixture)
+from tests.worker.test_consumer import worker  # noqa: F401  (a fixture)
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

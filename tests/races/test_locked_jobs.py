@@ -12,7 +12,7 @@ from tests.limits.constrained import enqueue, one
 from tests.queueing import COMMITTED, claim, complete, expire_leases, put, release, state
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, sessions, until
-from tests.worker.test_fetch_loop import worker  # noqa: F401  (a fixture)
+from tests.worker.test_consumer import worker  # noqa: F401  (a fixture)
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -11,7 +11,7 @@ from tests.queueing import COMMITTED, claim, put, state
 from tests.races.guards import patch_lifecycle, started
 from tests.races.test_lost_replies import back, completer, retry, success  # noqa: F401  (a fixture)
 from tests.sessions import execute
-from tests.worker.test_fetch_loop import worker  # noqa: F401  (a fixture)
+from tests.worker.test_consumer import worker  # noqa: F401  (a fixture)
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -15,7 +15,7 @@ from django_pgbus.worker.loops import fast_poll, fetch_state
 from tests.queueing import COMMITTED, long_server_uptime, put  # noqa: F401
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
-from tests.worker.test_fetch_loop import worker  # noqa: F401
+from tests.worker.test_consumer import worker  # noqa: F401
 
 pytestmark = COMMITTED
 

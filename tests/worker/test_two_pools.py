@@ -24,7 +24,7 @@ from tests.queueing import COMMITTED, claim, expire_leases, insert, long_server_
 from tests.running import a_plan
 from tests.sessions import execute, sessions
 from tests.worker.test_calm_notifications import clock, run_for_a_while  # noqa: F401
-from tests.worker.test_fetch_loop import Shelf, unpaced  # noqa: F401
+from tests.worker.test_consumer import Shelf, unpaced  # noqa: F401
 
 pytestmark = COMMITTED
 
