@@ -66,6 +66,13 @@ def test_an_event_without_subscribers_is_a_warning_once_for_each_topic(caplog, m
     assert [message.split()[3] for _, message in said(caplog)] == ["a", "b"]
 
 
+def test_only_a_sweep_that_did_something_is_logged(caplog):
+    caplog.set_level(logging.DEBUG, "django_pgbus")
+    for count in (0, 3):
+        signals.sweep_done.send(None, name="purge archive", count=count)
+    assert [one["count"] for one in fields(caplog)] == [3]
+
+
 def test_a_receiver_that_exits_does_not_end_the_sender(caplog):
     def exits(**kwargs):
         raise SystemExit(3)

@@ -134,7 +134,6 @@ log_line(
 )
 log_line(signals.listener_hears, INFO, "Receiving notifications again.")
 log_line(signals.elected, INFO, "Worker %(worker)s was elected dispatcher and now runs the maintenance sweeps.")
-log_line(signals.sweep_done, DEBUG, "Maintenance sweep '%(name)s' processed %(count)d items.")
 log_line(signals.sweep_failed, ERROR, "Maintenance sweep '%(name)s' failed.", exc_info=True)
 log_line(signals.process_started, INFO, "Process %(name)s started (pid %(pid)d, %(worker)s).")
 log_line(
@@ -197,6 +196,12 @@ def _worker_started(
         "Starting worker %s: django-pgbus %s, database %s, queues %s, streams %s, threads %s, processes %d.",
         *(name, version, database, queues or "none", streams or "none", threads or "0", processes),
     )
+
+
+@logs_signal(signals.sweep_done)
+def _sweep_done(*, name: str, count: int, **kwargs: Any) -> None:
+    if count:  # The dozens of idle sweeps would bury the lines of jobs.
+        logger.debug("Maintenance sweep '%s' processed %d items.", name, count)
 
 
 @logs_signal(signals.code_loaded)
