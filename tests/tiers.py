@@ -5,8 +5,8 @@ The three fixed test tiers, as a pytest plugin. Each command also runs the tiers
     ci        .ci/run                      every test that is in neither of the other tiers
     release   python3 dev.py test --all    tests marked `release`, and the browser; property tests run at full depth
 
-A run that names files, or passes `-k` or `-m`, gets the matching tests of the first two tiers. If only release tests
-match, it gets those.
+A run that names files, or passes `-k`, `-m` or `--last-failed`, gets the matching tests of the first two tiers. If only
+release tests match, it gets those.
 """
 
 from __future__ import annotations
@@ -32,6 +32,7 @@ That was the quick tier. To run the rest:
   python3 dev.py test tests/limits   one folder or file, with its CI tests
   .ci/run                            everything that a change must pass
   python3 dev.py test --all          every test, as before a release"""
+RERUNS_FAILURES = pytest.StashKey[bool]()
 LONG_TIMEOUT_SECONDS = 300
 FULL_DEPTH = "PGBUS_TEST_FULL_DEPTH"  # In the environment, so that xdist workers and nested runs inherit it.
 
@@ -65,7 +66,15 @@ def pytest_report_header(config: pytest.Config) -> str | None:
     return f"To repeat the property tests of this run, pass --hypothesis-seed={seed}" if seed else None
 
 
+def pytest_sessionstart(session: pytest.Session) -> None:
+    """Note whether `--last-failed` has tests to rerun, before this run replaces the list."""
+    config = session.config
+    config.stash[RERUNS_FAILURES] = bool(config.getoption("lf", False) and config.cache.get("cache/lastfailed", {}))
+
+
 def is_quick_run(config: pytest.Config) -> bool:
+    if config.stash.get(RERUNS_FAILURES, False):
+        return False
     names_files = config.args_source is pytest.Config.ArgsSource.ARGS
     return not (config.option.all or config.option.markexpr or config.option.keyword or names_files)
 

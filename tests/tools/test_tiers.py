@@ -43,6 +43,7 @@ def test_every_listed_test_exists():
     ("arguments", "expected"),
     [
         ([], QUICK_RESULTS),
+        (["--last-failed"], QUICK_RESULTS),
         (["-m", "ci"], CI_RESULTS),
         (["tests", "--areas=admin"], QUICK_RESULTS | CI_RESULTS),
         (["-k", "test_release"], RELEASE_RESULTS),
@@ -50,13 +51,24 @@ def test_every_listed_test_exists():
     ],
 )
 def test_the_arguments_choose_the_tiers(arguments, expected, tmp_path):
+    assert run_sample(tmp_path, arguments) == expected
+
+
+@pytest.mark.ci
+def test_a_failure_outside_the_quick_tier_can_be_rerun(tmp_path):
+    for arguments in (["-k", "test_unlisted"], ["--last-failed"]):
+        assert run_sample(tmp_path, arguments, unlisted="assert False") == {"test_unlisted": "FAILED"}
+
+
+def run_sample(tmp_path, arguments, unlisted="..."):
+    """Run pytest on a small suite, and return each test's result. `unlisted` is the body of a CI test."""
     tests = tmp_path / "tests"
-    tests.mkdir()
+    tests.mkdir(exist_ok=True)
     (tests / "__init__.py").touch()
     (tests / "tiers.py").write_text((ROOT / "tests" / "tiers.py").read_text())
     (tests / "quick.txt").write_text("tests/test_listed.py\n")
     (tests / "test_listed.py").write_text(SAMPLE)
-    (tests / "test_unlisted.py").write_text("def test_unlisted(): ...")
+    (tests / "test_unlisted.py").write_text(f"def test_unlisted(): {unlisted}")
     (tests / "conftest.py").write_text("import django.conf\ndjango.conf.settings.configure()")
     environment = {name: value for name, value in os.environ.items() if not name.startswith(("PYTEST_", "DJANGO_"))}
     environment["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"
@@ -65,4 +77,5 @@ def test_the_arguments_choose_the_tiers(arguments, expected, tmp_path):
     done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True)
 
     lines = [line.split() for line in done.stdout.splitlines() if line.startswith(("PASSED", "FAILED"))]
-    assert {words[1].partition("::")[2]: words[0] for words in lines} == expected, done.stdout + done.stderr
+    assert lines, done.stdout + done.stderr
+    return {words[1].partition("::")[2]: words[0] for words in lines}
