@@ -96,12 +96,14 @@ def test_hooks_and_signals(seen, listen, fail, last, state):
 def test_a_retry_is_a_failed_attempt_of_the_same_job_even_inside_atomic():
     result = tasks.count_down.delay(1, queue="other", priority=7, countdown=500)
     before = job_of(result)
+    earliest = value("SELECT clock_timestamp() + interval '499 seconds'")
     run_enqueued(raise_failures=False)
+    latest = value("SELECT clock_timestamp() + interval '500 seconds'")
     job = job_of(result)
     assert (job.id, job.state, job.note, job.queue, job.attempts) == (before.id, "delayed", "retry", "other", 1)
     assert json.loads(job.payload)["args"] == [0]
     assert [error["exception"] for error in json.loads(job.errors)] == ["builtins.ValueError"]
-    assert 490 < value("SELECT extract(epoch FROM due_at - clock_timestamp()) FROM pgbus_delayed") <= 500
+    assert earliest < value("SELECT due_at FROM pgbus_delayed") <= latest
     assert result.state == "RETRY"
     run_all()
     assert (result.get(), job_of(result).attempts, count("pgbus_archive")) == (1, 2, 1)

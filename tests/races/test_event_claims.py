@@ -598,14 +598,16 @@ def test_a_heartbeat_renews_job_and_claim_together():
     holder = picked_up(event)
     before = claim_of(event)
     pass_by(20)
+    began = time.monotonic()
     beat(holder)
+    took = time.monotonic() - began
     after = claim_of(event)
     assert after.processed_at > before.processed_at
     ((apart,),) = execute(
         "SELECT extract(epoch FROM claim.leased_until - message.leased_until) FROM pgbus_processed_events AS claim"
         " JOIN pgbus_messages AS message ON message.id = claim.message_id"
     )
-    assert 0 <= apart < 5
+    assert 0 <= apart < 1 + took
 
 
 @fails_if(what_has_ended_is_stamped)
