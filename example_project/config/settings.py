@@ -30,11 +30,9 @@ INSTALLED_APPS = [
     "django.contrib.sessions",
     "django.contrib.messages",
     "django.contrib.staticfiles",
-    "django_pgbus",
     "shop",
+    "django_pgbus",
 ]
-if django.VERSION < (6,):
-    INSTALLED_APPS.append("django_tasks")  # Backport of django.tasks, which was added in Django 6.0.
 
 MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",

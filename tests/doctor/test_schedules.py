@@ -71,6 +71,7 @@ def test_the_connection_budget_includes_the_scheduler():
     assert str(needed + 1) in next(server.connection_limits()).text
 
 
+@pytest.mark.ci
 @pytest.mark.django_db(transaction=True)
 def test_the_doctor_runs_the_check():
     ScheduleFactory(name="late", late=900)
