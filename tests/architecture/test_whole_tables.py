@@ -44,6 +44,8 @@ FILL = {
     "pgbus_stream_routed": "(group_id, position) SELECT n / 100, n",
 }
 MODULES = {"queues", "jobs", "limits", "rate", "uniqueness", "events", "batches", "streams"}
+# Statistics for operators, and the statements for each stream's own table.
+SKIPPED_FILES = {"stats_sql", "logs_sql"}
 # Reports for operators, which share a module with the workers' statements.
 REPORTS = {"jobs.AT_KEYS", "jobs.CONTENTS", "jobs.COUNTS", "uniqueness.KEYS", "uniqueness.OLDEST", "uniqueness.TOTAL"}
 
@@ -72,9 +74,10 @@ def statements():
     return {
         f"{component}.{statement}": found
         for name, found in all_statements()
-        if (match := re.fullmatch(r"django_pgbus\.(?:limits\.)?(\w+)\.(?:admission_)?sql\.(\w+)", name))
+        if (match := re.fullmatch(r"django_pgbus\.(?:limits\.)?(\w+)\.(\w*sql)\.(\w+)", name))
         and (component := match[1]) in MODULES
-        and (statement := match[2])
+        and match[2] not in SKIPPED_FILES
+        and (statement := match[3])
         and f"{component}.{statement}" not in REPORTS
         and "pgbus_" in found.sql
     }
