@@ -14,7 +14,7 @@ from django_pgbus.queues.message import Delivery, Level, token_arrays
 from django_pgbus.releases.needs import Need
 
 
-def claim(line: Claimer, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
+def claim(claimer: Claimer, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
     """
     Claim ready jobs for this worker process.
 
@@ -23,7 +23,7 @@ def claim(line: Claimer, levels: Sequence[Level], limit: int, worker: UUID, leas
 
     Locks: messages (skipping).
     """
-    return line.claim(levels, limit, worker, lease)
+    return claimer.claim(levels, limit, worker, lease)
 
 
 def supported_keys() -> list[tuple[str, str]]:

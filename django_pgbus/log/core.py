@@ -155,7 +155,7 @@ log_line(signals.worker_resumed, WARNING, "Process %(name)s (pid %(pid)d) is res
 # text: the record's `part` field keeps the original value.
 PART_LABELS = {
     "heart": "heartbeat thread",
-    "consumer": "job fetch loop",
+    "consumer": "job consumer",
     "follower": "stream consumer",
     "deadlines": "timeout watcher",
     "live": "reader of live updates",

@@ -1,7 +1,5 @@
 """The statements that find and claim ready jobs."""
 
-import re
-
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import (
     LEASES_CAN_EXPIRE,
@@ -93,11 +91,20 @@ def _last_ready(pool: str) -> str:
     )"""
 
 
-def claim_for_pools(more_tables: str = "", is_marked: str = "NULL::boolean") -> str:
+def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") -> str:
     """
-    Return the SQL of a claim for a queue group's children and threads, each with its own levels, floors and limit.
+    Return the SQL of one claim for a queue group's children and threads, each with its own levels, floors and limit.
 
-    It returns at least one row, whose job may be NULL. A feature can add to the WITH list; see `hooks.start_marks`.
+    `for_children` locks jobs first, `for_threads` locks others, and `claimed` leases both. A row has the columns of
+    CLAIM, and:
+
+    - `for_child`: whether the job was claimed for the children.
+    - `is_marked`: true if a feature has recorded the job's start, false if it has only checked the job, or else NULL.
+    - `threads_ends`, `children_ends`: the position of the last ready job in each of that pool's levels. The floors need
+      them even if nothing was claimed, so there is then one row whose job columns are NULL.
+
+    A feature that records starts (see `hooks.start_marks`) passes `more_tables`, which continues the WITH list and
+    begins with a comma, and the expression for `is_marked`. Both may read the three tables above.
     """
     return f"""
     WITH for_children AS MATERIALIZED ({_ready_for("children")}),
@@ -107,7 +114,8 @@ def claim_for_pools(more_tables: str = "", is_marked: str = "NULL::boolean") -> 
         WHERE message.ctid = ANY (ARRAY(SELECT ctid FROM for_children UNION ALL SELECT ctid FROM for_threads))
         {_RETURN_CLAIMED}
     ) {more_tables}
-    SELECT claimed.*, claimed.id IN (SELECT id FROM for_children), {is_marked}, ends.threads, ends.children
+    SELECT claimed.*, claimed.id IN (SELECT id FROM for_children) AS for_child, {is_marked} AS is_marked,
+           ends.threads AS threads_ends, ends.children AS children_ends
     FROM (SELECT {_last_ready("threads")} AS threads, {_last_ready("children")} AS children OFFSET 0) AS ends
     LEFT JOIN claimed ON true
     """
@@ -115,22 +123,14 @@ def claim_for_pools(more_tables: str = "", is_marked: str = "NULL::boolean") -> 
 
 CLAIM_FOR_POOLS = Statement(sql=claim_for_pools(), locks=("messages",))
 
-# Everything that a worker process polls for, in one statement. The `kind` column gives the meaning of each row:
-# 'snapshot': `id` is this snapshot's xmin, and `number` is the last position that the sequence issued. `position` is a
-# transaction id taken after the snapshot, but only if `mark` asks for a checkpoint, so an idle worker uses no ids.
-# `queue` identifies the server, and includes the sequence's OID because that changes when a dump is restored.
-# 'level': a (queue, priority, suspect flag) combination that is in use. `number` is 1 if its queue is paused.
-# 'paused': a paused queue.
-# 'due': `number` is the seconds until the queue's next delayed or parked job is due.
-# 'rate': `number` is the seconds until jobs that wait for a rate limit must be released.
-# 'feature': a job is parked because it requires a feature that a worker lacked.
-# 'below', 'above': jobs below or above the position at which claims start to scan (the floor). 'below' covers only
-# positions above the base, at or below which no new job can appear (see claimer.py). Both kinds are returned only by a
-# rescan.
-# 'held': the leased jobs below the base that the worker checks by id.
-# For the last three kinds, `number` is 0 for a ready job, 1 for a leased job and 2 for an expired lease.
-POLL = Statement(
-    sql=f"""
+
+def _poll(*, for_pool: bool) -> str:
+    """Return the SQL of POLL or POLL_FOR_POOL, which are described below."""
+
+    def in_pool(table: str) -> str:
+        return f" AND {table}.task NOT IN (SELECT unnest(%(skipped)s::text[]))" if for_pool else ""
+
+    return f"""
     SELECT 'snapshot' AS kind,
            concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
                      extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()),
@@ -190,7 +190,7 @@ POLL = Statement(
         FROM pgbus_messages AS message
         WHERE message.queue = level.queue
           AND message.priority = level.priority
-          AND message.suspect = level.suspect
+          AND message.suspect = level.suspect{in_pool("message")}
           AND message.position > level.base
           AND message.position <= level.floor
         ORDER BY message.position
@@ -215,7 +215,7 @@ POLL = Statement(
                 FROM pgbus_messages AS line
                 WHERE line.queue = level.queue
                   AND line.priority = level.priority
-                  AND line.suspect = level.suspect
+                  AND line.suspect = level.suspect{in_pool("line")}
                   AND line.position > level.floor
                 ORDER BY line.position
                 LIMIT 1000
@@ -237,13 +237,23 @@ POLL = Statement(
     FROM pgbus_messages
     WHERE id = ANY (%(held)s::bigint[])
     """
-)
+
+
+# Everything that a worker process polls for, in one statement. The `kind` column gives the meaning of each row:
+# 'snapshot': `id` is this snapshot's xmin, and `number` is the last position that the sequence issued. `position` is a
+# transaction id taken after the snapshot, but only if `mark` asks for a checkpoint, so an idle worker uses no ids.
+# `queue` identifies the server, and includes the sequence's OID because that changes when a dump is restored.
+# 'level': a (queue, priority, suspect flag) combination that is in use. `number` is 1 if its queue is paused.
+# 'paused': a paused queue.
+# 'due': `number` is the seconds until the queue's next delayed or parked job is due.
+# 'rate': a job is parked because it waits for a rate limit.
+# 'feature': a job is parked because it requires a feature that a worker lacked.
+# 'below', 'above': jobs below or above the position at which claims start to scan (the floor). 'below' covers only
+# positions above the base, at or below which no new job can appear (see claimer.py). Both kinds are returned only by a
+# rescan.
+# 'held': the leased jobs below the base that the worker checks by id.
+# For the last three kinds, `number` is 0 for a ready job, 1 for a leased job and 2 for an expired lease.
+POLL = Statement(sql=_poll(for_pool=False))
 
 # The same for one pool of a process that has two. Its rescan passes over the jobs of the other pool.
-POLL_FOR_POOL = Statement(
-    sql=re.sub(
-        r"AND (\w+)\.suspect = level\.suspect",
-        r"\g<0> AND \1.task NOT IN (SELECT unnest(%(skipped)s::text[]))",
-        POLL.sql,
-    )
-)
+POLL_FOR_POOL = Statement(sql=_poll(for_pool=True))

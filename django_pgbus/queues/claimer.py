@@ -18,15 +18,16 @@ from __future__ import annotations
 import random
 import time
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import StrEnum
 from operator import attrgetter
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from django_pgbus.postgres.values import from_microseconds, numbers, texts
 from django_pgbus.queues import claim_sql
-from django_pgbus.queues.message import Delivery, Level
+from django_pgbus.queues.message import Delivery, Level, Token
 
 # A worker normally looks for jobs only above the last position that it claimed. It waits this long before it moves that
 # starting point forward, because a short transaction may still commit a job at a lower position without a NOTIFY
@@ -37,6 +38,34 @@ FLOOR_DELAY_SECONDS: Final = 0.050
 MAX_RESCAN_ROWS: Final = 5000
 MAX_CHECKPOINTS: Final = 8
 EXPIRED, LEASED, FREE = 2, 1, 0  # a job's state in the result of claim_sql.POLL: lease expired, leased, or ready
+
+
+class Pool(StrEnum):
+    """Where a claimed job will run. The value prefixes the pool's parameters in `claim_sql.claim_for_pools()`."""
+
+    THREADS = "threads"  # and coroutines
+    CHILDREN = "children"
+
+
+class Wanted(NamedTuple):
+    """What to claim for one pool."""
+
+    levels: list[Level]  # in claim order
+    limit: int
+
+
+class Claimed(NamedTuple):
+    """What a claim has returned for one pool."""
+
+    deliveries: list[Delivery]
+    has_more: bool  # the pool's limit may have left jobs behind
+
+
+@dataclass(slots=True)
+class LastServer:
+    """The database server that answered the last poll. The claimers of one process share this."""
+
+    identity: str | None = None
 
 
 @dataclass(slots=True)
@@ -95,12 +124,16 @@ class PollResult:
 
 
 class Claimer:
-    """Claims and polls for one worker process, and remembers where in each queue to start scanning. Not thread-safe."""
+    """
+    Claims and polls for one pool, and remembers where in each queue to start scanning. Not thread-safe.
 
-    def __init__(self, skipped: Callable[[], str] | None = None) -> None:
-        """`skipped` returns an array of the tasks that polls pass over. See `split_claimer.py`."""
-        self.skipped = skipped
-        self._server: str | None = None
+    A process with children has a `SplitClaimer` instead. The consumer calls the same methods on either.
+    """
+
+    def __init__(self, skipped: Callable[[], str] | None = None, server: LastServer | None = None) -> None:
+        """`skipped` returns an array of the tasks that polls pass over, because they belong to another pool."""
+        self._skipped = skipped
+        self._server = server or LastServer()
         self.forget()
 
     def forget(self) -> None:
@@ -112,7 +145,7 @@ class Claimer:
         self._leased_below_base: dict[int, Level] = {}
         self._last_position = 0
         self._checkpointed_floors: dict[Level, int] = {}
-        self._next_rescan = 0.0
+        self.next_rescan = 0.0
 
     def lower(self, level: Level, position: int) -> None:
         """
@@ -132,6 +165,34 @@ class Claimer:
                 return claimed == position
         return False
 
+    def any_pool_has_claimed(self, level: Level, position: int) -> bool:
+        """Return `has_claimed()`, as there is only one pool."""
+        return self.has_claimed(level, position)
+
+    def floors_of(self, pool: Pool) -> dict[Level, Floor]:
+        """Return the floors of the only pool."""
+        return self.floors
+
+    def requeue_lost(self, requeue: Callable[[list[Token]], object]) -> None:
+        """Do nothing. This claimer sets no `StartMarks`, so the jobs of a lost claim run once their leases expire."""
+
+    def claim_for_pools(
+        self,
+        wanted: Mapping[Pool, Wanted],
+        ready_children: int,
+        worker: UUID,
+        lease: float,
+        start: Claimer | None = None,
+    ) -> dict[Pool, Claimed]:
+        """
+        Claim for the threads. With `start`, scan from that claimer's floors instead.
+
+        Locks: messages (skipping).
+        """
+        levels, limit = wanted[Pool.THREADS]
+        deliveries = (start or self).claim(levels, limit, worker, lease)
+        return {Pool.THREADS: Claimed(deliveries, has_more=len(deliveries) >= limit)}
+
     def claim(self, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
         """
         Claim up to `limit` jobs, in the order of `levels` (queues and priorities), and then in queue order.
@@ -139,7 +200,7 @@ class Claimer:
         Locks: messages (skipping).
         """
         began = time.monotonic()
-        rows = claim_sql.CLAIM.tuples(**self.level_arrays(levels), limit=limit, worker=worker, lease=f"{lease} seconds")
+        rows = claim_sql.CLAIM.rows(**self.level_arrays(levels), limit=limit, worker=worker, lease=f"{lease} seconds")
         return self.read_claim(rows, levels, limit, began, lease)
 
     def level_arrays(self, levels: Sequence[Level]) -> dict[str, Any]:
@@ -152,40 +213,37 @@ class Claimer:
         }
 
     def read_claim(
-        self, rows: Sequence[tuple[Any, ...]], levels: Sequence[Level], limit: int, began: float, lease: float
+        self, rows: Sequence[Any], levels: Sequence[Level], limit: int, began: float, lease: float
     ) -> list[Delivery]:
         """Return the jobs of a claim that started at the time `began`, and advance the floors."""
         by_level: dict[Level, tuple[Level, list[Delivery]]] = {level: (level, []) for level in levels}
         for row in rows:
-            (
-                position,
-                id,
-                queue,
-                priority,
-                suspect,
-                delivery,
-                attempts,
-                task,
-                backend,
-                payload,
-                errors,
-                at,
-                constraints,
-                batch,
-                event,
-                topic,
-                waited,
-                claimed_at,
-                server,
-            ) = row
-            level, deliveries = by_level[(queue, priority, suspect)]  # type: ignore[index]
+            level, deliveries = by_level[(row.queue, row.priority, row.suspect)]  # type: ignore[index]
             # The arguments are positional because keywords cost a microsecond per job.
             deliveries.append(
                 Delivery(
-                    position, id, level, delivery, attempts, task, backend, payload, errors, from_microseconds(at), began,
-                    claimed_at, lease, constraints, batch, event, topic, server, began - waited, suspect,
+                    row.position,
+                    row.id,
+                    level,
+                    row.delivery,
+                    row.attempts,
+                    row.task,
+                    row.backend,
+                    row.payload,
+                    row.errors,
+                    from_microseconds(row.enqueued_at),
+                    began,  # confirmed_at
+                    row.claimed_at,
+                    lease,
+                    row.constraints,
+                    row.batch_id,
+                    row.event_id,
+                    row.topic,
+                    row.server,
+                    began - row.waited,  # ready_at
+                    row.suspect,  # started
                 )
-            )  # fmt: skip
+            )
         claimed = []
         for level, deliveries in by_level.values():
             if deliveries:
@@ -209,7 +267,7 @@ class Claimer:
         About once a second, the statement also searches `levels` for ready jobs and expired leases (a rescan).
         """
         began = time.monotonic()
-        is_rescan = began >= self._next_rescan
+        is_rescan = began >= self.next_rescan
         rescanned = list(levels) if is_rescan else []
         for level in rescanned:
             self.floors.setdefault(level, Floor())
@@ -217,8 +275,13 @@ class Claimer:
         save_checkpoint = (
             is_rescan and reached != self._checkpointed_floors and len(self._checkpoints) < MAX_CHECKPOINTS
         )
-        rows = (claim_sql.POLL_FOR_POOL if self.skipped else claim_sql.POLL).tuples(
-            **({"skipped": self.skipped() if is_rescan else "{}"} if self.skipped else {}),
+        statement = claim_sql.POLL
+        pool_params = {}
+        if self._skipped:
+            statement = claim_sql.POLL_FOR_POOL
+            pool_params["skipped"] = self._skipped() if is_rescan else "{}"
+        rows = statement.rows(
+            **pool_params,
             mark=save_checkpoint,
             queues=list(queues),
             level_queues=[level.queue for level in rescanned],
@@ -238,12 +301,16 @@ class Claimer:
             took = time.monotonic() - began
             # Repeat the search for missed jobs and expired leases about once a second, but spend at most 5% of the time
             # on it.
-            self._next_rescan = time.monotonic() + max(0.95, 20 * took) * random.uniform(0.95, 1.05)  # noqa: S311
+            self.next_rescan = time.monotonic() + max(0.95, 20 * took) * random.uniform(0.95, 1.05)  # noqa: S311
         return polled
 
     def rescan_soon(self) -> None:
         """Make the next poll search all of this worker's queues for ready jobs and expired leases."""
-        self._next_rescan = 0.0
+        self.next_rescan = 0.0
+
+    def postpone_rescan(self, until: float) -> None:
+        """Make the next rescan wait at least until this monotonic time."""
+        self.next_rescan = max(self.next_rescan, until)
 
     def _is_new_server(self, rows: list[Any]) -> bool:
         """
@@ -252,8 +319,11 @@ class Claimer:
         A server restored from a machine snapshot keeps its identity, so also return True if the position sequence is
         behind a position that this process has already seen.
         """
-        server, last_position = next((row[1], row[6]) for row in rows if row[0] == "snapshot")
-        before, self._server = self._server, server
+        snapshot = next(row for row in rows if row.kind == "snapshot")
+        server = snapshot.queue  # The kinds of rows share their columns; see `claim_sql.POLL`.
+        last_position = snapshot.number
+        before = self._server.identity
+        self._server.identity = server
         known = max([self._last_position, *(floor.reach() for floor in self.floors.values())])
         return before not in {None, server} or last_position < known
 
@@ -264,34 +334,38 @@ class Claimer:
         polled = PollResult({}, set(), {}, [], set())
         below: dict[Level, list[tuple[int, int, int]]] = {level: [] for level in rescanned}
         still_leased: dict[int, Level] = {}
-        xmin, xid, last_position = 0, None, self._last_position
-        for kind, queue, priority, suspect, id, position, number in rows:
-            match kind:
+        xmin = 0
+        xid = None
+        last_position = self._last_position
+        for row in rows:
+            match row.kind:
                 case "snapshot":
-                    xmin, xid, last_position = id, position, int(number)
+                    xmin = row.id
+                    xid = row.position
+                    last_position = int(row.number)
                 case "level":
-                    polled.levels[Level(queue, priority, suspect)] = bool(number)
+                    polled.levels[Level(row.queue, row.priority, row.suspect)] = bool(row.number)
                 case "paused":
-                    polled.paused.add(queue)
+                    polled.paused.add(row.queue)
                 case "due":
-                    polled.due_in[queue] = min(number, polled.due_in.get(queue, number))
+                    polled.due_in[row.queue] = min(row.number, polled.due_in.get(row.queue, row.number))
                 case "rate":
                     polled.rates_awaited = True
                 case "feature":
                     polled.features_awaited = True
                 case "below":
-                    below[Level(queue, priority, suspect)].append((position, id, int(number)))
+                    below[Level(row.queue, row.priority, row.suspect)].append((row.position, row.id, int(row.number)))
                 case "above":
-                    if number == EXPIRED:
-                        polled.expired_leases.append(id)
+                    if row.number == EXPIRED:
+                        polled.expired_leases.append(row.id)
                     else:  # Either this job is ready, or the scan stopped at its row limit and ready jobs may follow.
-                        polled.free.add(Level(queue, priority, suspect))
+                        polled.free.add(Level(row.queue, row.priority, row.suspect))
                 case "held":
-                    level = Level(queue, priority, suspect)
-                    if number != FREE:
-                        still_leased[id] = level
-                    if number == EXPIRED:
-                        polled.expired_leases.append(id)
+                    level = Level(row.queue, row.priority, row.suspect)
+                    if row.number != FREE:
+                        still_leased[row.id] = level
+                    if row.number == EXPIRED:
+                        polled.expired_leases.append(row.id)
         if self._leased_below_base:
             self._leased_below_base = still_leased
         # `proven` holds the queue positions at or below which no new job can appear. Only a poll that searched the queues

@@ -10,16 +10,15 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from functools import partial
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import claim_sql
-from django_pgbus.queues.claimer import Claimer, PollResult
-from django_pgbus.queues.message import Delivery, Level, Token
-
-POOLS: Final = ("threads", "children")  # A pool is identified by whether it has children, which indexes this.
+from django_pgbus.queues.claimer import Claimed, Claimer, Floor, LastServer, PollResult, Pool, Wanted
+from django_pgbus.queues.message import Level, Token
 
 
 class StartMarks(NamedTuple):
@@ -35,89 +34,122 @@ class StartMarks(NamedTuple):
     params: dict[str, str]
 
 
-class Claimed(NamedTuple):
-    """What a claim has returned for one pool."""
+class _LostClaim(NamedTuple):
+    """A claim with `StartMarks` that raised an error, but may have committed."""
 
-    deliveries: list[Delivery]
-    has_more: bool  # the pool's limit may have left jobs behind
+    leased_until: float  # monotonic time
+    params: dict[str, Any]
 
 
-class SplitClaimer(Claimer):
-    """The claimer of the threads, which also drives that of the children."""
+class SplitClaimer:
+    """Drives one `Claimer` for the threads and one for the children."""
 
     def __init__(self, needs_child: dict[str, bool], marks: StartMarks | None) -> None:
         """Any thread may add tasks to `needs_child`, but no entry may change."""
-        self.children = Claimer(lambda: self._tasks(needs_child=False))
-        super().__init__(lambda: self._tasks(needs_child=True))
-        self._needs_child, self._marks = needs_child, marks
-        self._arrays: dict[bool, tuple[int, str]] = {}
-        self._in_doubt: list[tuple[float, dict[str, Any]]] = []  # for each failed claim: its lease's end and parameters
-        self._answered = [0]  # `claimed_at` of the latest claim before those, and of each successful claim since
+        self._needs_child = needs_child
+        self._marks = marks
+        server = LastServer()
+        self._claimers = {pool: Claimer(partial(self._skipped_by, pool), server) for pool in Pool}
+        self._skipped: dict[Pool, str] = {}
+        self._known_tasks = -1  # the size of `needs_child` when `_skipped` was built
+        self._lost: list[_LostClaim] = []
+        self._answered = [
+            0
+        ]  # `claimed_at` of the latest claim before the lost ones, and of each successful claim since
 
-    def _tasks(self, *, needs_child: bool) -> str:
-        if self._arrays.get(needs_child, (-1, ""))[0] != len(self._needs_child):
-            known = self._needs_child.copy()
-            self._arrays[needs_child] = len(known), texts(task for task in known if known[task] == needs_child)
-        return self._arrays[needs_child][1]
+    def _skipped_by(self, pool: Pool) -> str:
+        """Return an array of the tasks that are known to belong to the other pool."""
+        if self._known_tasks != len(self._needs_child):
+            needs_child = self._needs_child.copy()
+            self._skipped = {
+                Pool.THREADS: texts(task for task in needs_child if needs_child[task]),
+                Pool.CHILDREN: texts(task for task in needs_child if not needs_child[task]),
+            }
+            self._known_tasks = len(needs_child)
+        return self._skipped[pool]
 
     def forget(self) -> None:
         """Make both pools scan from the head of each queue again."""
-        super().forget()
-        self.children.forget()
+        for claimer in self._claimers.values():
+            claimer.forget()
 
     def lower(self, level: Level, position: int) -> None:
         """Make both pools find the job at this position."""
-        super().lower(level, position)
-        self.children.lower(level, position)
+        for claimer in self._claimers.values():
+            claimer.lower(level, position)
 
-    def has_claimed(self, level: Level, position: int, by: Callable[[Any], bool] = all) -> bool:
-        """Return whether both pools, or with `by=any` one of them, have recently claimed or passed over this job."""
-        return by((super().has_claimed(level, position), self.children.has_claimed(level, position)))
+    def has_claimed(self, level: Level, position: int) -> bool:
+        """Return whether both pools have recently claimed or passed over this job."""
+        return all(claimer.has_claimed(level, position) for claimer in self._claimers.values())
+
+    def any_pool_has_claimed(self, level: Level, position: int) -> bool:
+        """Return whether either pool has recently claimed or passed over this job."""
+        return any(claimer.has_claimed(level, position) for claimer in self._claimers.values())
+
+    def floors_of(self, pool: Pool) -> dict[Level, Floor]:
+        """Return the floors of one pool."""
+        return self._claimers[pool].floors
 
     def claim_for_pools(
         self,
-        wanted: Mapping[bool, tuple[Sequence[Level], int]],
+        wanted: Mapping[Pool, Wanted],
         ready_children: int,
         worker: UUID,
         lease: float,
         start: Claimer | None = None,
-    ) -> dict[bool, Claimed]:
+    ) -> dict[Pool, Claimed]:
         """
-        Claim for each pool in `wanted`, which gives its levels and limit. `start` replaces the floors of both.
+        Claim for each pool in `wanted`. With `start`, both scan from that claimer's floors instead of their own.
 
         Locks: messages (skipping), and the rows that the `StartMarks` lock (skipping).
         """
-        began, claimers = time.monotonic(), (start or self, start or self.children)
+        began = time.monotonic()
+        claimers = dict.fromkeys(Pool, start) if start else self._claimers
         params: dict[str, Any] = {"worker": worker, "lease": f"{lease} seconds", "ready_children": ready_children}
-        for pool, name in enumerate(POOLS):
-            levels, limit = wanted.get(bool(pool), ((), 0))
-            own = claimers[pool].level_arrays(levels) | {"limit": limit, "skipped": self._tasks(needs_child=not pool)}
-            params |= {f"{name}_{key}": value for key, value in own.items()}
-        marks = self._marks if ready_children > 0 and True in wanted else None
-        try:
-            rows = marks.claim.tuples(**params, **marks.params) if marks else claim_sql.CLAIM_FOR_POOLS.tuples(**params)
-        except BaseException:
-            self._in_doubt += [(time.monotonic() + lease, params | marks.params)] if marks else []
-            raise
-        jobs = {row[1]: row for row in rows if row[1] is not None}
-        positions, result = {row[0] for row in rows}, {}
-        found = {pool: [row[:-4] for row in jobs.values() if row[-4] == pool] for pool in wanted}
-        is_any_full = len(wanted) < len(POOLS) or any(len(found[pool]) >= wanted[pool][1] for pool in wanted)
+        for pool, claimer in claimers.items():
+            levels, limit = wanted.get(pool) or Wanted([], 0)
+            own = claimer.level_arrays(levels) | {"limit": limit, "skipped": self._skipped_by(pool)}
+            params |= {f"{pool}_{name}": value for name, value in own.items()}
+        rows = self._send(params, lease, may_mark=ready_children > 0 and Pool.CHILDREN in wanted)
+
+        jobs = {row.id: row for row in rows if row.id is not None}
+        found = {
+            Pool.THREADS: [row for row in jobs.values() if not row.for_child],
+            Pool.CHILDREN: [row for row in jobs.values() if row.for_child],
+        }
+        last_ready = {Pool.THREADS: rows[0].threads_ends, Pool.CHILDREN: rows[0].children_ends}
+        claimed_positions = {row.position for row in rows}
+        is_any_full = any(pool not in wanted or len(found[pool]) >= wanted[pool].limit for pool in claimers)
+        result = {}
         for pool, (levels, limit) in wanted.items():
             deliveries = claimers[pool].read_claim(found[pool], levels, limit, began, lease)
             for one in deliveries:
-                one.is_checked, one.is_marked = jobs[one.id][-3] is not None, bool(jobs[one.id][-3])
-            ends = {level: end for level, end in zip(levels, rows[0][pool - 2], strict=True) if end is not None}
+                one.is_checked = jobs[one.id].is_marked is not None
+                one.is_marked = bool(jobs[one.id].is_marked)
+            ends = {level: end for level, end in zip(levels, last_ready[pool], strict=True) if end is not None}
             has_more = len(deliveries) >= limit and not {one.position for one in deliveries}.issuperset(ends.values())
-            for level in levels[: levels.index(deliveries[-1].level)] if has_more else levels:
-                # The scan has passed over the other pool's jobs. But if that pool has room, a job that is left is locked.
-                if level in ends and (is_any_full or ends[level] in positions):
+            read_to_end = levels[: levels.index(deliveries[-1].level)] if has_more else levels
+            for level in read_to_end:
+                # Let the floor rise past the other pool's jobs. But if both pools had room, a job that is left was locked,
+                # and the next claim must find it.
+                if level in ends and (is_any_full or ends[level] in claimed_positions):
                     claimers[pool].floors[level].record_claim(began, ends[level])
             result[pool] = Claimed(deliveries, has_more)
         if jobs:
-            claimed_at = rows[0][-6]
-            self._answered = [*self._answered, claimed_at] if self._in_doubt else [max(*self._answered, claimed_at)]
+            claimed_at = rows[0].claimed_at
+            self._answered = [*self._answered, claimed_at] if self._lost else [max(*self._answered, claimed_at)]
         return result
+
+    def _send(self, params: dict[str, Any], lease: float, *, may_mark: bool) -> list[Any]:
+        """Run the claim's statement. If it marks starts and fails, remember it for `requeue_lost()`."""
+        if self._marks is None or not may_mark:
+            return claim_sql.CLAIM_FOR_POOLS.rows(**params)
+        params = params | self._marks.params
+        try:
+            return self._marks.claim.rows(**params)
+        except BaseException:
+            self._lost.append(_LostClaim(time.monotonic() + lease, params))
+            raise
 
     def requeue_lost(self, requeue: Callable[[list[Token]], object]) -> None:
         """
@@ -125,23 +157,34 @@ class SplitClaimer(Claimer):
 
         Such a claim can still commit later, so each call looks again until the claim's leases would have expired.
         """
-        now, answered = time.monotonic(), self._answered
-        for _, params in self._in_doubt:
+        now = time.monotonic()
+        for lost in self._lost:
             assert self._marks is not None
-            requeue(
-                [job for job in self._marks.find.tuples(**params) if job[2] > answered[0] and job[2] not in answered]
-            )
-        self._in_doubt = [claim for claim in self._in_doubt if claim[0] > now]
+            leased = self._marks.find.rows(**lost.params)
+            requeue([(job.id, job.delivery, job.claimed_at) for job in leased if self._is_unanswered(job.claimed_at)])
+        self._lost = [lost for lost in self._lost if lost.leased_until > now]
+
+    def _is_unanswered(self, claimed_at: int) -> bool:
+        return claimed_at > self._answered[0] and claimed_at not in self._answered
+
+    def rescan_soon(self) -> None:
+        """Make the next poll a rescan. The claimer of the threads keeps the time for both."""
+        self._claimers[Pool.THREADS].rescan_soon()
 
     def poll(self, levels: Sequence[Level], queues: Sequence[str], lease: float) -> PollResult:
         """Poll as `Claimer` does. A rescan takes a second statement, for the children."""
-        polled = super().poll(levels, queues, lease)
-        if polled.looked:
-            self.children._server, self.children._next_rescan = self._server, 0.0
-            if (more := self.children.poll(levels, queues, lease)).new_server:
-                self._server = self.children._server
-                return more
-            self._next_rescan = max(self._next_rescan, self.children._next_rescan)
-            polled.free |= more.free
-            polled.expired_leases += more.expired_leases
+        threads = self._claimers[Pool.THREADS]
+        children = self._claimers[Pool.CHILDREN]
+        polled = threads.poll(levels, queues, lease)
+        if polled.new_server:
+            children.forget()
+        if not polled.looked:
+            return polled
+        children.rescan_soon()
+        for_children = children.poll(levels, queues, lease)
+        if for_children.new_server:
+            return for_children
+        threads.postpone_rescan(children.next_rescan)
+        polled.free |= for_children.free
+        polled.expired_leases += for_children.expired_leases
         return polled

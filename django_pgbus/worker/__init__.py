@@ -7,6 +7,7 @@ The worker: the long-running processes that `manage.py runworker` starts.
 - `supervisor/` starts, replaces and stops worker processes, and requeues their jobs after a crash.
 - `loops/` holds the background threads that claim jobs, store outcomes, send heartbeats and do maintenance. Streams,
   schedules and inboxes have a `loop.py` in their own folders.
+- `claiming/` holds the steps of the consumer, the loop that claims jobs.
 - `pools/` holds the threads and the event loop in which jobs run.
 - `isolation/` keeps one job's connections, threads and subprocesses from affecting the next job.
 - `reports.py` and `shared_memory.py` are the pipe and shared memory between a worker process and the supervisor.

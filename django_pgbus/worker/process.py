@@ -164,7 +164,7 @@ class WorkerProcess:
             assert starter is not None
             child_group.attach(sibling, starter)
         scoreboard.open()
-        self._fetch_loop = Consumer(
+        self._consumer = Consumer(
             plan=plan,
             worker=worker,
             held=self._held,
@@ -183,7 +183,7 @@ class WorkerProcess:
             lease=plan.lease,
             held=self._held,
             groups=self._groups,
-            fetch_loop=self._fetch_loop,
+            consumer=self._consumer,
             reporter=self._reporter,
             stop_run=self._stop_run,
             on_outcome=self._on_outcome,
@@ -212,11 +212,11 @@ class WorkerProcess:
             on_heartbeat=self._on_heartbeat,
             on_elected=self._on_elected,
             on_unresponsive=self._on_unresponsive,
-            on_refused=self._fetch_loop.wake,
+            on_refused=self._consumer.wake,
             renew_stream_leases=self._stream_loop.renew,
             expire_stream_leases=self._stream_loop.expire_unconfirmed,
             on_schedules_seen=self._scheduler.table_has_rows,
-            on_peers=self._fetch_loop.on_peers,
+            on_peers=self._consumer.on_peers,
             streams=self._stream_loop.names,
             children=sum(group.spec.threads for group in self._child_groups),
         )
@@ -241,7 +241,7 @@ class WorkerProcess:
             self._reporter,
             self._heartbeat,
             self._completer,
-            self._fetch_loop,
+            self._consumer,
             self._stream_loop,
             *([self._inbox_loop] if self._plan.inboxes else []),
             self._scheduler,
@@ -321,7 +321,7 @@ class WorkerProcess:
         """
         if not self._inbox_loop.is_empty_since(self._worked_at):
             return False
-        if not (self._fetch_loop.idle and self._stream_loop.idle and not self._held and self._completer.idle):
+        if not (self._consumer.idle and self._stream_loop.idle and not self._held and self._completer.idle):
             return False
         if (fired_at := self._scheduler.burst_done_at) is None:
             return False
@@ -330,7 +330,7 @@ class WorkerProcess:
         if (swept_at := self._dispatcher.swept_at if self._heartbeat.is_dispatcher else 0.0) is None:
             return False
         busy_at = max(self._worked_at, fired_at, swept_at)
-        stale = [loop for loop in (self._fetch_loop, self._stream_loop) if loop.empty_at < busy_at]
+        stale = [loop for loop in (self._consumer, self._stream_loop) if loop.empty_at < busy_at]
         for loop in stale:
             loop.catch_up()
         return not stale
@@ -349,7 +349,7 @@ class WorkerProcess:
         self._completer.prompt = True
         self._scheduler.drain()
         self._inbox_loop.drain()
-        self._fetch_loop.drain()
+        self._consumer.drain()
         for delivery in self._held.all():
             delivery.draining = True
         self._stream_loop.drain()
@@ -389,7 +389,7 @@ class WorkerProcess:
                 grace_ends = min(grace_ends, now + self._plan.grace)
             self._watch.delay_kill(now)
             # Also wait until the loops have stopped claiming: the jobs of a claim in progress are not in `_held` yet.
-            drained = self._fetch_loop.drained and (self._stream_loop.drained or self._stream_loop.busy)
+            drained = self._consumer.drained and (self._stream_loop.drained or self._stream_loop.busy)
             claiming = not (drained and self._inbox_loop.drained) and now < drained_by
             jobs = [one for one in self._held.all() if one not in stuck]
             has_handlers = self._stream_loop.busy > sum(not isinstance(one, Delivery) for one in stuck)
@@ -451,7 +451,7 @@ class WorkerProcess:
     # --- callbacks between the loops --------------------------------------------------------------------
 
     def _on_notifications(self, notifications: list[Any]) -> None:
-        for_fetch_loop = []
+        for_consumer = []
         for notification in notifications:
             match notification:
                 case ["stream", stream, *_]:
@@ -461,12 +461,12 @@ class WorkerProcess:
                 case ["ready", str(queue), *_] if not self._plan.serves(queue):
                     pass  # Traffic in other workers' queues must not make this process poll.
                 case _:
-                    for_fetch_loop.append(notification)
-        if for_fetch_loop:
-            self._fetch_loop.on_notifications(for_fetch_loop)
+                    for_consumer.append(notification)
+        if for_consumer:
+            self._consumer.on_notifications(for_consumer)
 
     def _catch_up(self) -> None:
-        self._fetch_loop.catch_up()
+        self._consumer.catch_up()
         self._stream_loop.catch_up()
 
     def _declare(self) -> int:
@@ -486,7 +486,7 @@ class WorkerProcess:
 
     def _on_outcome(self, outcome: Outcome) -> None:
         if isinstance(outcome, Rescheduled):
-            self._fetch_loop.due_in(outcome.delivery.queue, outcome.delay)
+            self._consumer.due_in(outcome.delivery.queue, outcome.delay)
             if outcome.shortage:
                 shortage = Shortage(outcome.shortage)
                 # A refused connection has already lowered the limit, when the job began to wait.
@@ -495,19 +495,19 @@ class WorkerProcess:
 
     def _on_settled(self) -> None:
         self._worked_at = time.monotonic()
-        self._fetch_loop.on_settled()
+        self._consumer.on_settled()
         if self._plan.burst and not self._held:
-            self._fetch_loop.catch_up()  # The next poll shows whether any work is left.
+            self._consumer.catch_up()  # The next poll shows whether any work is left.
         if self._plan.burst or self._state != "running":
             self._shutdown.poke()
 
     def _on_capacity(self) -> None:
-        self._fetch_loop.on_capacity()
+        self._consumer.on_capacity()
 
     def _on_missing_pool(self, delivery: Delivery) -> None:
         self._reporter.process_task(delivery.task)
         self._lacks_pool_for = delivery.task
-        self._fetch_loop.drain()
+        self._consumer.drain()
         self._shutdown.poke()
 
     def _beat_now(self) -> None:
@@ -537,13 +537,13 @@ class WorkerProcess:
         self._deadlines.wake()
 
     def _on_unresponsive(self) -> None:
-        self._fetch_loop.may_claim = self._stream_loop.may_claim = False
+        self._consumer.may_claim = self._stream_loop.may_claim = False
 
     def _on_heartbeat(self, confirmed: bool) -> None:  # noqa: FBT001
         self._has_beaten.set()
-        if self._fetch_loop.may_claim != confirmed:
-            self._fetch_loop.may_claim = confirmed
-            self._fetch_loop.wake()
+        if self._consumer.may_claim != confirmed:
+            self._consumer.may_claim = confirmed
+            self._consumer.wake()
         self._stream_loop.may_claim = confirmed
         self._reporter.state(
             **self._status(),

@@ -35,8 +35,8 @@ from django_pgbus.jobs.outcomes import Cancelled, HeldMessage
 from django_pgbus.models import Message
 from django_pgbus.queues import wake
 from django_pgbus.testing import run_enqueued
-from django_pgbus.worker.loops import fetch_state
-from django_pgbus.worker.loops.fetch_state import Cancellations
+from django_pgbus.worker.claiming import cancellations
+from django_pgbus.worker.claiming.cancellations import Cancellations
 from django_pgbus.worker.supervisor.exit_codes import HARD_TIMEOUT
 from tests.mutations import fails_if, without_code
 from tests.queueing import COMMITTED, claim, claim_one, holding
@@ -219,7 +219,7 @@ def test_is_cancelled_is_false_outside_a_job(django_assert_num_queries):
     ids=lambda value: getattr(value, "name", None),
 )
 def test_a_running_job_is_notified_and_ends_as_cancelled(function, force, monkeypatch):
-    monkeypatch.setattr(fetch_state, "POLL_SECONDS", 600)
+    monkeypatch.setattr(cancellations, "POLL_SECONDS", 600)
     result = function.enqueue()
     with a_worker(threads=1, beat=600, lease=1800) as worker:
         assert here.started.wait(TIMEOUT_SECONDS)
@@ -231,7 +231,7 @@ def test_a_running_job_is_notified_and_ends_as_cancelled(function, force, monkey
 
 def test_a_job_learns_without_notifications_and_can_be_forced_later(monkeypatch):
     monkeypatch.setattr(wake, "notify", lambda notifications: False)
-    monkeypatch.setattr(fetch_state, "POLL_SECONDS", 0.02)
+    monkeypatch.setattr(cancellations, "POLL_SECONDS", 0.02)
     result = never_checks.enqueue()
     with a_worker(threads=1, beat=600, lease=1800) as worker:
         assert here.started.wait(TIMEOUT_SECONDS)
@@ -330,7 +330,7 @@ def test_a_claimed_job_does_not_start_once_the_request_has_committed():
 
 
 def test_a_job_that_was_just_claimed_costs_no_statement(django_assert_num_queries, monkeypatch):
-    monkeypatch.setattr(fetch_state, "MIN_AGE_SECONDS", 600)
+    monkeypatch.setattr(cancellations, "MIN_AGE_SECONDS", 600)
     checks.enqueue()
     requests = Cancellations(holding(claim_one()), print, print)
     with django_assert_num_queries(0):

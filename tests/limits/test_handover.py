@@ -117,7 +117,7 @@ def test_a_job_that_is_handed_over_during_a_shutdown_is_requeued(monkeypatch):
         assert committed.wait(20)
         assert handing_over.leased_to(worker.id, [Slot.objects.get().key])
         worker.asked.ask(ShutdownStage.DRAIN)
-        until(lambda: worker.process._fetch_loop.drained)
+        until(lambda: worker.process._consumer.drained)
         stopping.set()
     assert (RAN, parked()) == ([0], ids[2:])
     assert list(Message.objects.values_list("id", "leased_until", "attempts")) == [(ids[1], None, 0)]
@@ -129,10 +129,10 @@ def a_handover(*, busy=0, buffered=0):
     group = QueueGroup(a_plan().queue_groups[0], *[mock.Mock()] * 4, "test")
     group.threads = SimpleNamespace(busy=busy, buffered=buffered, unassigned=buffered)
     group._measured, group._average_seconds = True, 0.01
-    fetch_loop = mock.Mock(needs_thread=lambda group: False, floors=lambda group: {Level("default", 0): 0})
+    consumer = mock.Mock(needs_thread=lambda group: False, floors=lambda group: {Level("default", 0): 0})
     others = dict.fromkeys(["held", "reporter", "stop_run", "on_outcome"], mock.Mock(add=lambda deliveries: []))
     group.put = mock.Mock()
-    return Handover(worker=uuid.uuid4(), lease=30.0, groups=[group], fetch_loop=fetch_loop, **others), group
+    return Handover(worker=uuid.uuid4(), lease=30.0, groups=[group], consumer=consumer, **others), group
 
 
 def success(run):

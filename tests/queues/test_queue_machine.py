@@ -163,7 +163,7 @@ class Machine(RuleBasedStateMachine):
     @rule(worker=st.integers(0, 1))
     def poll_between_looks(self, worker):
         line = self.workers[worker].line
-        line._next_rescan = self.clock.now + 1
+        line.next_rescan = self.clock.now + 1
         line.poll(LEVELS, ["a", "b"], LEASE)
 
     def _look(self, worker):

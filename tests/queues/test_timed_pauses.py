@@ -119,7 +119,7 @@ class TestCommitted:
         run_burst()
         assert state(id) == "ready"
         with a_worker(poll=0.02) as worker:
-            until(lambda: "default" in worker.process._fetch_loop._paused)
+            until(lambda: "default" in worker.process._consumer._levels.paused_queues)
             pass_time(2)
             until(lambda: state(id) == "succeeded")
 

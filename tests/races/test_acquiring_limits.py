@@ -1,7 +1,7 @@
 """
 A claimed job starts only after it has acquired its slot and its key.
 
-The fetch loop claims, then acquires, then fills the buffer. After a failure before that, nothing runs and no attempt is
+The consumer claims, then acquires, then fills the buffer. After a failure before that, nothing runs and no attempt is
 lost.
 """
 
@@ -16,7 +16,7 @@ from django_pgbus.limits import promoting
 from django_pgbus.models import BlockedExecution, Message, Slot
 from django_pgbus.queues import queue
 from django_pgbus.tasks import lifecycle
-from django_pgbus.worker.loops.consumer import Consumer
+from django_pgbus.worker.claiming.requeuer import Requeuer
 from tests import jobs
 from tests.limits.constrained import alone, alone_and_one, alone_or_none, enqueue, keys, one, parked, slots, two, unique
 from tests.mutations import fails_if, without
@@ -44,7 +44,7 @@ def test_a_job_that_may_not_run_never_reaches_the_buffer(worker):  # noqa: F811
 
 def nothing_goes_back(monkeypatch):
     """if what failed at the pick-up is forgotten"""
-    monkeypatch.setattr(Consumer, "_requeue", lambda self, deliveries: None)
+    monkeypatch.setattr(Requeuer, "flush", lambda self: None)
 
 
 @pytest.mark.parametrize("when", ["before the commit", "after it, and the reply was lost"])

@@ -125,12 +125,12 @@ def test_the_first_job_ever_may_be_a_delayed_one():
     execute("ALTER SEQUENCE pgbus_position RESTART WITH 1")
     id = later(3600)
     with a_worker(poll=0.05) as worker:
-        line = worker.process._fetch_loop._claimer
+        line = worker.process._consumer._claimer
         until(lambda: len(line.floors) and not line.rescan_soon() and line._last_position >= 0)
         for _ in range(5):
             line.rescan_soon()
-            seen = worker.process._fetch_loop._next_poll
-            until(lambda seen=seen: worker.process._fetch_loop._next_poll > seen)
+            seen = worker.process._consumer._poller.next_at
+            until(lambda seen=seen: worker.process._consumer._poller.next_at > seen)
         make_due(id)
         until(lambda: state(id) == "succeeded")
 

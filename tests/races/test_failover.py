@@ -254,7 +254,7 @@ def test_an_event_whose_completion_was_lost_is_handled_again_before_any_poll():
     assert sample_handlers.pick_up(new).taken == [new]
 
 
-def test_the_fetch_loop_resets_without_a_reconnect(worker):  # noqa: F811
+def test_the_consumer_resets_without_a_reconnect(worker):  # noqa: F811
     changes = []
 
     def note(**kwargs):
@@ -279,7 +279,7 @@ def test_the_fetch_loop_resets_without_a_reconnect(worker):  # noqa: F811
     assert execute("SELECT queue FROM pgbus_levels ORDER BY queue") == [("default",), ("mail",)]
 
 
-def test_the_fetch_loop_declares_again_after_a_failover(worker):  # noqa: F811
+def test_the_consumer_declares_again_after_a_failover(worker):  # noqa: F811
     w = worker()
     w.loop._subscriptions._declare = sample_handlers.declare
     w.settle()

@@ -77,7 +77,7 @@ def test_a_session_lost_while_retrying_one_locked_claim_loses_no_other_job():
         publish_held(person, "contested.a", "first")
         publish_held(person, "contested.b", "second")
         with a_worker("@contested_a: 1; @contested_b: 1") as worker:
-            until(lambda: len(worker.process._fetch_loop._contended) == 2)
+            until(lambda: len(worker.process._consumer._intake._contended) == 2)
             until(
                 lambda: execute(
                     "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'pgbus consumer' "
@@ -96,7 +96,7 @@ def test_suspects_with_locked_claims_run_one_at_a_time():
         execute("UPDATE pgbus_messages SET suspect = true")
         execute("INSERT INTO pgbus_levels (queue, priority, suspect) VALUES ('@contested_slow', 0, true)")
         with a_worker("@contested_slow") as worker:
-            until(lambda: worker.process._fetch_loop._contended)
+            until(lambda: worker.process._consumer._intake._contended)
             person.roll_back()
             until(lambda: len(ran) == 3)
     assert at_once == [1, 1, 1]
@@ -107,11 +107,11 @@ def test_a_job_with_a_locked_claim_is_requeued_when_its_queue_is_paused():
         person.open()
         publish_held(person, "contested.a", "first")
         with a_worker("@contested_a") as worker:
-            until(lambda: worker.process._fetch_loop._contended)
+            until(lambda: worker.process._consumer._intake._contended)
             lifecycle.pause_queue("@contested_a")
             until(lambda: Message.objects.get().leased_until is None)
             person.roll_back()
-            assert not worker.process._fetch_loop._contended
+            assert not worker.process._consumer._intake._contended
     assert (ran, Message.objects.get().attempts) == ([], 0)
 
 
@@ -121,7 +121,7 @@ def test_a_job_with_a_locked_claim_reserves_capacity():
         for _ in range(6):
             publish_held(person, "contested.a", "first")
         with a_worker("@contested_a: 2") as worker:
-            until(lambda: len(worker.process._fetch_loop._contended) == 2)
+            until(lambda: len(worker.process._consumer._intake._contended) == 2)
             assert Message.objects.filter(leased_until__isnull=False).count() == 2
             person.roll_back()
             until(lambda: len(ran) == 6)

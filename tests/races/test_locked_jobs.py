@@ -21,7 +21,7 @@ def step_until(step, true):
     until(lambda: (step(), true())[1])
 
 
-def test_the_fetch_loop_keeps_claiming_beside_a_locked_job(worker):  # noqa: F811
+def test_the_consumer_keeps_claiming_beside_a_locked_job(worker):  # noqa: F811
     doomed, other = put(2)
     w = worker(poll=60.0)
     w.settle()
@@ -37,7 +37,7 @@ def test_the_fetch_loop_keeps_claiming_beside_a_locked_job(worker):  # noqa: F81
     assert state(doomed) == "discarded"
 
 
-def test_a_draining_fetch_loop_retries_a_locked_job(worker):  # noqa: F811
+def test_a_draining_consumer_retries_a_locked_job(worker):  # noqa: F811
     spared, other = put(2)
     w = worker()
     w.settle()
@@ -88,7 +88,7 @@ def test_a_worker_whose_results_cannot_be_written_stops_claiming_and_goes_on_aft
         caller.sql("LOCK TABLE pgbus_archive")
         with a_worker(threads=2, poll=60.0) as running:
             try:
-                consumer = running.process._fetch_loop
+                consumer = running.process._consumer
                 until(lambda: running.process._completer._busy)
                 ids = put(2000)
                 consumer.catch_up()

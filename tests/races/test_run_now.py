@@ -76,7 +76,7 @@ def test_run_now_notifies_an_idle_worker(monkeypatch):
     monkeypatch.setattr(wake, "wakes_for_delay", lambda seconds: seconds < 60)
     id = later()
     with a_worker(poll=30.0) as worker:
-        until(lambda: worker.process._fetch_loop._claimer.floors)
+        until(lambda: worker.process._consumer._claimer.floors)
         lifecycle.run_now([id])
         until(lambda: state(id) == "succeeded")
 

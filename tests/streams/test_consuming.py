@@ -1230,7 +1230,7 @@ def test_a_burst_runs_jobs_that_it_routed_after_its_last_poll(monkeypatch):
 
     routed(handler, route_to=lambda entry: line_was_empty.wait(TIMEOUT_SECONDS) and "mail")
     with a_worker("@mail", streams=("*",), burst=True, poll=60.0) as worker:
-        consumer = worker.process._fetch_loop
+        consumer = worker.process._consumer
         until(
             lambda: worker.process._listener.is_receiving is not None and not consumer._notifications and consumer.idle
         )

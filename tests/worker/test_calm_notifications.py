@@ -11,7 +11,7 @@ from django.db import OperationalError, connection
 from django_pgbus.postgres.listen import CHANNEL, Calm, Listener, decode, encode
 from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer
-from django_pgbus.worker.loops import fast_poll, fetch_state
+from django_pgbus.worker.claiming import cancellations, fast_poll
 from tests.queueing import COMMITTED, long_server_uptime, put  # noqa: F401
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
@@ -31,8 +31,8 @@ def clock(monkeypatch):
 
 @pytest.fixture
 def start(worker, clock, monkeypatch):  # noqa: F811
-    """Return a function that makes an idle fetch loop. It gets every notification, and `claims` has each claim's size."""
-    monkeypatch.setattr(fetch_state, "POLL_SECONDS", 60.0)
+    """Return a function that makes an idle consumer. It gets every notification, and `claims` has each claim's size."""
+    monkeypatch.setattr(cancellations, "POLL_SECONDS", 60.0)
     claims, claim = [], Claimer.claim
 
     def counted(*args):
@@ -183,11 +183,11 @@ def test_an_older_worker_reads_calm_and_busy_notifications(clock):
     ]
 
 
-def test_notifications_for_queues_that_a_process_does_not_serve_do_not_reach_its_fetch_loop(monkeypatch):
+def test_notifications_for_queues_that_a_process_does_not_serve_do_not_reach_its_consumer(monkeypatch):
     mine, other = (["ready", queue, 0, False, 1] for queue in ("mail", "default"))
     received = []
     with a_worker("mail") as running:
-        monkeypatch.setattr(running.process._fetch_loop, "on_notifications", received.extend)
+        monkeypatch.setattr(running.process._consumer, "on_notifications", received.extend)
         running.process._on_notifications([other, mine, Calm(other), wake.CANCELLED])
     assert other not in received
     assert mine in received

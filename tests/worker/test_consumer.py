@@ -1,4 +1,4 @@
-"""The fetch loop, step by step: what it claims and requeues, and when it is idle."""
+"""The consumer, step by step: what it claims and requeues, and when it is idle."""
 
 from __future__ import annotations
 
@@ -12,22 +12,23 @@ from django.db import OperationalError, connections
 from psycopg.errors import LockNotAvailable
 
 from django_pgbus import enqueue_many, limits_rate, task
-from django_pgbus.jobs import claim as job_claim
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.models import Message
 from django_pgbus.queues import queue, wake
+from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from django_pgbus.worker.loops import consumer as fetch_module
-from django_pgbus.worker.loops import fast_poll, fetch_state
-from django_pgbus.worker.loops.consumer import Consumer
-from django_pgbus.worker.loops.fast_poll import (
+from django_pgbus.worker.claiming import cancellations, fast_poll, rate_pacer
+from django_pgbus.worker.claiming import claims as claims_module
+from django_pgbus.worker.claiming.fast_poll import (
     FAST_POLL_PAUSE_SECONDS,
     PAUSE_AFTER_CLAIM_SECONDS,
     PAUSE_WHILE_BUSY_SECONDS,
 )
+from django_pgbus.worker.loops import consumer as consumer_module
+from django_pgbus.worker.loops.consumer import Consumer
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.reports import Reporter
 from tests.queueing import (  # noqa: F401
@@ -111,7 +112,7 @@ def worker():
 
             def settle():
                 """Step until it would wait."""
-                loop._next_poll = 0.0
+                loop._poller.next_at = 0.0
                 while step() == 0.0:
                     pass
 
@@ -140,7 +141,7 @@ def claimed_queues(w, count, sizes):
     while len(queues) < count:
         w.shelf.size = next(sizes)
         w.loop.on_capacity()
-        w.loop._next_poll = 0.0  # A poll sets the levels again, which must not reset the turns.
+        w.loop._poller.next_at = 0.0  # A poll sets the levels again, which must not reset the turns.
         w.step()
         assert w.shelf.buffer
         queues += [delivery.level.queue for delivery in w.shelf.take_back()]
@@ -160,8 +161,8 @@ def unlimited(key): ...
 def unpaced(monkeypatch):
     """Pass rate-limited jobs on as soon as they are claimed, and give the oldest job of a key no head start."""
     monkeypatch.setattr("django_pgbus.limits.rate.tokens.CLAIM_AHEAD_SECONDS", 0.0)
-    monkeypatch.setattr(fetch_module.PacedJobs, "hold", lambda self, group, jobs: jobs)
-    monkeypatch.setattr(fetch_module.switch_interval, "shorten", lambda user, wanted: None)
+    monkeypatch.setattr(rate_pacer.PacedJobs, "hold", lambda self, group, jobs: jobs)
+    monkeypatch.setattr(rate_pacer.switch_interval, "shorten", lambda user, wanted: None)
 
 
 @pytest.mark.parametrize("options", [{"priority": 5}, {}], ids=["higher-priority", "older"])
@@ -239,7 +240,7 @@ def test_an_idle_queue_does_not_save_up_turns(worker):
 
 def test_the_loop_polls_fast_after_a_notification_even_if_it_claimed_a_job(worker, monkeypatch):
     """A commit that follows closely does not wake again: it would wait for the next poll."""
-    monkeypatch.setattr(fetch_state, "POLL_SECONDS", 60.0)  # Otherwise that poll may shorten a pause.
+    monkeypatch.setattr(cancellations, "POLL_SECONDS", 60.0)  # Otherwise that poll may shorten a pause.
     monkeypatch.setattr(fast_poll, "FAST_POLL_SECONDS", 60.0)
     w = worker(poll=60.0)
     w.settle()
@@ -254,14 +255,14 @@ def test_the_loop_polls_fast_after_a_notification_even_if_it_claimed_a_job(worke
     put()
     w.step()
     w.shelf.busy = 1
-    w.loop._fast_poll._idle_at -= 1.0
+    w.loop._demand.fast_poll._idle_at -= 1.0
     assert w.step() == PAUSE_WHILE_BUSY_SECONDS
     w.shelf.buffer[-1].ended = True
     assert w.step() == FAST_POLL_PAUSE_SECONDS, "a long job does not slow those that follow one another beside it"
 
 
 def test_a_backlog_of_due_jobs_is_moved_without_a_pause(worker, monkeypatch):
-    monkeypatch.setattr(fetch_module, "POLL_AFTER_MOVE_SECONDS", 60.0)
+    monkeypatch.setattr(consumer_module, "POLL_AFTER_MOVE_SECONDS", 60.0)
     execute(
         "INSERT INTO pgbus_delayed (id, queue, task, payload, due_at) "
         "SELECT n, 'default', 't', '{}', now() FROM generate_series(1, 3500) AS n"
@@ -272,7 +273,7 @@ def test_a_backlog_of_due_jobs_is_moved_without_a_pause(worker, monkeypatch):
 
 def test_the_fast_poll_window_ends_with_a_claim_even_if_the_loop_is_late(worker, monkeypatch):
     """Who committed in the last pause has not woken, and would wait for the next poll."""
-    monkeypatch.setattr(fetch_state, "POLL_SECONDS", 60.0)  # Otherwise that poll may shorten a pause.
+    monkeypatch.setattr(cancellations, "POLL_SECONDS", 60.0)  # Otherwise that poll may shorten a pause.
     monkeypatch.setattr(fast_poll, "FAST_POLL_SECONDS", 60.0)
     w = worker(poll=60.0)
     put()
@@ -281,7 +282,7 @@ def test_the_fast_poll_window_ends_with_a_claim_even_if_the_loop_is_late(worker,
     w.step()
     w.step()
     put()
-    w.loop._fast_poll._until = time.monotonic()
+    w.loop._demand.fast_poll._until = time.monotonic()
     assert w.step() > PAUSE_WHILE_BUSY_SECONDS
     assert w.shelf.buffered == 2
 
@@ -314,7 +315,7 @@ def test_after_a_lost_connection_nothing_is_claimed_of_a_queue_that_was_paused_m
 
 def test_a_pause_is_noticed_while_claims_keep_finding_jobs(worker, monkeypatch):
     """As in a full queue of short jobs, where room and messages never end."""
-    monkeypatch.setattr(fetch_module, "MAX_JOBS_PER_CLAIM", 1)
+    monkeypatch.setattr(claims_module, "MAX_JOBS_PER_CLAIM", 1)
     put(9)
     w = worker(poll=60.0)
     while not w.shelf.buffered:
@@ -464,8 +465,8 @@ def test_a_poll_without_a_rescan_does_not_end_a_burst(worker):
     assert w.loop.idle
     w.loop.may_claim = False
     put()
-    w.loop._claimer._next_rescan = float("inf")
-    w.loop._next_poll = 0.0
+    w.loop._claimer.next_rescan = float("inf")
+    w.loop._poller.next_at = 0.0
     w.step()
     assert not w.loop.idle
 
@@ -473,14 +474,14 @@ def test_a_poll_without_a_rescan_does_not_end_a_burst(worker):
 def test_a_burst_is_not_over_while_a_claim_has_no_answer(worker, monkeypatch):
     put()
     w = worker(burst=True, lease=30.0)
-    real = job_claim.claim
+    real = Claimer.claim
 
     def lost(*args):
-        monkeypatch.setattr(job_claim, "claim", real)
+        monkeypatch.setattr(Claimer, "claim", real)
         real(*args)
         raise OperationalError("the reply is lost")
 
-    monkeypatch.setattr(job_claim, "claim", lost)
+    monkeypatch.setattr(Claimer, "claim", lost)
     with pytest.raises(OperationalError):
         w.settle()
     w.settle()
@@ -499,8 +500,8 @@ def test_claims_continue_when_polls_fail(worker, monkeypatch):
         raise OperationalError("canceling statement due to lock timeout") from LockNotAvailable()
 
     monkeypatch.setattr(w.loop._claimer, "poll", fails)
-    w.loop._may_have_work = True
-    w.loop._next_poll = 0.0
+    w.loop._demand.may_have_work = True
+    w.loop._poller.next_at = 0.0
     for _ in range(2):
         with pytest.raises(OperationalError):
             w.step()
@@ -607,4 +608,4 @@ def test_a_loop_that_may_not_claim_does_not_accumulate_notifications(why, worker
     w.loop.drain() if why == "it drains" else w.shelves.clear()
     w.loop.on_notifications([["ready", "default", 0, False, position] for position in range(10)])
     w.step()
-    assert not w.loop._notifications
+    assert not w.loop._notifications.unread

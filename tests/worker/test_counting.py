@@ -98,7 +98,7 @@ def test_time_in_the_buffer_is_waiting_too():
 
 def test_an_idle_worker_writes_no_counts_and_a_busy_one_writes_soon():
     with a_worker(beat=0.05) as worker:
-        until(lambda: worker.process._fetch_loop.idle)
+        until(lambda: worker.process._consumer.idle)
         assert not RunCount.objects.exists()
         jobs.note.enqueue(1)
         until(RunCount.objects.exists)

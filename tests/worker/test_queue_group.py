@@ -1,4 +1,4 @@
-"""A queue group requeues jobs that wait behind long ones, and does not fetch them repeatedly."""
+"""A queue group requeues jobs that wait behind long ones, and does not claim them repeatedly."""
 
 from __future__ import annotations
 
@@ -67,16 +67,16 @@ def fill(group: Any) -> int:
     return len(deliveries)
 
 
-def test_buffered_jobs_that_do_not_start_are_requeued_and_rarely_fetched_again(group: Any, clock: Clock) -> None:
-    """Looked at every 2 ms for ten seconds, as the consumer does: it used to fetch it with every look for a while."""
-    fetched = []
+def test_buffered_jobs_that_do_not_start_are_requeued_and_rarely_claimed_again(group: Any, clock: Clock) -> None:
+    """Looked at every 2 ms for ten seconds, as the consumer does: it used to claim it with every look for a while."""
+    claimed = []
     for _ in range(5000):
         group.take_stale()
         if fill(group):
-            fetched.append(clock.now)
+            claimed.append(clock.now)
         clock.now += 0.002
-    assert len(fetched) <= 3
-    assert min(after - before for before, after in itertools.pairwise(fetched)) >= BUFFER_STALE_SECONDS
+    assert len(claimed) <= 3
+    assert min(after - before for before, after in itertools.pairwise(claimed)) >= BUFFER_STALE_SECONDS
 
 
 def test_a_newly_buffered_job_is_not_requeued_early(group: Any, clock: Clock) -> None:

@@ -115,7 +115,7 @@ def test_every_loop_replaces_an_unresponsive_connection_and_no_job_runs_twice(pr
     with a_worker(beat=0.5) as worker:
         parts = ("consumer", "completer", "heart", "dispatcher", "listen")
         until(lambda: all(map(proxy.named, parts)) and worker.process._listener.is_receiving)
-        loops = ("_fetch_loop", "_heartbeat", "_dispatcher", "_completer")
+        loops = ("_consumer", "_heartbeat", "_dispatcher", "_completer")
         until(lambda: all(getattr(worker.process, name)._connection for name in loops))
         before = {name: getattr(worker.process, name)._connection for name in loops}
         heard_on = worker.process._listener._session._session
@@ -154,7 +154,7 @@ def test_the_supervisor_repairs_on_a_new_connection(proxy):
 def test_a_loop_that_is_blocked_or_keeps_failing_reports_it(proxy, monkeypatch):
     monkeypatch.setattr(base, "BLOCKED_AFTER_SECONDS", 0.2)
     with a_worker(beat=0.5) as worker, sessions() as holder:
-        consumer = worker.process._fetch_loop
+        consumer = worker.process._consumer
         until(lambda: consumer.idle)
         holder.open()
         holder.sql("LOCK pgbus_levels")

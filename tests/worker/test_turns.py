@@ -13,7 +13,7 @@ from django_pgbus.limits.rate.scanner import Scanner
 from django_pgbus.postgres.listen import Calm, decode, encode
 from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer
-from django_pgbus.worker.loops import fast_poll, fetch_state, turns
+from django_pgbus.worker.claiming import cancellations, due_times, fast_poll, suspects, turns
 from tests.queueing import COMMITTED, long_server_uptime, put  # noqa: F401
 from tests.running import a_worker
 from tests.sessions import execute, until
@@ -23,7 +23,7 @@ pytestmark = COMMITTED
 
 
 class Site:
-    """Fetch loops that hear each other's notifications, under a clock that the test advances."""
+    """Consumers that hear each other's notifications, under a clock that the test advances."""
 
     def __init__(self, make):
         self.make = make
@@ -36,7 +36,7 @@ class Site:
         for w, supervisor in zip(made, supervisors or "a" * len(made), strict=True):
             w.loop._is_listening = lambda: True
             w.settle()
-            self.rows.append([str(w.loop._worker), supervisor, w.loop._plan.queues_text])
+            self.rows.append([str(w.loop._claims.worker), supervisor, w.loop._plan.queues_text])
         self.live += reversed(made)
         for w in self.live:
             w.loop.on_peers(self.rows)
@@ -56,14 +56,14 @@ class Site:
         while True:
             for w in self.live:
                 w.step()
-            if not any(w.loop._notifications and not w.loop.drained for w in self.live):
+            if not any(w.loop._notifications.unread and not w.loop.drained for w in self.live):
                 return
 
 
 @pytest.fixture
 def site(worker, monkeypatch):  # noqa: F811
     site, claim = Site(worker), Claimer.claim
-    for module in (fast_poll, fetch_state, turns, wake):
+    for module in (cancellations, due_times, fast_poll, suspects, turns, wake):
         monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: site.now))
     monkeypatch.setattr(wake, "notify", site.notify)
     monkeypatch.setattr(Claimer, "claim", lambda *args: site.claims.append(args[1]) or claim(*args))
@@ -270,15 +270,15 @@ def test_one_process_for_each_list_of_queues_looks_for_a_rate_limited_job(site, 
     monkeypatch.setattr(Scanner, "on_parked", lambda self, *args: looked.add(self))
     site.notify([["rate"]])
     site.run()
-    assert looked == {first.loop._rates, other.loop._rates}
+    assert looked == {first.loop._pacer.scanner, other.loop._pacer.scanner}
     site.run(0.08)
-    assert looked == {first.loop._rates, second.loop._rates, other.loop._rates}
+    assert looked == {first.loop._pacer.scanner, second.loop._pacer.scanner, other.loop._pacer.scanner}
 
 
 @pytest.mark.needs_session("it listens")
 def test_running_workers_find_each_other_and_agree_on_a_line():
     with a_worker("default") as one, a_worker("default") as other:
-        lines = [running.process._fetch_loop._turns for running in (one, other)]
+        lines = [running.process._consumer._turns for running in (one, other)]
         until(lambda: len(lines[0]._rivals) == len(lines[1]._rivals) == 1)
         until(lambda: all(any(list(line._line.values())) for line in lines))
         until(lambda: sorted(len(line._find_ahead("default")) for line in lines) == [0, 1])

@@ -16,7 +16,7 @@ from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.queues import claim_sql, claimer, wake
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
-from django_pgbus.worker.loops import fetch_state
+from django_pgbus.worker.claiming import cancellations
 from django_pgbus.worker.loops.consumer import Consumer
 from django_pgbus.worker.reports import Reporter
 from tests.architecture.plans import explained
@@ -38,8 +38,8 @@ class ChildShelf(Shelf):
 
 @pytest.fixture
 def pools(monkeypatch, clock):  # noqa: F811
-    """Yield a function that makes an idle fetch loop with both pools. `claims` has each claim's SQL and parameters."""
-    monkeypatch.setattr(fetch_state, "POLL_SECONDS", 60.0)
+    """Yield a function that makes an idle consumer with both pools. `claims` has each claim's SQL and parameters."""
+    monkeypatch.setattr(cancellations, "POLL_SECONDS", 60.0)
     monkeypatch.setattr(claimer, "FLOOR_DELAY_SECONDS", 0.0)
     run, claims, loops = Statement._run, [], []
 

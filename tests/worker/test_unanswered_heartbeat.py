@@ -35,7 +35,7 @@ def test_runs_are_stopped_and_nothing_is_claimed_while_the_heartbeat_hangs(monke
         monkeypatch.setattr("django_pgbus.jobs.recover.requeue_expired", lambda *args: [])  # A new claim tells too.
         try:
             assert told.wait(TIMEOUT_SECONDS)
-            until(lambda: not worker.process._fetch_loop.may_claim)
+            until(lambda: not worker.process._consumer.may_claim)
         finally:
             answered.set()
-        until(lambda: worker.process._fetch_loop.may_claim)
+        until(lambda: worker.process._consumer.may_claim)

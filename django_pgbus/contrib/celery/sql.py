@@ -102,7 +102,7 @@ _IS_PLAIN = f"""constraints::text IN ('[["{FEATURE}"], {{}}]', '[["{FEATURE}", "
 # one that is revoked, has started before or has a locked row. So are all jobs if one might wait for a child to start.
 CLAIM_AND_START = Statement(
     sql=claim_for_pools(
-        f""", cleared AS MATERIALIZED (
+        more_tables=f""", cleared AS MATERIALIZED (
         SELECT job.*
         FROM (
             SELECT id, delivery, {_TASK_ID} AS task_id, task NOT IN (SELECT unnest(%(acks_late)s::text[])) AS is_once
@@ -130,7 +130,9 @@ CLAIM_AND_START = Statement(
         ))
         RETURNING ids.job_id
     )""",
-        "(SELECT is_once FROM cleared WHERE id = claimed.id AND (NOT is_once OR id IN (SELECT job_id FROM marked)))",
+        is_marked=(
+            "(SELECT is_once FROM cleared WHERE id = claimed.id AND (NOT is_once OR id IN (SELECT job_id FROM marked)))"
+        ),
     ),
     locks=("messages", "celery_ids"),
 )

@@ -16,7 +16,7 @@ from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import report_error
 
 TIMER_IDLE_SECONDS: Final = 1.0
-# The minimum time between two calls of `on_capacity`, which tells the fetch loop that it may be able to claim more
+# The minimum time between two calls of `on_capacity`, which tells the consumer that it may be able to claim more
 # jobs.
 CAPACITY_REPORT_SECONDS: Final = 0.05
 MAX_MISSES: Final = 20  # a job that has missed this many tokens in a row gives up its thread
@@ -152,7 +152,7 @@ class Start:
             self._paced.on_capacity()
 
     def refuse(self) -> None:
-        """Have the fetch loop park the job again."""
+        """Have the consumer park the job again."""
         self._paced.refused.append(self._delivery)
         self._paced.on_capacity()
 
@@ -161,15 +161,15 @@ class PacedJobs:
     """
     Holds claimed jobs until their tokens are due, so that they wait without a thread.
 
-    One timer thread passes them on, because the fetch loop would be late while it waits for the database.
+    One timer thread passes them on, because the consumer would be late while it waits for the database.
     """
 
     def __init__(self, on_capacity: Callable[[], None]) -> None:
         self.on_capacity = on_capacity
         self.lock = threading.Lock()  # guards the purses
         self.purses: dict[object, _Purse] = {}
-        self.unspent: deque[Token] = deque()  # for the fetch loop to give back
-        self.refused: deque[Delivery] = deque()  # for the fetch loop to park
+        self.unspent: deque[Token] = deque()  # for the consumer to give back
+        self.refused: deque[Delivery] = deque()  # for the consumer to park
         self._changed = threading.Condition()
         self._has_timer = False
         self._jobs: list[tuple[float, QueueGroup, Delivery]] = []

@@ -1,1 +1,1 @@
-"""The background threads of a worker process. `fetch.py` claims jobs and `completer.py` stores their outcomes."""
+"""The background threads of a worker process. `consumer.py` claims jobs and `completer.py` stores their outcomes."""

@@ -42,7 +42,7 @@ class Handover:
         lease: float,
         held: HeldDeliveries,
         groups: Sequence[QueueGroup],
-        fetch_loop: Consumer,
+        consumer: Consumer,
         reporter: Reporter,
         stop_run: Callable[[Delivery], None],
         on_outcome: Callable[[Outcome], None],
@@ -51,7 +51,7 @@ class Handover:
         self._lease = lease
         self._held = held
         self._groups = groups
-        self._fetch_loop = fetch_loop
+        self._consumer = consumer
         self._reporter = reporter
         self._stop_run = stop_run
         self._on_outcome = on_outcome
@@ -80,7 +80,7 @@ class Handover:
             by_group[self._group_of(outcome.delivery)].append(outcome)
         written: dict[int, bool] = {}
         for group, successes in by_group.items():
-            floors = self._fetch_loop.floors(group) if self._accepts(group, len(successes)) else {}
+            floors = self._consumer.floors(group) if self._accepts(group, len(successes)) else {}
             offer = handing_over.Offer(self._worker, self._lease, floors, partial(self._start, group))
             try:
                 completed = handing_over.complete(successes, now, offer)
@@ -106,7 +106,7 @@ class Handover:
 
     def _accepts(self, group: QueueGroup, count: int) -> bool:
         """Return whether to offer to run `count` more jobs in this queue group."""
-        if not self._fetch_loop.is_claiming or self._fetch_loop.needs_thread(group) or count > group.room():
+        if not self._consumer.is_claiming or self._consumer.needs_thread(group) or count > group.room():
             return False
         if count <= group.free_threads():
             return True
@@ -127,7 +127,7 @@ class Handover:
             call_safely("handover", self._stop_run, older)
         call_safely("handover", self._reporter.claimed, deliveries)
         # Check after adding the jobs to `_held`, so that a shutdown which begins later finds them there.
-        if self._fetch_loop.is_claiming:
+        if self._consumer.is_claiming:
             group.put(deliveries, wake_each=True)
             return
         for delivery in deliveries:

@@ -19,6 +19,7 @@ from django_pgbus.conf import PROCESS, THREAD
 from django_pgbus.execution.awaiting import await_uncancelled
 from django_pgbus.execution.executor import START_RETRY_SECONDS, Executor, JobRun, Outcome, Requeued
 from django_pgbus.execution.runnable import Runnable, known, load
+from django_pgbus.queues.claimer import Pool
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.signals import call_safely
 from django_pgbus.worker import config
@@ -97,6 +98,11 @@ class QueueGroup:
         self._own_tasks: set[str] = set()  # the tasks that are known to run in this group and not in its sibling
         # By task, if known. The groups of a process share it with their claimer.
         self.needs_child: dict[str, bool] = {}
+
+    @property
+    def pool(self) -> Pool:
+        """Return the pool that this group claims for."""
+        return Pool.CHILDREN if self.has_children else Pool.THREADS
 
     def accepts(self, task: str) -> bool:
         """Return whether to claim a task's jobs for this group: they are not known to belong to its sibling."""

@@ -80,7 +80,7 @@ def _overlap(one: QueueGroupSpec, other: QueueGroupSpec) -> bool:
 
 
 class Turns:
-    """Holds notified work until it is this process's turn. Only the fetch loop's thread uses it, except where noted."""
+    """Holds notified work until it is this process's turn. Only the consumer's thread uses it, except where noted."""
 
     def __init__(
         self,

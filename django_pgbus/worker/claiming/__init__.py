@@ -1,0 +1,22 @@
+"""
+The parts of the consumer. Start at `Consumer._round()` in `worker/loops/consumer.py`, which calls them.
+
+The steps of a round:
+
+- `notifications.py` applies what other processes have announced.
+- `poller.py` reads the state of the queues, and so finds what no notification has announced.
+- `claims.py` claims jobs.
+- `intake.py` takes claimed jobs to their queue group.
+- `requeuer.py` returns the claimed jobs that will not start here.
+- `rate_pacer.py` decides when to claim the jobs that wait for a rate limit.
+- `cancellations.py` reads the cancel requests for claimed jobs.
+
+What the steps share:
+
+- `demand.py` has the reasons to claim, with the help of `turns.py`, `fast_poll.py` and `suspects.py`.
+- `levels.py` has the known levels and the paused queues.
+- `due_times.py` has the times at which delayed jobs are due.
+- `idleness.py` says whether any work is left.
+
+Only the consumer's thread writes the fields of these classes, unless a field's comment names another thread.
+"""

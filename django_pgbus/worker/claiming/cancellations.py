@@ -1,0 +1,59 @@
+"""Find out which of this process's jobs were cancelled, sooner than the next heartbeat would."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from typing import Final
+
+from django_pgbus.queues import operation_sql
+from django_pgbus.queues.leases import HeldDeliveries
+from django_pgbus.queues.message import Delivery
+
+# The interval for polling the database for cancel requests. Notifications alone are not enough, because they can be lost
+# and do not pass through a transaction pooler. A request goes unnoticed for at most POLL_SECONDS + MIN_AGE_SECONDS.
+POLL_SECONDS: Final = 0.6
+# Do not poll for cancel requests for a job that was claimed, or had its lease renewed, less than this long ago. Short
+# jobs then cost no extra query.
+MIN_AGE_SECONDS: Final = 0.2
+
+
+class Cancellations:
+    """Reads the cancel requests for this process's jobs. It runs in the thread that claims jobs, on its connection."""
+
+    def __init__(
+        self, held: HeldDeliveries, on_cancelled: Callable[[Delivery], None], on_forced: Callable[[Delivery], None]
+    ) -> None:
+        self._held = held
+        self._on_cancelled = on_cancelled
+        self._on_forced = on_forced
+        self._next_poll = 0.0
+        self.notified = False  # Any thread may set this to have all claimed jobs checked for cancel requests.
+
+    def seconds_until_due(self) -> float:
+        """Return the seconds until the next check for cancel requests, or infinity if this process holds no job."""
+        return max(0.0, self._next_poll - time.monotonic()) if self._held else float("inf")
+
+    def check_if_due(self) -> None:
+        """Read the cancel requests if a notification arrived or a poll is due, and pass on each new request once."""
+        now = time.monotonic()
+        if not self.notified and now < self._next_poll:
+            return
+        confirmed_before = float("inf") if self.notified else now - MIN_AGE_SECONDS
+        self.notified, self._next_poll = False, now + POLL_SECONDS
+        jobs = {
+            job.token: job
+            for job in self._held.all()
+            if job.confirmed_at < confirmed_before and not (job.ended or job.interrupt)
+        }
+        if not jobs:
+            return
+        for id, delivery, claimed_at, forced in operation_sql.DISCARD_REQUESTS.tuples(ids=[id for id, _, _ in jobs]):
+            if (job := jobs.get((id, delivery, claimed_at))) is None:
+                continue  # The job has been claimed again since, and the cancel request is for that run.
+            if not job.discard:
+                job.discard = True
+                self._on_cancelled(job)
+            if forced:
+                job.interrupt = True
+                self._on_forced(job)

@@ -1,0 +1,93 @@
+"""
+Collect the reasons to claim, so that a process without one sends no statement.
+
+Notifications and polls add reasons, and claims use them up. A claim reads only the notified levels, unless a poll has
+found work or an earlier claim may have left jobs behind.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+
+from django_pgbus.queues.claimer import Claimer
+from django_pgbus.queues.message import Delivery, Level
+from django_pgbus.queues.split_claimer import SplitClaimer
+from django_pgbus.worker.claiming.fast_poll import FastPoll, NotifiedJobs
+from django_pgbus.worker.claiming.rate_pacer import RatePacer
+from django_pgbus.worker.claiming.suspects import SuspectGate
+from django_pgbus.worker.claiming.turns import Turns
+from django_pgbus.worker.pools.queue_group import QueueGroup
+
+
+@dataclass(kw_only=True, eq=False, repr=False)
+class Demand:
+    """Where jobs may be ready for this process."""
+
+    groups: Sequence[QueueGroup]
+    claimer: Claimer | SplitClaimer
+    pacer: RatePacer
+
+    turns: Turns  # the notified work that another process may do first
+    suspects: SuspectGate
+    notified: NotifiedJobs = field(default_factory=NotifiedJobs)  # the levels that need one claim
+    fast_poll: FastPoll = field(default_factory=FastPoll)  # the levels that need repeated claims
+    behind: set[QueueGroup] = field(default_factory=set)  # the groups whose last claim may have left jobs
+    # The keys of the jobs that an older worker could not run and that each queue group can (see queues/requirements.py).
+    parked_keys: dict[QueueGroup, list[str]] = field(default_factory=dict)
+    # The next claim must read every level. Any thread may set this, and only the consumer's clears it.
+    may_have_work: bool = True
+
+    def needs_claim(self, is_listening: Callable[[], bool]) -> bool:
+        """Add the reasons that have come due, and return whether there is any reason to claim."""
+        self.notified.add_due_rechecks()
+        has_rate_limited = any(map(self.pacer.room, self.groups))
+        if has_rate_limited and not is_listening():
+            self.may_have_work = True  # No notification reports the ready jobs that precede the rate-limited ones.
+        return self.may_have_work or self.fast_poll.is_open or bool(self.notified.pending) or has_rate_limited
+
+    def start_claim(self) -> dict[QueueGroup, list[Level]]:
+        """Return the groups that have a reason to claim, each with the levels in which it may find jobs."""
+        self.fast_poll.start_claim()
+        self.turns.before_claim()
+        levels = self._levels_to_claim()
+        self.behind.update(levels)  # until `on_emptied()`, so that a claim that fails is made up for
+        return levels
+
+    def _levels_to_claim(self) -> dict[QueueGroup, list[Level]]:
+        if self.may_have_work or self.suspects.waiting:
+            self.may_have_work = False  # Reset first, so that a concurrent on_capacity() call is not overwritten.
+            return {group: group.levels() for group in self.groups}
+        notified = {*self.notified.pending, *self.fast_poll.levels}
+        possible = notified.union(self.turns.levels())
+        levels = {}
+        for group in self.groups:
+            if group in self.behind:
+                levels[group] = group.levels()
+            elif any(group.spec.serves(level.queue) for level in notified) or self.pacer.room(group):
+                levels[group] = group.levels(possible)
+        return levels
+
+    def on_claimed(self, deliveries: list[Delivery]) -> None:
+        """Record that a claim was not empty. `deliveries` are the jobs that may run."""
+        self.fast_poll.on_claimed(deliveries)
+        self.turns.on_claimed(deliveries)
+
+    def on_emptied(self, group: QueueGroup, levels: list[Level]) -> None:
+        """Record that a claim for `group` has left no job in these levels."""
+        self.behind.discard(group)
+        if group.sibling not in self.behind:
+            self.turns.on_emptied(levels, self.claimer.has_claimed)
+
+    def on_limit_reached(self, group: QueueGroup) -> None:
+        """Record that `group` may have left jobs for lack of capacity."""
+        # Only a group with a sibling reports every gain in capacity. Any other has to keep trying for its notified jobs.
+        if group.sibling is None and any(group.spec.serves(level.queue) for level in self.notified.pending):
+            self.fast_poll.open()
+
+    def end_claim(self, *, has_more: bool, suspects_left: bool) -> None:
+        """Drop the reasons that the claim has used up."""
+        self.notified.end_claim(self.claimer.any_pool_has_claimed)
+        self.suspects.waiting &= suspects_left
+        if has_more or self.suspects.waiting:
+            self.may_have_work = True

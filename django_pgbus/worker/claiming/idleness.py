@@ -1,0 +1,47 @@
+"""Track whether this process has run out of jobs, which ends a worker that runs with `--burst`."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+
+class Idleness:
+    """What the polls and claims have shown about the remaining work. The main thread reads it."""
+
+    def __init__(self, lease_seconds: float, *, has_queues: bool) -> None:
+        self._lease_seconds = lease_seconds
+        # The last poll found no claimed, ready or due job. A thread that reschedules a job also clears this.
+        self.found_nothing = False
+        self.empty_at = 0.0 if has_queues else float("inf")  # start of the last poll that found nothing
+        # A statement that claims jobs may raise an error and still have committed, which leases jobs that this process
+        # does not know about. This is the monotonic time at which those leases expire.
+        self.in_doubt_until = 0.0
+        self._is_claiming = False
+
+    @property
+    def is_idle(self) -> bool:
+        """Return whether the last poll found nothing, and no job has been claimed since."""
+        return self.found_nothing and not self._is_claiming
+
+    @contextmanager
+    def sending_claim(self) -> Iterator[None]:
+        """Wrap the statement of a claim. The process is not idle until `end_claim()` or the next poll."""
+        self._is_claiming = True
+        try:
+            yield
+        except BaseException:
+            self.in_doubt_until = time.monotonic() + self._lease_seconds
+            raise
+
+    def end_claim(self) -> None:
+        """Record that the jobs of a claim are registered."""
+        self._is_claiming = False
+
+    def on_poll(self, began: float, *, found_nothing: bool) -> None:
+        """Record the conclusion of a poll that started at the monotonic time `began`."""
+        self.found_nothing = found_nothing
+        self._is_claiming = False
+        if found_nothing:
+            self.empty_at = began

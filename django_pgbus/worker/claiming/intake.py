@@ -1,0 +1,167 @@
+"""
+Take claimed jobs to their queue group, and take them back if they will not start.
+
+Until it starts, a claimed job waits in one of three places:
+
+- `ContendedJobs`, while another transaction has locked its concurrency slot, uniqueness key or idempotency record;
+- `PacedJobs`, until its rate token is due;
+- the buffer of its queue group, until a thread is free.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
+
+from django_pgbus.jobs import claim, constraints
+from django_pgbus.jobs.outcomes import PickedUp
+from django_pgbus.limits.rate.policy import BoundRate
+from django_pgbus.postgres.retrying import is_conflict
+from django_pgbus.queues.leases import HeldDeliveries
+from django_pgbus.queues.message import Delivery
+from django_pgbus.worker.claiming.rate_pacer import RatePacer
+from django_pgbus.worker.claiming.requeuer import CONTENDED_RETRY_SECONDS, Requeuer
+from django_pgbus.worker.pools.queue_group import QueueGroup
+from django_pgbus.worker.reports import Reporter
+
+
+class ContendedJobs:
+    """Claimed jobs that wait for a row lock before they can start, oldest first."""
+
+    def __init__(self) -> None:
+        self._jobs: list[tuple[QueueGroup, Delivery]] = []
+        self.retry_at = 0.0  # monotonic time of the next try to start these jobs
+
+    def __len__(self) -> int:
+        return len(self._jobs)
+
+    def add(self, group: QueueGroup, deliveries: Iterable[Delivery]) -> None:
+        """Add jobs that were claimed for `group`."""
+        self._jobs += [(group, delivery) for delivery in deliveries]
+
+    def count(self, group: QueueGroup) -> int:
+        """Return the number of jobs that wait here for the queue group `group`. They count against its capacity."""
+        return sum(owner is group for owner, _ in self._jobs)
+
+    def take(self, wanted: Callable[[QueueGroup, Delivery], bool] = lambda group, delivery: True) -> list[Delivery]:
+        """Remove and return the jobs for which `wanted` is true, by default all."""
+        taken = [delivery for group, delivery in self._jobs if wanted(group, delivery)]
+        self._jobs = [job for job in self._jobs if job[1] not in taken]
+        return taken
+
+    def take_for_retry(self, group: QueueGroup) -> list[Delivery]:
+        """Remove and return the jobs of `group`. A suspect stays here until no other job is waiting for a thread."""
+        return self.take(lambda owner, job: owner is group and not (job.level.suspect and group.threads.buffered))
+
+
+@dataclass(kw_only=True, eq=False, repr=False)
+class Intake:
+    """Looks after jobs between their claim and their start."""
+
+    groups: Sequence[QueueGroup]
+    held: HeldDeliveries
+    reporter: Reporter
+    pacer: RatePacer
+    requeuer: Requeuer
+    stop_run: Callable[[Delivery], None]
+    is_loss: Callable[[Exception], bool]
+
+    _contended: ContendedJobs = field(default_factory=ContendedJobs)
+
+    def reserved(self, group: QueueGroup) -> int:
+        """Return the number of jobs that were claimed for `group` and have not been passed to it yet."""
+        return self._contended.count(group) + self.pacer.paced.count(group)
+
+    def admit(self, group: QueueGroup, deliveries: list[Delivery]) -> list[Delivery]:
+        """Register claimed jobs, and pass those that may run to the queue group. Return those."""
+        with self.requeuer.on_error(deliveries):
+            for older in self.held.add(deliveries):
+                self.stop_run(older)
+            self.reporter.claimed(deliveries)
+            group.on_claimed(deliveries)
+        if any(delivery.constraints is not None for delivery in deliveries):
+            return self._put_constrained(group, deliveries)
+        group.put(deliveries)
+        return deliveries
+
+    def _put_constrained(self, group: QueueGroup, deliveries: list[Delivery]) -> list[Delivery]:
+        """Pass the jobs that their constraints allow to run to the queue group, and return them."""
+        with self.requeuer.on_error(deliveries):  # Requeue all, as it is unknown which slots and keys they hold.
+            allowed = self._acquire(group, deliveries)
+        with self.requeuer.on_error(allowed):
+            unpaced = self.pacer.paced.hold(group, allowed)
+        group.put(unpaced)
+        return allowed
+
+    def _acquire(self, group: QueueGroup, deliveries: list[Delivery]) -> list[Delivery]:
+        """Acquire the jobs' concurrency slots, uniqueness keys and idempotency records. Return the jobs that may run."""
+        picked = try_acquire([one for one in deliveries if one.constraints is not None], self.is_loss)
+        if any(constraints.readable(one.constraints).get(BoundRate) for one in picked.parked):
+            self.pacer.scanner.on_parked()
+        self.pacer.paced.forgo((*picked.gone, *picked.contested))
+        dropped = picked.gone
+        self.reporter.ended(self.held.drop(dropped))
+        self._contended.add(group, picked.contested)
+        cannot_run = {id(delivery) for delivery in (*dropped, *picked.contested)}
+        return [delivery for delivery in deliveries if id(delivery) not in cannot_run]
+
+    def retry_contended(self) -> float:
+        """Retry the jobs that a row lock kept from starting, if it is time. Return the seconds until the next try."""
+        if not self._contended:
+            return float("inf")
+        wait = self._contended.retry_at - time.monotonic()
+        if wait > 0:
+            return wait
+        for group in self.groups:
+            # Take one group's jobs at a time, so that an error here does not lose the other groups' jobs.
+            if deliveries := self._contended.take_for_retry(group):
+                self._put_constrained(group, deliveries)
+        self._contended.retry_at = time.monotonic() + CONTENDED_RETRY_SECONDS
+        return CONTENDED_RETRY_SECONDS
+
+    def requeue_stale(self) -> None:
+        """Requeue the buffered jobs that are stuck behind slow ones, so that another process can run them."""
+        for group in self.groups:
+            self.requeuer.requeue(group.take_stale())
+
+    def requeue_paused(self, paused: set[str]) -> None:
+        """Requeue the unstarted jobs of these queues."""
+        jobs = self._contended.take(lambda _, job: job.queue in paused) + self.pacer.paced.take(paused)
+        for group in self.groups:
+            if paused and group.threads.buffered:
+                buffered = group.threads.take_back()
+                jobs += [job for job in buffered if job.queue in paused]
+                group.threads.put(job for job in buffered if job.queue not in paused)
+        if jobs:
+            self.requeuer.requeue(jobs)
+
+    def requeue_all(self) -> None:
+        """Requeue every job that has not started, and give back the rate tokens."""
+        # Empty the timer that holds rate-limited jobs first, or it could refill the buffers after they are emptied.
+        self.requeuer.add(self.pacer.paced.take())
+        for group in self.groups:
+            self.requeuer.add(group.threads.take_back())
+        self.requeuer.flush()
+        self.requeuer.requeue(self._contended.take())
+        self.pacer.paced.give_back()
+
+
+def try_acquire(deliveries: list[Delivery], is_loss: Callable[[Exception], bool]) -> PickedUp:
+    """
+    Acquire the concurrency slots, uniqueness keys and idempotency records of all jobs at once, or one by one on error.
+
+    A job that causes an error is marked so that `Executor.prepare` does not run it. The other jobs are unaffected.
+    """
+    try:
+        return claim.pick_up(deliveries)
+    except Exception as error:
+        if is_loss(error) or is_conflict(error):
+            raise
+        if len(deliveries) == 1:
+            deliveries[0].not_picked_up = error
+            return PickedUp(taken=deliveries)
+    picked = PickedUp()
+    for delivery in deliveries:
+        picked.add(try_acquire([delivery], is_loss))
+    return picked

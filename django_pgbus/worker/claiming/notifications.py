@@ -1,0 +1,111 @@
+"""
+Pass notifications from other threads to the consumer, and apply them between claims.
+
+A notification is a list that starts with its kind. Most come from other processes; see `queues/wake.py`. Only this
+process sends itself "rescheduled" and "look".
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import dataclass, field
+from typing import Any
+
+from django_pgbus.jobs import hooks
+from django_pgbus.limits.rate.backlog import KEYS_PER_PAGE
+from django_pgbus.limits.rate.policy import BoundRate
+from django_pgbus.postgres.listen import Calm
+from django_pgbus.queues.claimer import Claimer
+from django_pgbus.queues.message import Level
+from django_pgbus.queues.split_claimer import SplitClaimer
+from django_pgbus.worker.claiming.demand import Demand
+from django_pgbus.worker.claiming.due_times import DueTimes
+from django_pgbus.worker.claiming.levels import KnownLevels
+from django_pgbus.worker.claiming.poller import Poller
+from django_pgbus.worker.claiming.rate_pacer import RatePacer
+from django_pgbus.worker.claiming.turns import Rates
+from django_pgbus.worker.config import ProcessPlan
+
+
+@dataclass(kw_only=True, eq=False, repr=False)
+class Notifications:
+    """The unread notifications, and what each kind means to the consumer."""
+
+    plan: ProcessPlan
+    claimer: Claimer | SplitClaimer
+    levels: KnownLevels
+    demand: Demand
+    due_times: DueTimes
+    pacer: RatePacer
+    poller: Poller
+
+    # Any thread may append to these, and only the consumer's removes from them.
+    unread: deque[Any] = field(default_factory=deque)
+    peers: deque[list[list[str]]] = field(default_factory=lambda: deque(maxlen=1))  # the latest list of live processes
+
+    def can_wait(self, notification: Any) -> bool:
+        """Return whether the consumer has already planned a turn that covers this. Any thread may call this."""
+        match notification:
+            case ["ready", str(queue), int(priority), False, _] if isinstance(notification, Calm):
+                return self.demand.turns.holds(Level(queue, priority))
+        return False
+
+    def read(self) -> None:
+        """Apply the unread notifications. Those of an unknown form are ignored, as a later release may send them."""
+        if self.peers:
+            self.demand.turns.set_peers(self.peers.pop())
+        changed_limits: set[tuple[str, str]] = set()
+        while self.unread:
+            notification = self.unread.popleft()
+            match notification:
+                case ["ready", str(queue), int(priority), bool(suspect), int(position)]:  # A job can be claimed.
+                    self._on_ready(Level(queue, priority, suspect), position, is_calm=isinstance(notification, Calm))
+                case ["turn", str(worker), list(idle), list(late), int(done), bool(needs_all), *_]:
+                    # A process has become idle or busy.
+                    self.demand.turns.on_turn(worker, idle, late, done, needs_all=needs_all)
+                case ["due", str(queue), float() | int() as seconds] if self.levels.serves(queue):  # A job is delayed.
+                    self.due_times.add(queue, seconds)
+                case ["rescheduled", str(queue), float() | int() as seconds]:  # This process has delayed a job.
+                    self._on_rescheduled(queue, seconds)
+                case ["rate"]:  # A job has begun to wait for a rate limit.
+                    self.demand.turns.add(Rates())
+                case ["limit", str(waits_for), str(key)]:  # A limit was overridden.
+                    changed_limits.add((waits_for, key))
+                case ["queue", str()]:  # A queue was paused or resumed.
+                    self._look_everywhere()
+                case ["look"]:  # Notifications may have been missed.
+                    self.demand.turns.forget()
+                    self._look_everywhere()
+        if changed_limits:
+            self._on_limits_changed(changed_limits)
+
+    def _on_ready(self, level: Level, position: int, *, is_calm: bool) -> None:
+        """Plan one claim in this process's turn for a calm notification, or start a fast poll for a busy one."""
+        self.demand.notified.remember(level)
+        if level not in self.levels.known:
+            if not self.levels.serves(level.queue):
+                return
+            self.levels.add([level])
+        if is_calm and self.claimer.has_claimed(level, position):
+            return
+        self.claimer.lower(level, position)
+        if is_calm and not level.suspect:
+            self.demand.turns.add(level, position)
+        else:
+            self.demand.suspects.waiting |= level.suspect
+            self.demand.fast_poll.open(level)
+
+    def _on_rescheduled(self, queue: str, seconds: float) -> None:
+        self.due_times.add(queue, seconds)
+        if seconds < self.plan.poll * 2:  # The job may be due before a poll tells the other processes about it.
+            self.due_times.own(queue, seconds + self.plan.poll)
+
+    def _look_everywhere(self) -> None:
+        self.poller.rescan_soon()
+        self.pacer.scanner.scan_soon()
+
+    def _on_limits_changed(self, limits: set[tuple[str, str]]) -> None:
+        """Promote the jobs that wait for these limits. The process that changed them may have died before it could."""
+        rate_keys = [key for waits_for, key in limits if waits_for == BoundRate.waits_for]
+        self.pacer.reread(rate_keys[:KEYS_PER_PAGE])
+        hooks.promote(limits)

@@ -1,0 +1,205 @@
+"""
+Read the state of the queues at intervals, because notifications can be lost.
+
+Every poll reads the levels, the paused queues and the due times. About once a second a poll is also a *rescan*
+(`PollResult.looked`), which searches the queues for ready jobs and expired leases. A poll claims nothing.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from django_pgbus import signals
+from django_pgbus.events import claims
+from django_pgbus.jobs import claim, recover
+from django_pgbus.postgres.retrying import is_connection_loss
+from django_pgbus.queues import lease_sql, wake
+from django_pgbus.queues.claimer import Claimer, PollResult
+from django_pgbus.queues.leases import HeldDeliveries
+from django_pgbus.queues.message import Level
+from django_pgbus.queues.split_claimer import SplitClaimer
+from django_pgbus.worker.claiming.demand import Demand
+from django_pgbus.worker.claiming.due_times import DueTimes
+from django_pgbus.worker.claiming.idleness import Idleness
+from django_pgbus.worker.claiming.levels import KnownLevels
+from django_pgbus.worker.claiming.rate_pacer import RatePacer
+from django_pgbus.worker.claiming.turns import Due, Rates
+from django_pgbus.worker.config import ProcessPlan
+from django_pgbus.worker.pools.queue_group import QueueGroup
+
+BURST_WAITS_SECONDS: Final = 0.25  # a process is not idle if it can claim a rate-limited job this soon
+
+
+@dataclass(kw_only=True, eq=False, repr=False)
+class Poller:
+    """Decides when to poll, and passes the result to the other parts of the consumer."""
+
+    plan: ProcessPlan
+    groups: Sequence[QueueGroup]
+    held: HeldDeliveries
+    claimer: Claimer | SplitClaimer
+    levels: KnownLevels
+    demand: Demand
+    due_times: DueTimes
+    pacer: RatePacer
+    idleness: Idleness
+    reset: Callable[[], None]  # discards what the consumer has cached about the server
+    sender: type  # of the signals
+
+    next_at: float = 0.0  # the monotonic time of the next poll
+    has_failed: bool = False  # the last poll raised an error other than a lost connection
+    _polled_at: float = field(default_factory=time.monotonic)
+    _last_held_at: float = field(default_factory=time.monotonic)  # the last poll at which this process held jobs
+    _spares_leases_until: float = 0.0
+    _is_new_server: bool = False  # a poll detected a failover, and the cached state is not yet reset
+
+    def poll_soon(self, within: float = 0.0) -> None:
+        """Make the next poll due in `within` seconds at the latest."""
+        self.next_at = min(self.next_at, time.monotonic() + within)
+
+    def rescan_soon(self) -> None:
+        """Make the next poll a rescan, and due at once."""
+        self.claimer.rescan_soon()
+        self.poll_soon()
+
+    def on_connected(self) -> None:
+        """After a long outage, let the other workers reconnect and renew their leases before requeueing their jobs."""
+        now = time.monotonic()
+        if now > self._polled_at + self.plan.poll + self.plan.lease / 2:
+            self._spares_leases_until = now + self.plan.beat
+
+    def poll_if_due(self) -> bool:
+        """Poll if the poll interval has passed. Return whether a poll was made."""
+        if time.monotonic() < self.next_at:
+            return False
+        try:
+            self._poll()
+        except Exception as error:
+            self.has_failed = not is_connection_loss(error)
+            raise
+        self.has_failed = False
+        return True
+
+    def _poll(self) -> None:
+        began = time.monotonic()
+        held_jobs = bool(
+            self.held
+        )  # Read this first: a running job could enqueue another after the poll, and then end.
+        served = [level for level in self.levels.known if self.levels.serves(level.queue)]
+        polled = self.claimer.poll(served, self.levels.served_queues(), self.plan.lease)
+        self._is_new_server |= polled.new_server
+        if self._is_new_server:
+            self._adopt_new_server()
+            return
+        self._polled_at = time.monotonic()
+        self.next_at = self._polled_at + self.plan.poll
+
+        levels_changed = self._update_levels(polled)
+        self._update_waiting_jobs(polled)
+        self._recover_jobs(polled)
+        if polled.looked:
+            self._find_parked_keys(polled)
+        has_ready = levels_changed or self._has_ready_jobs(polled)
+        if polled.looked and not has_ready:
+            self.demand.turns.discard(Level)
+        if held_jobs:
+            self._last_held_at = began
+        has_work = has_ready or self._expects_jobs(held_jobs=held_jobs)
+        is_idle = not (held_jobs or has_work) and self._confirm_idle(polled, began)
+        self.idleness.on_poll(began, found_nothing=is_idle)
+        if has_work or not polled.looked:
+            self.demand.may_have_work = True
+
+    def _update_levels(self, polled: PollResult) -> bool:
+        """Store the levels and the paused queues. Return whether the levels have changed."""
+        self.levels.paused_queues = polled.paused
+        notified = self.demand.notified.recent_levels(self._polled_at)
+        levels = {level: level.queue in polled.paused for level in notified if level in self.levels.known}
+        levels |= polled.levels
+        if levels == self.levels.known:
+            return False
+        self.levels.replace(levels)
+        self.rescan_soon()
+        return True
+
+    def _update_waiting_jobs(self, polled: PollResult) -> None:
+        """Store what the poll has read about delayed and rate-limited jobs, which outdates their notifications."""
+        self.due_times.replace(polled.due_in)
+        self.demand.turns.discard(Due)
+        if not polled.rates_awaited:
+            self.demand.turns.discard(Rates)
+        self.pacer.scanner.on_poll(any_waiting=polled.rates_awaited, paused=polled.paused)
+
+    def _recover_jobs(self, polled: PollResult) -> None:
+        """Requeue the jobs of lost claims and expired leases, and note whether suspects are waiting."""
+        if polled.looked:
+            self.requeue_lost()
+        if polled.expired_leases and self._polled_at >= self._spares_leases_until:
+            released = recover.requeue_expired(polled.expired_leases, self.plan.lease)
+            if released:
+                signals.leases_released.send_robust(sender=self.sender, count=len(released))
+                self.demand.suspects.waiting = True
+        self.demand.suspects.waiting |= any(level.suspect for level in polled.free)
+
+    def _find_parked_keys(self, polled: PollResult) -> None:
+        """Look for the jobs that an older worker has parked and that this process can run."""
+        keys = claim.supported_keys() if polled.features_awaited else []
+        self.demand.parked_keys = {
+            group: [key for queue, key in keys if group.spec.serves(queue) and queue not in polled.paused]
+            for group in self.groups
+        }
+
+    def _has_ready_jobs(self, polled: PollResult) -> bool:
+        return (
+            any(map(self.levels.is_active, polled.free))
+            or any(self.demand.parked_keys.values())
+            or bool(polled.expired_leases)
+        )
+
+    def _expects_jobs(self, *, held_jobs: bool) -> bool:
+        """Return whether a delayed job is due, or a rate-limited job may be about to be."""
+        if self.due_times.soonest <= time.monotonic():
+            return True
+        if self.plan.burst and not held_jobs and not self.pacer.scanner.is_complete(self._last_held_at):
+            self.pacer.scanner.scan_soon()  # The last jobs may have enqueued rate-limited ones.
+            return True
+        return self.pacer.next_claim_at() <= self._polled_at + BURST_WAITS_SECONDS or bool(self.pacer.paced.unspent)
+
+    def _confirm_idle(self, polled: PollResult, began: float) -> bool:
+        """Return whether a poll that found no work proves that none is left."""
+        if not polled.looked:  # Only a rescan finds the jobs at positions that claims no longer scan.
+            if self.plan.burst:
+                self.rescan_soon()
+            return False
+        if began <= self.idleness.in_doubt_until:
+            return False
+        return not (self.plan.burst and self._has_abandoned_jobs())
+
+    def _has_abandoned_jobs(self) -> bool:
+        """
+        Return whether a job's lease has run out, so that a burst must stay until it can requeue the job.
+
+        No lease expires in the first lease period after PostgreSQL starts. On a database that starts on demand, every
+        burst would be over by then.
+        """
+        queues = [queue for queue in self.levels.served_queues() if queue not in self.levels.paused_queues]
+        return bool(lease_sql.ANY_LAPSED.row(queues=queues).found)
+
+    def requeue_lost(self) -> None:
+        """Requeue the jobs that a failed claim may have marked as started. If their leases expired, they would not run."""
+        self.claimer.requeue_lost(lambda tokens: recover.requeue(tokens, unstarted={id for id, _, _ in tokens}))
+
+    def _adopt_new_server(self) -> None:
+        """Discard the cached state after a failover. If this fails, the next poll is due at once and tries again."""
+        self.idleness.found_nothing = False
+        claims.completed.clear()
+        wake.clear_level_cache()
+        # Register the known levels (queue and priority) on the new server. Producers that registered them on the old one
+        # may not have noticed the failover yet.
+        wake.register_levels(self.levels.known)
+        self.reset()
+        self._is_new_server = False
+        signals.server_changed.send_robust(sender=self.sender)

@@ -1,0 +1,98 @@
+"""Decide when to claim the jobs that are parked until their rate limit lets them start (*waiting* jobs)."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Sequence
+from typing import Final
+
+from django_pgbus.limits.rate import pacing
+from django_pgbus.limits.rate.backlog import Backlog
+from django_pgbus.limits.rate.pacing import Head
+from django_pgbus.limits.rate.scanner import Scanner
+from django_pgbus.limits.rate.starts import PacedJobs, switch_interval
+from django_pgbus.queues.message import Level
+from django_pgbus.worker.pools.queue_group import QueueGroup
+
+RATE_CHECK_SECONDS: Final = 0.01  # between checks for free capacity while a rate-limited job could start
+PACING_SECONDS: Final = 1.5  # a process prepares for a rate-limited job this long before it can claim it
+
+
+class RatePacer:
+    """The rate-limited jobs that this process knows of, before and after their claim."""
+
+    def __init__(
+        self, groups: Sequence[QueueGroup], reserved: Callable[[QueueGroup], int], on_capacity: Callable[[], None]
+    ) -> None:
+        """`reserved` counts the claimed jobs that a group has yet to get."""
+        self._reserved = reserved
+        self._backlogs = {group: Backlog(group.spec.rank, group.lead, group.accepts) for group in groups}
+        self._passed_over: dict[QueueGroup, dict[Level, int]] = {}  # the ready jobs that last preceded waiting ones
+        self.scanner = Scanner(self._backlogs.values())  # fills the backlogs from the database
+        # The claimed jobs whose tokens are not due yet. Its timer thread and the pools' threads write it too.
+        self.paced = PacedJobs(on_capacity)
+
+    def refresh(self) -> None:
+        """Give back unspent tokens, read the backlogs if it is time, and prepare the groups for jobs that are due soon."""
+        if self.paced.give_back():
+            self.scanner.on_parked()
+        self.scanner.read_if_due()
+        for group, backlog in self._backlogs.items():
+            group.is_pacing = backlog.next_due() < time.monotonic() + PACING_SECONDS
+        is_pacing = bool(self.paced.purses) or any(group.is_pacing for group in self._backlogs)
+        switch_interval.shorten(self, wanted=is_pacing)
+
+    def stop(self) -> None:
+        """Restore the interpreter's switch interval, because no more jobs will start."""
+        switch_interval.shorten(self, wanted=False)
+
+    def reread(self, keys: list[str]) -> None:
+        """Read the first waiting jobs of these rate keys again."""
+        self.scanner.update(pacing.heads(keys))
+
+    def next_claim_at(self) -> float:
+        """Return the monotonic time from which a waiting job can be claimed, or 0 if one can be now."""
+        return min(backlog.next_due() for backlog in self._backlogs.values())
+
+    def next_round_at(self, now: float) -> float:
+        """Return the monotonic time at which the rate limits need the consumer again."""
+        return min(self.scanner.next_due(), self.next_claim_at() or now + RATE_CHECK_SECONDS)
+
+    def needs_thread(self, group: QueueGroup) -> bool:
+        """Return whether a rate-limited job needs the next free thread of `group`. Any thread may call this."""
+        return self._backlogs[group].has_due or self.paced.count(group) >= max(1, group.free_threads())
+
+    def room(self, group: QueueGroup) -> int:
+        """Return how many waiting jobs to claim now. Younger jobs in the group's buffer do not keep them out."""
+        backlog = self._backlogs[group]
+        if backlog.next_due():
+            return 0
+        buffered, places = group.threads.overtakable()
+        if buffered and not backlog.precedes(buffered):
+            return 0  # A rate-limited job would overtake a buffered job that should start first.
+        room = max(group.capacity(), 0 if group.has_children else places)
+        if group.threads.buffered_first > room:
+            return 0  # The threads have work until a larger claim is possible.
+        return max(0, room - self._reserved(group))
+
+    def choose(
+        self, group: QueueGroup, limit: int, floors: dict[Level, int], paused: set[str]
+    ) -> dict[Head, int | None]:
+        """Return the waiting jobs that may start and that precede the ready jobs above `floors`."""
+        backlog = self._backlogs[group]
+        ready = pacing.first_queued(floors) if floors else {}
+        if chosen := backlog.choose(limit, ready, paused):
+            return chosen
+        is_unchanged = ready == self._passed_over.get(group)
+        self._passed_over[group] = ready
+        if group.capacity() > self._reserved(group) and is_unchanged:
+            # The group has room and did not get the ready jobs, so another transaction has locked them. Do not wait.
+            return backlog.choose(limit, {}, paused)
+        return {}
+
+    def on_claimed(self, group: QueueGroup, chosen: Iterable[Head], count: int) -> None:
+        """Update the backlogs after a claim of the `chosen` jobs has returned `count` jobs."""
+        keys = {head.key for head in chosen}
+        self.reread(list(keys))
+        if not count:
+            self._backlogs[group].postpone(keys)

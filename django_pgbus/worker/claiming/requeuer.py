@@ -1,0 +1,76 @@
+"""Return claimed jobs that will not start in this process to their queues."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import Final
+
+from django_pgbus import signals
+from django_pgbus.jobs import recover
+from django_pgbus.limits.rate import pacing
+from django_pgbus.queues.leases import HeldDeliveries
+from django_pgbus.queues.message import Delivery
+from django_pgbus.worker.claiming.rate_pacer import RatePacer
+from django_pgbus.worker.reports import Reporter
+
+CONTENDED_RETRY_SECONDS: Final = 0.25  # between retries for a job that needs a row locked by another transaction
+
+
+class Requeuer:
+    """Keeps each job until it is requeued, so that an error or a locked row only postpones that."""
+
+    def __init__(self, held: HeldDeliveries, reporter: Reporter, pacer: RatePacer, sender: type) -> None:
+        self._held = held
+        self._reporter = reporter
+        self._pacer = pacer
+        self._sender = sender  # of the signal
+        self._jobs: list[Delivery] = []
+        self._retry_at = 0.0
+
+    @property
+    def has_leftovers(self) -> bool:
+        """Return whether a job or a rate token has yet to be returned."""
+        return bool(self._jobs or self._pacer.paced.unspent)
+
+    def add(self, deliveries: Iterable[Delivery]) -> None:
+        """Keep these jobs for the next `flush()`."""
+        self._jobs.extend(deliveries)
+
+    @contextmanager
+    def on_error(self, deliveries: list[Delivery]) -> Iterator[None]:
+        """Add these jobs if the block raises, except those that the timer for rate limits has taken over."""
+        try:
+            yield
+        except BaseException:  # A signal receiver may even raise SystemExit.
+            self.add(one for one in deliveries if one.start is None)
+            raise
+
+    def requeue(self, deliveries: Sequence[Delivery]) -> None:
+        """Requeue these jobs now. Without any, retry the earlier ones if it is time."""
+        self._jobs.extend(deliveries)
+        if deliveries or (self._jobs and time.monotonic() >= self._retry_at):
+            self.flush()
+
+    def requeue_leftovers(self) -> None:
+        """Requeue the jobs that got no rate token, and those that an error or a row lock has kept here."""
+        self.requeue(self._pacer.paced.take_refused())
+
+    def flush(self) -> None:
+        """Requeue all jobs whose rows are not locked."""
+        if not self._jobs:
+            return
+        self._pacer.paced.forgo(self._jobs)
+        # A rate-limited job is parked instead, because it would lose its place at the end of its queue.
+        parked = pacing.park_again([one for one in self._jobs if one.start is not None])
+        if parked:
+            self._pacer.scanner.on_parked()
+        others = [one for one in self._jobs if one not in parked]
+        requeued, locked = recover.requeue_uncontested(others) if others else ([], [])
+        gone = set(self._jobs).difference(locked)
+        self._jobs = locked
+        self._retry_at = time.monotonic() + CONTENDED_RETRY_SECONDS if locked else 0.0
+        if gone:
+            self._reporter.ended(self._held.drop(gone))
+            signals.jobs_handed_back.send_robust(sender=self._sender, count=len(requeued) + len(parked))
