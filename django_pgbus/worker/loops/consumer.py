@@ -79,7 +79,7 @@ class Consumer(ConnectedLoop):
     ) -> None:
         super().__init__()
         # Written by other threads.
-        self.may_claim = True  # False while heartbeats are failing; written by the thread that sends or misses them
+        self.may_claim = True  # False while heartbeats are failing; written by the heartbeat and the deadline thread
         self._draining = False  # set by the main thread, or by a pool's thread whose job needs a process pool
 
         # Written only by the consumer's thread.
