@@ -90,12 +90,13 @@ def _store_release() -> None:
     from django.core.management import CommandError
 
     from django_pgbus.releases import first_names, own
+    from django_pgbus.tasks.declarations import all_kinds
     from django_pgbus.tasks.lookup import autodiscover
 
     if _may_have_tasks():
         autodiscover(own.DISCOVERED, send_signal=False)  # A task module may need what only workers have.
     try:
-        own.store_for_migrate()
+        own.store_for_migrate(all_kinds())
     except ProgrammingError as error:
         raise CommandError(
             f"pgbus could not store what this code declares: {str(error).strip()}. Run migrate as the owner of the tables, "

@@ -187,7 +187,7 @@ def replaceable_notify():
 @pytest.fixture(autouse=True, scope="module")
 def _own_tasks(request):
     """Hide the tasks of other folders' tests. Each worker would otherwise describe and store the hundreds of them."""
-    from django_pgbus.tasks.task import task_modules
+    from django_pgbus.tasks.registry import task_modules
 
     visible = (request.module.__package__, "tests.jobs")
     hidden = {

@@ -20,7 +20,7 @@ from django_pgbus import Limit, Rate, checks, features, limits_rate, task, workf
 from django_pgbus.compat import task_backends
 from django_pgbus.limits import checks as limit_checks
 from django_pgbus.tasks import checks as task_checks
-from django_pgbus.tasks import rules
+from django_pgbus.tasks.registry import task_rules
 from django_pgbus.workflows import checks as workflow_checks
 from django_pgbus.workflows import step
 
@@ -322,7 +322,7 @@ def test_tasks_that_share_a_rate_key_need_the_same_limit(other, warns):
 
 
 def test_declared_rate_limits_are_checked(monkeypatch):
-    monkeypatch.setitem(rules.declared, "rate", limit_checks.rates)
+    monkeypatch.setitem(task_rules, "rate", limit_checks.rates)
     task(limits_rate(to=1, per=1, key=lambda order_id: "gateway")(_pay))
     assert found() == {}
     limits_rate(to=2, per=1, key=lambda order_id: "gateway")(task(_refund))

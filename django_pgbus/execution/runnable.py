@@ -40,10 +40,11 @@ from django_pgbus.formats.document import PLAIN_PREFIX, JobOptions, options_in
 from django_pgbus.jobs import constraints
 from django_pgbus.postgres.values import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery, current_job, handler_job
+from django_pgbus.releases import call_shapes
 from django_pgbus.releases.known import has_own_release
 from django_pgbus.releases.needs import Need
 from django_pgbus.signals import asend_to_each, send_to_each
-from django_pgbus.tasks import results, signatures
+from django_pgbus.tasks import results
 from django_pgbus.tasks.calls import arguments_error
 from django_pgbus.tasks.listeners import has_effect, only_django_listens
 from django_pgbus.tasks.lookup import find_task
@@ -184,7 +185,7 @@ class RunnableTask(Runnable):
         """Return another signature if this one rejects the arguments, which the sender's has accepted."""
         if error is not None or not arguments_error(self.task, call.args, call.kwargs):
             return None
-        return Need(signatures.SIGNATURES.name, call.delivery.task, signatures.shape_of(len(call.args), call.kwargs))
+        return Need(call_shapes.KIND, call.delivery.task, call_shapes.shape_of(len(call.args), call.kwargs))
 
     def subject_of(self, call: Call) -> Any:
         """Return the job's TaskResult. It is created on first use, because most runs never need it."""

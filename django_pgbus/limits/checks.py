@@ -13,10 +13,10 @@ from django.core.checks import CheckMessage, Error, Warning
 from django_pgbus.limits.concurrency.policy import Limit
 from django_pgbus.limits.rate.policy import Rate
 from django_pgbus.reprs import first_few
-from django_pgbus.tasks import rules
+from django_pgbus.tasks.registry import task_rules
 
-limits: dict[str, Limit] = rules.declared["limit"]
-rates: dict[str, Rate] = rules.declared["rate"]
+limits: dict[str, Limit] = task_rules["limit"]
+rates: dict[str, Rate] = task_rules["rate"]
 
 # Opcodes that read variables, import or define functions. A key function without them always returns the same key. They
 # are matched as substrings, since new Python versions add variants.

@@ -5,5 +5,6 @@ Old and new code run side by side during a deploy. A process that lacks a task, 
 concludes by itself that it was removed: it asks `known.py`. `migrate` and each worker process store their release
 (`own.py`), and a worker's row names the release that it runs.
 
-A feature takes part through its `declarations` module, which lists `Kind` objects as `KINDS`.
+A feature takes part through its `declarations` module, which lists `Kind` objects as `KINDS`. Whoever stores a
+release passes in those and the kinds of tasks, from `tasks.declarations.all_kinds()`.
 """

@@ -7,7 +7,8 @@ from functools import partial
 from typing import Final, NamedTuple
 from urllib.parse import unquote
 
-from django_pgbus.releases import known, own
+from django_pgbus import features
+from django_pgbus.releases import call_shapes, known, own
 from django_pgbus.releases.kinds import Terms
 from django_pgbus.releases.known import State
 
@@ -20,7 +21,7 @@ class Need(NamedTuple):
     """
     A declaration that a job needs.
 
-    detail: the part of the declaration that is missing, such as a handler's topic. See `Kind.handles`.
+    detail: the part of the declaration that is missing, such as a handler's topic or the shape of a call.
     only_if_declared: whether the job waits only for a release that is known to have the code.
     """
 
@@ -74,6 +75,10 @@ class Need(NamedTuple):
 
 
 def _is_met(need: Need, terms: Terms) -> bool:
-    return not need.detail or all(
-        kind.handles(terms, need.detail) for kind in own.all_kinds() if kind.name == need.kind
-    )
+    """Return whether a declaration with these terms has the detail that the job needs."""
+    if not need.detail:
+        return True
+    if need.kind == call_shapes.KIND:
+        return call_shapes.accepts(terms, need.detail)
+    kinds = features.collect("declarations", "KINDS")
+    return all(kind.handles(terms, need.detail) for kind in kinds if kind.name == need.kind)

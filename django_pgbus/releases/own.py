@@ -5,17 +5,14 @@ from __future__ import annotations
 import hashlib
 import json
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from django.apps import apps
 
-from django_pgbus import features
 from django_pgbus.postgres.values import from_microseconds
 from django_pgbus.releases import known, sql
 from django_pgbus.releases.kinds import Declaration, Kind
-from django_pgbus.tasks.declarations import TASKS
-from django_pgbus.tasks.signatures import SIGNATURES
 
 # The modules of each app that both `migrate` and workers import.
 DISCOVERED: Final = ("streams", "handlers", "tasks", "schedules")
@@ -32,22 +29,17 @@ def fingerprint() -> str | None:
     return Own.row["fingerprint"] if Own.row else None
 
 
-def all_kinds() -> list[Kind]:
-    """Return every kind of declaration."""
-    return [TASKS, SIGNATURES, *features.collect("declarations", "KINDS")]
-
-
-def store_for_worker() -> None:
+def store_for_worker(kinds: Iterable[Kind]) -> None:
     """Store this worker's release, or restore its row after a failover. Locks: releases."""
-    row = Own.row or _describe()
+    row = Own.row or _describe(kinds)
     first_seen_at = sql.STORE.row(**row, migrates=False).first_seen_at
     Own.row = row
     known.note_own(from_microseconds(first_seen_at))
 
 
-def store_for_migrate() -> None:
+def store_for_migrate(kinds: Iterable[Kind]) -> None:
     """Store this code as the newest release. Locks: releases."""
-    sql.STORE.row(**_describe(), migrates=True)
+    sql.STORE.row(**_describe(kinds), migrates=True)
     known.view(fresh=True)
 
 
@@ -89,19 +81,19 @@ def _is_foreign(declaration: Declaration | None, view: known.View) -> bool:
     return not is_ours and any(release.covers(module) for release in view.releases)
 
 
-def _describe() -> dict[str, str]:
+def _describe(kinds: Iterable[Kind]) -> dict[str, str]:
     view, names = known.view(fresh=True), sorted(config.name for config in apps.get_app_configs())
-    kinds = {kind.name: declarations(kind, view) for kind in all_kinds()}
+    by_kind = {kind.name: declarations(kind, view) for kind in kinds}
     discovered = [f"{app}.{module}" for app in names for module in DISCOVERED]
     core = {
         kind: {name: one.terms for name, one in named.items() if known.is_in_apps(one.module, discovered)}
-        for kind, named in kinds.items()
+        for kind, named in by_kind.items()
     }
     return {
-        "fingerprint": _hash([names, kinds]),
+        "fingerprint": _hash([names, by_kind]),
         "core": _hash(core),
         "apps": json.dumps(names),
-        "declarations": json.dumps(kinds),
+        "declarations": json.dumps(by_kind),
     }
 
 

@@ -11,6 +11,7 @@ from django_pgbus.releases.kinds import Declaration, Kind, Terms
 from django_pgbus.streams import sql
 from django_pgbus.streams.consumers import Consumer, consumers
 from django_pgbus.streams.stream import UNSET, streams
+from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.tasks.lookup import is_worker
 
 # How long the group of a deploy that never started a worker holds back retention.
@@ -62,7 +63,7 @@ def is_retained_longer(name: str, *, migrates: bool = False) -> bool:
 
 def _view_of_worker() -> known.View:
     if own.fingerprint() is None:  # The thread that stores the release starts together with the stream loop.
-        own.store_for_worker()
+        own.store_for_worker(all_kinds())
     return known.view()
 
 

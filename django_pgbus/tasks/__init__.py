@@ -8,6 +8,7 @@ a backoff, and becomes a dead letter after `max_attempts` attempts. With `transa
 job's completion commit together.
 
     task.py, policy.py          declare a task and validate its options
+    declarations.py             describe the tasks in `registry.py` for `releases/`
     backend.py, create.py       validate a call, and store it as a job, which `execution/` later runs
     rules.py, late_binding.py   compute the keys of a job's uniqueness and limits
     redriving.py                enqueue dead letters again

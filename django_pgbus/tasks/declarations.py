@@ -2,27 +2,30 @@
 
 from __future__ import annotations
 
+import contextlib
+import inspect
 import sys
 from dataclasses import asdict
 from typing import Any, Final
 
+from django_pgbus import features
+from django_pgbus.releases import call_shapes
 from django_pgbus.releases.kinds import Declaration, Kind
-from django_pgbus.tasks import rules
-from django_pgbus.tasks.lookup import task_at
-from django_pgbus.tasks.task import task_modules
+from django_pgbus.tasks.lookup import import_task, task_at
+from django_pgbus.tasks.registry import task_modules, task_rules
 
 
 def _declared() -> dict[str, Declaration]:
     """Return the imported tasks. The terms of each are its rules, by option."""
-    options = list(rules.declared.items())
+    options = list(task_rules.items())
     return {
         path: Declaration(module, {option: _terms(by_path[path]) for option, by_path in options if path in by_path})
         for path, module in list(task_modules.items())
     }
 
 
-def _terms(rule: rules.Rule) -> dict[str, Any]:
-    """Return a rule's terms as a job stores them. Its "key" is whether it has a key function."""
+def _terms(rule: Any) -> dict[str, Any]:
+    """Return the terms of a `Rule` as a job stores them. Its "key" is whether it has a key function."""
     return {**({} if rule.merges_calls else asdict(rule.bind("", ""))), "key": rule.key is not None}
 
 
@@ -34,4 +37,23 @@ def _resolve(path: str, declaration: Declaration | None) -> str | None:
     return None if task is None else task.module_path
 
 
+def _declared_signatures() -> dict[str, Declaration]:
+    """Return the parameters of the imported tasks, so that a call can wait for code that accepts it."""
+    found = {}
+    for path, module in list(task_modules.items()):
+        with contextlib.suppress(ImportError, TypeError, ValueError):  # A worker could not check this task's calls.
+            if module in sys.modules:  # Do not repeat an import that has failed.
+                task = import_task(path)
+                signature = inspect.signature(task.func, follow_wrapped=False)
+                terms = call_shapes.terms_of(signature, takes_context=bool(task.takes_context))
+                found[path] = Declaration(module, terms)
+    return found
+
+
 TASKS: Final = Kind(name="task", declared=_declared, resolve=_resolve)
+SIGNATURES: Final = Kind(name=call_shapes.KIND, declared=_declared_signatures)
+
+
+def all_kinds() -> list[Kind]:
+    """Return every kind of declaration that a release stores: those of tasks, and those of the features."""
+    return [TASKS, SIGNATURES, *features.collect("declarations", "KINDS")]

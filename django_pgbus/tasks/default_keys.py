@@ -1,8 +1,4 @@
-"""
-The key of a rule that has no key function: the task's first path, which a rename does not change.
-
-The functions import `releases` when they are called, because it describes tasks through the modules that import this one.
-"""
+"""The key of a rule that has no key function: the task's first path, which a rename does not change."""
 
 from __future__ import annotations
 
@@ -10,14 +6,13 @@ from django.apps import apps
 
 from django_pgbus.compat import AnyTask
 from django_pgbus.postgres.keys import StoredKey
+from django_pgbus.releases import first_names, known
+from django_pgbus.tasks.declarations import TASKS
+from django_pgbus.tasks.registry import task_modules
 
 
 def of(task: AnyTask) -> str:
     """Return the task's default key. The first call in a process runs one statement."""
-    from django_pgbus.releases import first_names
-    from django_pgbus.tasks.declarations import TASKS
-    from django_pgbus.tasks.task import task_modules
-
     path = task.module_path
     return first_names.of(TASKS, path) if path in task_modules else path  # A Celery task has a name instead.
 
@@ -36,10 +31,6 @@ def meant_by(key: str, option: str | None = None) -> str:
     With `option`, the task's rule of that kind must use the default key. Nothing is imported for a key that is not the path
     of a known task, because keys may come from users.
     """
-    from django_pgbus.releases import first_names, known
-    from django_pgbus.tasks.declarations import TASKS
-    from django_pgbus.tasks.task import task_modules
-
     if isinstance(key, StoredKey):
         return key
     if is_imported := key in task_modules:

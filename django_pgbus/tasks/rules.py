@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import inspect
 import traceback
-from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from itertools import product
@@ -25,12 +24,11 @@ from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import default_keys, tenant_keys
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import Masked, scrubbed, secrets_of
+from django_pgbus.tasks.registry import task_rules
 from django_pgbus.tasks.scrubbing import masked_key
 
 Key = Callable[..., str]
 
-# The rules of all tasks in this process, by option and task path. System checks look for conflicts between them.
-declared: defaultdict[str, dict[str, Any]] = defaultdict(dict)
 # The paths of the tasks in this process that have sensitive arguments. Those may be in the keys of any task that they reach.
 secret_key_paths: set[str] = set()
 
@@ -144,7 +142,7 @@ def declare(task: AnyTask, option: str, rule: object) -> None:
     rule.validate()
     if problem := _missing_key(rule, task) or rule.conflict(task):
         raise InvalidTask(f"{rule.decorator} on {task.func.__name__}() {problem}.")
-    declared[option][task.module_path] = rule
+    task_rules[option][task.module_path] = rule
 
 
 def _missing_key(rule: Rule, task: AnyTask) -> str | None:

@@ -60,6 +60,7 @@ from django_pgbus.tasks.policy import (
     checked_timeout,
     checked_transactional,
 )
+from django_pgbus.tasks.registry import task_modules
 from django_pgbus.tasks.rules import Rule
 
 if TYPE_CHECKING:
@@ -73,8 +74,6 @@ P = ParamSpec("P")
 R = TypeVar("R")
 T = TypeVar("T")
 
-# The module of each imported task, by the task's path.
-task_modules: dict[str, str] = {}
 # The paths of all transactional tasks. A system check verifies that they use the same database as the project's models.
 transactional_paths: set[str] = set()
 # The paths of the imported tasks with `pool="process"`. Without any, a worker need not start the process pool.

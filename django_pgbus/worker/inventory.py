@@ -19,7 +19,7 @@ from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.routing import FALLBACK_QUEUE
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.lookup import task_at
-from django_pgbus.tasks.task import task_modules
+from django_pgbus.tasks.registry import task_modules
 from django_pgbus.worker import sql
 from django_pgbus.worker.config import ProcessPlan
 

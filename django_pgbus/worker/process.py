@@ -44,6 +44,7 @@ from django_pgbus.schedules.store import NOTIFICATION as SCHEDULES_CHANGED
 from django_pgbus.signals import call_safely
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.loop import StreamLoop
+from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.task import process_paths
 from django_pgbus.worker import inventory, sql, stages
@@ -471,7 +472,7 @@ class WorkerProcess:
 
     def _declare(self) -> int:
         """Store this code's release and its event subscriptions, and return how many of those there are."""
-        own.store_for_worker()
+        own.store_for_worker(all_kinds())
         # A release is in force once a worker's row names it. If the row is late, the heartbeat and a sweep make up for it.
         self._has_beaten.wait(FIRST_BEAT_SECONDS)
         sql.NAME_RELEASE.count(worker=self._worker, release=own.fingerprint())

@@ -21,6 +21,7 @@ from django_pgbus.execution import runnable
 from django_pgbus.models import Message, ProcessedEvent, Release, Subscription, Worker
 from django_pgbus.plugins.findings import Grade
 from django_pgbus.releases import known, own
+from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.testing import deliver_published
 from tests.events import examples
 from tests.events.examples import a_handler
@@ -76,12 +77,12 @@ class Project:
 
     def migrate(self, code, **modules):
         self.load(code, **modules)
-        own.store_for_migrate()
+        own.store_for_migrate(all_kinds())
         subscriptions.declare_for_migrate()
 
     def start(self, code, *, rebinds=True, **modules):
         self.load(code, **modules)
-        own.store_for_worker()
+        own.store_for_worker(all_kinds())
         stored.add_worker_row(own.fingerprint())
         subscriptions.declare_at_start(rebinds=rebinds)
         return own.fingerprint()

@@ -13,7 +13,7 @@ from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.outcomes import PickedUp
 from django_pgbus.models import BlockedExecution, Release, Slot, UniquenessKey
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import rules
+from django_pgbus.tasks.registry import task_rules
 from tests.queueing import claim
 from tests.releases import stored
 from tests.sessions import execute
@@ -131,8 +131,8 @@ def keys() -> dict[str, int]:
 def as_first_worker_without(option: str, task: Any) -> Iterator[None]:
     """Act as the worker of a release that has just been deployed, and in which `task` lacks this rule."""
     Release.objects.all().delete()
-    with mock.patch.dict(rules.declared[option]):
-        del rules.declared[option][task.module_path]
+    with mock.patch.dict(task_rules[option]):
+        del task_rules[option][task.module_path]
         with stored.as_worker():
             yield
 

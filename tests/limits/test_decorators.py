@@ -28,7 +28,7 @@ from django_pgbus.jobs import operations
 from django_pgbus.limits.concurrency.policy import Limit
 from django_pgbus.limits.uniqueness.policy import Unique
 from django_pgbus.models import Message, Semaphore, UniquenessKey
-from django_pgbus.tasks import rules
+from django_pgbus.tasks.registry import task_rules
 from django_pgbus.tasks.task import PgbusTask
 from django_pgbus.testing import run_enqueued
 from tests.limits.constrained import claim_and_pick_up, parked, slots
@@ -144,7 +144,7 @@ def test_both_decorators_apply_in_any_order(declared):
     assert isinstance(declared, PgbusTask)
     assert declared.unique == Unique(key=by_first)
     assert declared.limit == Limit(to=2, key=by_first)
-    assert rules.declared["limit"][declared.module_path] == declared.limit
+    assert task_rules["limit"][declared.module_path] == declared.limit
 
 
 def test_the_decorators_keep_other_task_options():

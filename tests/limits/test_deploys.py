@@ -17,7 +17,8 @@ from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate import policy as rates
 from django_pgbus.models import BlockedExecution
-from django_pgbus.tasks import declarations, redriving, rules
+from django_pgbus.tasks import declarations, redriving
+from django_pgbus.tasks.registry import task_rules
 from django_pgbus.tasks.task import changed
 from django_pgbus.testing import run_enqueued
 from tests import queueing
@@ -46,10 +47,10 @@ def deploy(monkeypatch):
     plain = push
 
     def deploy(**options):
-        for by_path in rules.declared.values():
+        for by_path in task_rules.values():
             by_path.pop(PATH, None)
         monkeypatch.setitem(globals(), "push", changed(plain, **options))
-        rules.declared.update({option: {**rules.declared[option], PATH: rule} for option, rule in options.items()})
+        task_rules.update({option: {**task_rules[option], PATH: rule} for option, rule in options.items()})
         runnable.forget()
 
     calls.clear()

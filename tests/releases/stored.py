@@ -10,6 +10,7 @@ from django.db.models import F
 from django_pgbus.models import Release, Worker
 from django_pgbus.releases import known, own, sql
 from django_pgbus.releases.kinds import Declaration
+from django_pgbus.tasks.declarations import all_kinds
 
 
 def declared(name, first_name="", aliases=(), **terms):
@@ -53,7 +54,7 @@ def let_pass(duration):
 @contextlib.contextmanager
 def as_worker():
     """Store this process's code as the release of a running worker, and yield its fingerprint."""
-    own.store_for_worker()
+    own.store_for_worker(all_kinds())
     try:
         add_worker_row(own.fingerprint())
         yield own.fingerprint()

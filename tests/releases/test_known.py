@@ -9,6 +9,7 @@ from django_pgbus.models import Release, Worker
 from django_pgbus.releases import known, own, sweeps
 from django_pgbus.releases.kinds import Kind
 from django_pgbus.releases.known import GRACE, MAX_WAIT
+from django_pgbus.tasks.declarations import all_kinds
 from tests.releases.stored import as_worker, declared, let_pass, migrate, start_worker, stop_workers
 
 pytestmark = pytest.mark.django_db
@@ -139,7 +140,7 @@ def test_only_a_worker_concludes_that_something_was_removed():
 def test_a_job_that_is_newer_than_the_workers_release_waits_an_hour_for_unknown_code():
     with as_worker():
         let_pass(2 * GRACE)
-        own.store_for_worker()  # A restart does not make the worker newer than the job.
+        own.store_for_worker(all_kinds())  # A restart does not make the worker newer than the job.
         assert not known.is_removed("task", NAME, timezone.now() - GRACE + MINUTE)
         assert known.is_removed("task", NAME, timezone.now() - GRACE - MINUTE)
 

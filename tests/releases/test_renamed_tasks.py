@@ -24,6 +24,8 @@ from django_pgbus.schedules import doctor
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.registry import registry
 from django_pgbus.tasks import default_keys
+from django_pgbus.tasks.declarations import all_kinds
+from django_pgbus.tasks.registry import task_modules
 from tests.releases import stored
 from tests.schedules.support import empty_registry  # noqa: F401
 from tests.sessions import execute
@@ -91,10 +93,10 @@ def rename(monkeypatch, new, **terms):
 def test_key_and_override_survive_the_rename_and_the_removal_of_the_alias(monkeypatch):
     rename(monkeypatch, book, limit={"key": False})
     book.enqueue(1)  # before `migrate`
-    own.store_for_migrate()
+    own.store_for_migrate(all_kinds())
     monkeypatch.delattr(HERE, "old")
     Release.objects.filter(pk="first").delete()
-    own.store_for_migrate()
+    own.store_for_migrate(all_kinds())
     first_names.load()
     book.enqueue(2)
     set_concurrency_limit(book.module_path, 0)
@@ -111,7 +113,7 @@ def test_uniqueness_key_survives(monkeypatch):
 
 def test_call_under_the_new_name_is_merged_into_the_waiting_job(monkeypatch):
     waiting = index.enqueue(7)
-    monkeypatch.delitem(sys.modules["django_pgbus.tasks.task"].task_modules, index.module_path)
+    monkeypatch.delitem(task_modules, index.module_path)
     stored.migrate("second", task=stored.declared(reindex.module_path, first_name=index.module_path))
     first_names.load()
     assert reindex.enqueue(7).id == waiting.id
@@ -126,7 +128,7 @@ def test_name_that_another_task_has_taken_is_not_shared():
 
 def test_alias_that_no_release_has_seen_changes_no_key(monkeypatch):
     monkeypatch.setattr(HERE, "old", book, raising=False)
-    own.store_for_migrate()
+    own.store_for_migrate(all_kinds())
     first_names.load()
     assert default_keys.of(book) == book.module_path
 
@@ -157,7 +159,7 @@ def test_schedule_keeps_its_row_and_pause_through_a_rename_and_its_rollback(monk
     def deploy(scheduled):
         registry.declarations.clear()
         recurring(every=3600)(scheduled)
-        own.store_for_migrate()
+        own.store_for_migrate(all_kinds())
         first_names.load()
         version = CodeVersion(registry.definitions(), lease_seconds=0)
         assert version.sync()

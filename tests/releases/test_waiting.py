@@ -18,6 +18,7 @@ from django_pgbus.releases import known, own
 from django_pgbus.releases.known import GRACE, MAX_WAIT
 from django_pgbus.releases.needs import Need
 from django_pgbus.reporting.health import health_report
+from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.testing import run_enqueued
 from tests.factories import MessageFactory
 from tests.releases import stored
@@ -60,7 +61,7 @@ def _no_releases(transactional_db, settings):
     calls.clear()
     own.forget()
     missing_code.forget()
-    own.store_for_migrate()
+    own.store_for_migrate(all_kinds())
     yield
     own.forget()
     missing_code.forget()
@@ -150,12 +151,12 @@ def test_a_worker_takes_the_jobs_back_when_the_release_is_rolled_back():
         Message.objects.update(enqueued_at=F("enqueued_at") - 2 * GRACE)
         stored.migrate("new", task=declared(NEW))
         run_burst()
-        own.store_for_worker()
+        own.store_for_worker(all_kinds())
         assert claim.supported_keys() == []
-        own.store_for_migrate()
+        own.store_for_migrate(all_kinds())
         assert claim.supported_keys() == []  # An old container may only have restarted.
         stored.let_pass(GRACE + MINUTE)
-        own.store_for_worker()
+        own.store_for_worker(all_kinds())
         assert claim.supported_keys() == [("default", waiting().get(id=result.id).key)]
 
 
@@ -166,7 +167,7 @@ def test_a_call_waits_for_a_signature_that_accepts_it():
     stored.migrate("new", signature=declared(name, parameters=parameters, context=False))
     run_burst()
     assert Need.from_key(waiting().get().key) == Need("signature", name, "1 force")
-    own.store_for_worker()
+    own.store_for_worker(all_kinds())
     enqueued_at = waiting().get().enqueued_at - 2 * GRACE
     assert Need("signature", name, "1 force").is_awaited(enqueued_at)
     assert not Need("signature", name, "1 other").is_awaited(enqueued_at)

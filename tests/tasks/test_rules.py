@@ -10,6 +10,7 @@ from django_pgbus.compat import InvalidTask
 from django_pgbus.jobs import constraints
 from django_pgbus.models import BlockedExecution
 from django_pgbus.tasks import rules
+from django_pgbus.tasks.registry import task_rules
 
 
 def by_order(order_id):
@@ -23,7 +24,7 @@ def ship(order_id):
 @pytest.fixture(autouse=True)
 def forget_declared_rules():
     yield
-    for paths in rules.declared.values():
+    for paths in task_rules.values():
         paths.pop(f"{__name__}.ship", None)
 
 

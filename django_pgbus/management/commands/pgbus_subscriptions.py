@@ -10,6 +10,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django_pgbus.conf import database
 from django_pgbus.events import handlers, subscriptions
 from django_pgbus.releases import own
+from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.worker.django_setup import use_database
 
 
@@ -52,7 +53,9 @@ class Command(BaseCommand):
         elif options["declare"]:
             handlers.autodiscover()
             handlers.autodiscover(own.DISCOVERED, send_signal=False)
-            own.store_for_migrate()  # Otherwise running workers would restore the terms of their own release.
+            own.store_for_migrate(
+                all_kinds()
+            )  # Otherwise running workers would restore the terms of their own release.
             self.stdout.write(f"{subscriptions.declare_for_migrate()} subscriptions declared.")
         else:
             self._list()
