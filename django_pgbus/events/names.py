@@ -20,15 +20,7 @@ _remembered: Final[dict[str, str]] = {}
 
 def first_names(view: known.View) -> dict[str, str]:
     """Return the first name for every name and alias of a handler in these releases."""
-    found: dict[str, str] = {}
-    for release in sorted(view.releases, key=lambda release: not release.state):
-        declared = release.declarations.get(HANDLERS.name, {})
-        for name, one in declared.items():
-            found.setdefault(name, found.get(one.first_name, one.first_name) or name)
-        for name, one in declared.items():
-            for earlier in filter(None, (*one.aliases, one.first_name)):
-                found.setdefault(earlier, found[name])
-    return found
+    return {name: identity.traced_first_name for name, identity in view.identities(HANDLERS.name).items()}
 
 
 def remember(names: Mapping[str, str]) -> None:

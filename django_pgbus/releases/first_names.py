@@ -52,7 +52,8 @@ def forget() -> None:
 
 
 def _find(kind: Kind, name: str) -> str:
-    if (first := view().first_name(kind.name, name)) is None:  # This process was deployed before `migrate` ran.
+    first = view().identity(kind.name, name).first_name
+    if first is None:  # This process was deployed before `migrate` ran.
         found = own.declarations(kind, view()).get(name) if view().releases else None
         return found.first_name if found else ""
     if first == name:

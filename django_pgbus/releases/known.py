@@ -15,7 +15,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import IntEnum
 from typing import Any, Final, NamedTuple
@@ -23,8 +23,9 @@ from typing import Any, Final, NamedTuple
 from django.utils import timezone
 
 from django_pgbus.postgres.values import from_microseconds
-from django_pgbus.releases import sql
+from django_pgbus.releases import renames, sql
 from django_pgbus.releases.kinds import Declaration, Terms
+from django_pgbus.releases.renames import Identity
 
 GRACE: Final = timedelta(hours=1)  # how long a release is recent, and how long work waits for code that is unknown
 MAX_WAIT: Final = timedelta(hours=24)  # how long a release is awaited, and work waits for code that is in force
@@ -77,6 +78,7 @@ class View:
 
     releases: tuple[Release, ...]
     now: datetime | None  # None if there are no releases
+    _identities: dict[str, dict[str, Identity]] = field(default_factory=dict, init=False, repr=False, compare=False)
 
     def names(self, kind: str) -> dict[str, Declaration]:
         """Return everything of this kind that any release declares, whether or not it is in force."""
@@ -84,10 +86,19 @@ class View:
             name: one for release in self.releases[::-1] for name, one in release.declarations.get(kind, {}).items()
         }
 
-    def first_name(self, kind: str, name: str) -> str | None:
-        """Return the name that a declaration had before its first rename, or None if no release declares `name`."""
-        found = (release.declarations.get(kind, {}).get(name) for release in self.releases)
-        return next((one.first_name or name for one in found if one), None)
+    def identity(self, kind: str, name: str) -> Identity:
+        """Return the first name and the other names of a declaration that may have been renamed."""
+        return self.identities(kind).get(name) or Identity.unknown(name)
+
+    def identities(self, kind: str) -> Mapping[str, Identity]:
+        """Return the identity of every name of this kind that a release mentions."""
+        if kind not in self._identities:  # Finding them reads every declaration of every release.
+            in_use_first = sorted(self.releases, key=lambda release: release.state is State.GONE)
+            self._identities[kind] = renames.identities(
+                by_precedence=[release.declarations.get(kind, {}) for release in self.releases],
+                in_use_first=[release.declarations.get(kind, {}) for release in in_use_first],
+            )
+        return self._identities[kind]
 
     def in_force(self, kind: str, name: str) -> list[Found]:
         """Return the declarations of this name that are in force, the one whose terms apply first."""

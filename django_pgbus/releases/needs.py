@@ -66,9 +66,7 @@ class Need(NamedTuple):
         view = known.view()
         if any(found.release.state >= State.AWAITED for found in self._in_force(view)):
             return []
-        first = view.first_name(self.kind, self.name) or self.name
-        names = (name for name, one in view.names(self.kind).items() if (one.first_name or name) == first)
-        return [name for name in names if name != self.name]
+        return [name for name in view.identity(self.kind, self.name).declared_names if name != self.name]
 
     def _in_force(self, view: known.View) -> list[known.Found]:
         return [found for found in view.in_force(self.kind, self.name) if _is_met(self, found.declaration.terms)]

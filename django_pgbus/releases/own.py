@@ -65,11 +65,13 @@ def declarations(kind: Kind, view: known.View) -> dict[str, Declaration]:
     found = {}
     for name, declaration in (declared := kind.declared()).items():  # Resolving may have imported more.
         earlier = aliases.get(name, [])
-        first = view.first_name(kind.name, name) or next(
-            (view.first_name(kind.name, one) or one for one in earlier), ""
-        )
+        first = view.identity(kind.name, name).first_name
+        if first is None and earlier:  # This is the release that renames it.
+            first = view.identity(kind.name, earlier[0]).first_name or earlier[0]
         # A name that has been given to something else no longer identifies its former owner.
-        found[name] = declaration._replace(first_name="" if first in declared else first, aliases=tuple(earlier))
+        if first is None or first in declared:
+            first = ""
+        found[name] = declaration._replace(first_name=first, aliases=tuple(earlier))
     return found
 
 

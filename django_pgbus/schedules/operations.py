@@ -210,7 +210,9 @@ async def arun_schedule(name: str) -> AnyTaskResult:
 
 def _lock_existing(name: str) -> StoredSchedule:
     """Lock a schedule. That of a renamed task is also found by the task's new path, even if that is not imported."""
-    stored = store.lock(stored_name(name)) or store.lock(first_names.view().first_name(SCHEDULES.name, name) or name)
+    stored = store.lock(stored_name(name)) or store.lock(
+        first_names.view().identity(SCHEDULES.name, name).first_name or name
+    )
     if stored is None:
         raise ScheduleDoesNotExist(
             f"There is no schedule named {name!r}. A schedule in code exists once a worker has started with that code."

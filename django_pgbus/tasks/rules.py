@@ -28,6 +28,7 @@ from django_pgbus.tasks.registry import task_rules
 from django_pgbus.tasks.scrubbing import masked_key
 
 Key = Callable[..., str]
+_Name = tuple[str, str]  # the kind and the name of a declaration
 
 # The paths of the tasks in this process that have sensitive arguments. Those may be in the keys of any task that they reach.
 secret_key_paths: set[str] = set()
@@ -246,19 +247,12 @@ def _is_removed(view: known.View, names: Sequence[_Name], option: str, enqueued_
     return any(one and option in one.terms for one in before)
 
 
-_Name = tuple[str, str]  # the kind and the name of a declaration
-_names: dict[str, tuple[known.View, list[_Name]]] = {}  # by path
-
-
 def _names_of(view: known.View, path: str, own_path: str) -> list[_Name]:
     """
     Return the names under which releases may declare a job's task, which a deploy may have renamed.
 
     A feature that declares tasks of its own lists the names of their kinds as `TASK_KINDS` in its `declarations` module.
     """
-    if path not in _names or _names[path][0] is not view:  # The search reads every task of every release.
-        tasks = (item for release in view.releases for item in release.declarations.get("task", {}).items())
-        same = [(name, *one.aliases) for name, one in tasks if not {path, own_path}.isdisjoint((name, *one.aliases))]
-        kinds = ("task", *features.collect("declarations", "TASK_KINDS"))
-        _names[path] = view, list(product(kinds, sorted({path, own_path}.union(*same))))
-    return _names[path][1]
+    paths = view.identity("task", path).linked_names | view.identity("task", own_path).linked_names
+    kinds = ("task", *features.collect("declarations", "TASK_KINDS"))
+    return list(product(kinds, sorted(paths)))

@@ -151,7 +151,7 @@ def test_a_first_name_outlives_the_alias_but_not_the_reuse_of_the_name():
         kind = Kind(name="task", declared=lambda: code, resolve=lambda name, _: (aliases or {}).get(name))
         found = own.declarations(kind, known.view())
         migrate(str(Release.objects.count()), task=found)
-        return known.view().first_name("task", names[0])
+        return known.view().identity("task", names[0]).first_name
 
     assert next_release("shop.a") == "shop.a"
     assert next_release("shop.b", aliases={"shop.a": "shop.b"}) == "shop.a"
