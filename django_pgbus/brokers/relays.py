@@ -149,40 +149,62 @@ def declared() -> list[Relay]:
     return [found for _, consumer in sorted(consumers.items()) if (found := _relay_of(consumer))]
 
 
-class _Sender(threading.local):
+class _FailedBatch:
     """
-    Sends the batches of one relay.
+    The outcome of each entry of a batch that was sent only in part.
 
-    If some entries of a batch cannot be sent, the call fails, and the group calls again with each entry in turn. Those
-    calls are answered from the outcomes of the batch, which saves a round trip to the broker for each.
+    After a batch has failed, the group calls again with each entry in turn, to find those at fault. Answering these calls
+    from here saves a round trip to the broker for each.
     """
+
+    def __init__(self, ids: Sequence[str], faults: Faults) -> None:
+        self._outcomes = {id: faults.get(id) for id in ids}
+        self._expires_at = time.monotonic() + OUTCOME_SECONDS
+
+    def has_outcome(self, id: str) -> bool:
+        return id in self._outcomes and time.monotonic() < self._expires_at
+
+    def take_fault(self, id: str) -> Exception | None:
+        """Return why the entry was not sent, or None if it was. Each outcome answers only one call."""
+        return self._outcomes.pop(id)
+
+
+class _Sender(threading.local):
+    """Sends the batches of one relay."""
 
     def __init__(self, declaration: Relay) -> None:
         self.relay = declaration
-        self.outcomes: dict[str, Exception | None] = {}
-        self.outcomes_expire = 0.0
+        self.failed_batch: _FailedBatch | None = None
 
     def handle(self, entries: Sequence[Entry]) -> None:
         """Return once the broker has stored all entries. Raises TryLater, or GiveUp if an entry cannot be sent."""
         try:
             get_broker(self.relay.broker)  # A missing broker must make the group wait, not fail each entry's message.
-            origin, stream, group = get_config().origin, self.relay.stream, self.relay.group
-            ids = [envelope.message_id(origin, stream, group, entry.position, entry._at) for entry in entries]
-            if len(ids) == 1 and ids[0] in self.outcomes and time.monotonic() < self.outcomes_expire:
-                fault = self.outcomes.pop(ids[0])
-            else:
-                self.outcomes = {}
-                faults = self._send(entries, ids)
-                fault = next(iter(faults.values()), None)
-                if faults and len(ids) > 1:
-                    self.outcomes = {id: faults.get(id) for id in ids}
-                    self.outcomes_expire = time.monotonic() + OUTCOME_SECONDS
+            fault = self._send_unless_known(entries)
         except (BrokerUnavailable, ImproperlyConfigured) as error:
             raise TryLater(str(error)) from None
         if isinstance(fault, GiveUp):
             raise fault
         if fault is not None:
             raise GiveUp(f"The entry's message could not be built ({type(fault).__name__}).") from fault
+
+    def _send_unless_known(self, entries: Sequence[Entry]) -> Exception | None:
+        """Send the entries and return the first fault, if any. An entry of the batch that just failed is not sent again."""
+        ids = self._message_ids(entries)
+        if len(ids) == 1 and self.failed_batch and self.failed_batch.has_outcome(ids[0]):
+            return self.failed_batch.take_fault(ids[0])
+        self.failed_batch = None
+        faults = self._send(entries, ids)
+        if faults and len(ids) > 1:
+            self.failed_batch = _FailedBatch(ids, faults)
+        return next(iter(faults.values()), None)
+
+    def _message_ids(self, entries: Sequence[Entry]) -> list[str]:
+        origin = get_config().origin
+        return [
+            envelope.message_id(origin, self.relay.stream, self.relay.group, entry.position, entry._at)
+            for entry in entries
+        ]
 
     def _send(self, entries: Sequence[Entry], ids: Sequence[str]) -> Faults:
         faults: Faults = {}

@@ -118,21 +118,30 @@ def _list(value: Iterable[Any], walk: _Walk) -> list[Any]:
 
 
 def _dict(value: Mapping[Any, Any], walk: _Walk) -> dict[str, Any]:
-    plain, kinds, path = {}, {}, walk.path
+    """Convert a mapping. JSON keys are strings, so record the type of every other key for the worker to restore."""
+    plain: dict[str, Any] = {}
+    key_kinds: dict[str, str] = {}
     for key, part in value.items():
         text, kind = (key, "str") if isinstance(key, str) else _key(key, walk)
-        name = _string(text, "has a key with")
-        if name in plain:
+        stored_key = _string(text, "has a key with")
+        if stored_key in plain:
             raise _InvalidValue("has two keys with the same text, such as 1 and '1'", "Use keys of one type.")
         if kind != "str":
-            kinds[name] = kind
-        path.append(name)
-        plain[name] = _plain(part, walk)
-        path.pop()
-    if kinds and walk.types is not None:
-        uniform = len(kinds) == len(plain) and len(set(kinds.values())) == 1
-        walk.types.append([path.copy(), KEYS, next(iter(kinds.values())) if uniform else kinds])
+            key_kinds[stored_key] = kind
+        walk.path.append(stored_key)
+        plain[stored_key] = _plain(part, walk)
+        walk.path.pop()
+    if key_kinds and walk.types is not None:
+        walk.types.append([walk.path.copy(), KEYS, _compact_kinds(key_kinds, key_count=len(plain))])
     return plain
+
+
+def _compact_kinds(key_kinds: dict[str, str], key_count: int) -> str | dict[str, str]:
+    """Return a single kind, such as "int", if all keys of a dict have it. Otherwise return the kinds by key."""
+    distinct = set(key_kinds.values())
+    if len(distinct) == 1 and len(key_kinds) == key_count:
+        return distinct.pop()
+    return key_kinds
 
 
 def _key(key: Any, walk: _Walk) -> tuple[str, str]:

@@ -33,21 +33,52 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
     A job that will run again keeps its `until_executed` key. Unless it has snoozed, it also keeps its slot, without a lease.
     An ordered job keeps its slot even then, and as a dead letter that halts its key.
     """
-    if not (jobs := [job for job in jobs if job.constrained and job.event is None]):
+    jobs = [job for job in jobs if job.constrained and job.event is None]
+    if not jobs:
         return
-    bound = [constraints.readable(job.outcome.delivery.constraints) for job in jobs if job.outcome]
-    may_hold_anything = len(bound) < len(jobs) or not all(one.rules for one in bound)
+    # Releasing what a job does not hold is harmless. The checks only save statements.
+    rules = [_known_rules(job) for job in jobs]
+    freed_semaphores = _free_slots(jobs) if _may_hold_slots(jobs, rules) else []
+    freed_keys = _free_keys(jobs) if _may_hold_keys(rules) else []
+    promote_parked_after_commit(freed_semaphores, freed_keys)
+
+
+def _known_rules(job: EndedJob) -> Constraints | None:
+    """Return the job's rules, or None if they are unknown: it has ended outside a run, or none of them can be read."""
+    if job.outcome is None:
+        return None
+    found = constraints.readable(job.outcome.delivery.constraints)
+    return found if found.rules else None
+
+
+def _may_hold_slots(jobs: Sequence[EndedJob], rules: Sequence[Constraints | None]) -> bool:
+    if any(one is not None and one.get(BoundLimit) for one in rules):
+        return True
+    # Unknown rules may include a limit. But a job that still waits for its slot or its key holds no slot.
+    some_are_unknown = any(one is None for one in rules)
+    return some_are_unknown and not all(job.parked_for in ("semaphore", "key") for job in jobs)
+
+
+def _may_hold_keys(rules: Sequence[Constraints | None]) -> bool:
+    return any(one is None or one.get(BoundKey) for one in rules)
+
+
+def _free_slots(jobs: Sequence[EndedJob]) -> list[str]:
+    """Free the slots of ended and snoozed jobs, and return their semaphores. The other jobs lose only the slot's lease."""
+    leaving = {job.id for job in jobs if job.state != "waiting" or _has_snoozed(job)}
+    semaphores = slots.free(sorted(leaving))
+    slots.stop_leases([job.id for job in jobs if job.id not in leaving])
+    return semaphores
+
+
+def _has_snoozed(job: EndedJob) -> bool:
+    return isinstance(job.outcome, Rescheduled) and job.outcome.reason == "snoozed"
+
+
+def _free_keys(jobs: Sequence[EndedJob]) -> list[str]:
     ended = [job.id for job in jobs if job.state != "waiting"]
     waiting = [job.id for job in jobs if job.state == "waiting"]
-    semaphores: list[str] = []
-    # Of the parked jobs, only those that wait for a rate limit hold a slot.
-    may_hold_slots = may_hold_anything and any(job.parked_for not in ("semaphore", "key") for job in jobs)
-    if may_hold_slots or any(one.get(BoundLimit) for one in bound):
-        snoozed = {job.id for job in jobs if isinstance(job.outcome, Rescheduled) and job.outcome.reason == "snoozed"}
-        semaphores = slots.free(sorted({*ended, *snoozed}))
-        slots.stop_leases([id for id in waiting if id not in snoozed])
-    has_keys = may_hold_anything or any(one.get(BoundKey) for one in bound)
-    promote_parked_after_commit(semaphores, keys.free(ended, waiting) if has_keys else ())
+    return keys.free(ended, waiting)
 
 
 def promote(awaited: Collection[parked.Awaited], *, eager: bool = False) -> int:

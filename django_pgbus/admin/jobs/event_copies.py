@@ -97,29 +97,31 @@ def _part(job: Any, name: str) -> Any:
     return document.get(name) if isinstance(document, dict) else document
 
 
+def _event_fields(job: Any) -> tuple[str, ...]:
+    """Return the fields that describe a job's event and its handler."""
+    fields = ["topic_text"]
+    if job.constraints is not None:  # The job of an idempotent handler has constraints.
+        fields.append("counts_once")
+    fields += ["event_text", "handler_path", "payload_text"]
+    if _part(job, "headers") and not job.view.hidden:
+        fields.append("headers_text")
+    return tuple(fields)
+
+
 class EventCopiesAdmin(JobActionAdmin):
     """Add the event's fields to the detail page of a job that delivers an event to a handler."""
 
     published = timestamp_field("enqueued_at", _("published at"))
 
-    def event_fieldsets(self, found: Sequence[Any], obj: Any) -> list[Any]:
+    def event_fieldsets(self, task_fieldsets: Sequence[Any], obj: Any) -> list[Any]:
         """Adapt the fieldsets to a job that delivers an event: replace task fields by event fields, and drop the result."""
-        once = ("counts_once",) if obj.constraints is not None else ()
-        headers = ("headers_text",) if _part(obj, "headers") and not obj.view.hidden else ()
-        event = {"fields": ("topic_text", *once, "event_text", "handler_path", "payload_text", *headers)}
-        others = [
-            (
-                name,
-                {
-                    **facts,
-                    "fields": tuple(
-                        one for field in facts["fields"] for one in EVENT_FIELD_REPLACEMENTS.get(field, (field,))
-                    ),
-                },
-            )
-            for name, facts in found[1:]
-        ]
-        return [(_("Event"), event), *others]
+        fieldsets = [(_("Event"), {"fields": _event_fields(obj)})]
+        for title, options in task_fieldsets[1:]:  # The first describes the task's call, and the event takes its place.
+            fields: list[str] = []
+            for field in options["fields"]:
+                fields.extend(EVENT_FIELD_REPLACEMENTS.get(field, (field,)))
+            fieldsets.append((title, {**options, "fields": tuple(fields)}))
+        return fieldsets
 
     def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
         """Add to the context the jobs that deliver the same event to other handlers."""

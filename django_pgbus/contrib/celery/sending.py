@@ -165,16 +165,28 @@ def close_broken_connections(**kwargs: Any) -> None:
 
 
 @signals.before_task_publish.connect  # type: ignore[untyped-decorator]
-def _note_default_reprs(body: Any, **kwargs: Any) -> None:
-    """Repeat Celery's reprs while the arguments are still objects. Nothing else tells whether the caller has set them."""
-    if isinstance(body, tuple):
-        if any(body[2].values()):
-            _canvas.set((kwargs["headers"]["id"], canvases.ids_of(kwargs["headers"], body[2])))
-        app = caller.find().app
-        amqp, levels = app.amqp, app.conf.get("task_repr_maxlevels", 3)
-        _default_reprs.set(
-            (saferepr(body[0], amqp.argsrepr_maxsize, levels), saferepr(body[1], amqp.kwargsrepr_maxsize, levels))
-        )
+def _inspect_body(body: Any, **details: Any) -> None:
+    """Note what `send()` needs to know about a message's body, before Celery serializes it."""
+    if not isinstance(body, tuple):  # `send()` refuses messages of protocol 1.
+        return
+    args, kwargs, canvas = body[:3]
+    if any(canvas.values()):
+        _note_canvas_ids(details["headers"], canvas)
+    _note_default_reprs(args, kwargs)
+
+
+def _note_canvas_ids(headers: dict[str, Any], canvas: dict[str, Any]) -> None:
+    """Note the ids of the message's canvas, which `send()` cannot read from a pickled body."""
+    _canvas.set((headers["id"], canvases.ids_of(headers, canvas)))
+
+
+def _note_default_reprs(args: Any, kwargs: Any) -> None:
+    """Note the reprs that Celery gives these arguments. If the message has others, the caller has set them."""
+    app = caller.find().app
+    levels = app.conf.get("task_repr_maxlevels", 3)
+    args_repr = saferepr(args, app.amqp.argsrepr_maxsize, levels)
+    kwargs_repr = saferepr(kwargs, app.amqp.kwargsrepr_maxsize, levels)
+    _default_reprs.set((args_repr, kwargs_repr))
 
 
 def _hides_arguments(headers: dict[str, Any]) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Annotated
+from typing import Annotated, Final
 
 from pydantic import Field
 
@@ -13,6 +13,8 @@ from django_pgbus.batches.stats import BatchStats, BatchSummary, Places
 from django_pgbus.observability.mcp import formatting, inputs
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues.stats import Count
+
+_MAX_BIGINT: Final = 2**63 - 1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,34 +53,41 @@ def pgbus_batches(
 ) -> Batches:
     """List batches with their job counts. Pass `id` to get one batch and the states of its unfinished jobs."""
     if id is None:
-        found = stats.newest(inputs.before_of(before), limit + 1)
-    else:
-        wanted = inputs.known_id(id, "batch id")
-        found = [one for one in stats.newest(min(wanted + 1, 2**63 - 1), 1) if one.id == wanted]
-    standing = stats.progress_by_id(one.id for one in found[:limit])
-    if id is not None and not standing:
-        raise Refused("There is no batch with this id. Either it never existed, or it has finished and was deleted.")
+        return _page(inputs.before_of(before), limit)
+    return Batches(batches=[_one_batch(inputs.known_id(id, "batch id"))], next=None)
+
+
+def _page(before: int, limit: int) -> Batches:
+    found = stats.newest(before, limit + 1)  # The extra row shows whether there is another page.
+    page = found[:limit]
+    progress = stats.progress_by_id(one.id for one in page)
     return Batches(
-        batches=[
-            _batch(one, standing[one.id], None if id is None else stats.member_counts(one.id))
-            for one in found[:limit]
-            if one.id in standing
-        ],
-        next=found[limit - 1].id if len(found) > limit else None,
+        # A batch that was deleted between the two statements has no progress.
+        batches=[_batch(one, progress[one.id], places=None) for one in page if one.id in progress],
+        next=page[-1].id if len(found) > limit else None,
     )
 
 
-def _batch(opened: BatchSummary, standing: BatchStats, places: Places | None) -> BatchInfo:
+def _one_batch(id: int) -> BatchInfo:
+    # If the batch exists, it is the newest one before the next id.
+    found = stats.newest(before=min(id + 1, _MAX_BIGINT), most=1)
+    progress = stats.progress_by_id(one.id for one in found if one.id == id)
+    if id not in progress:
+        raise Refused("There is no batch with this id. Either it never existed, or it has finished and was deleted.")
+    return _batch(found[0], progress[id], places=stats.member_counts(id))
+
+
+def _batch(opened: BatchSummary, progress: BatchStats, places: Places | None) -> BatchInfo:
     return BatchInfo(
         id=opened.id,
         description=formatting.name(opened.description),
         opened_at=formatting.known_utc(opened.created_at),
         finished_at=formatting.utc(opened.finished_at),
         key=formatting.name(opened.key),
-        total=standing.total,
-        succeeded=standing.succeeded,
-        failed=standing.failed,
-        outstanding=standing.outstanding,
-        percent=standing.percent,
+        total=progress.total,
+        succeeded=progress.succeeded,
+        failed=progress.failed,
+        outstanding=progress.outstanding,
+        percent=progress.percent,
         places=places,
     )
