@@ -6,8 +6,8 @@ from django_pgbus.queues.fragments import (
     job,
 )
 
-# It returns the time in binary form because the statement is parsed and planned for every job, and extract() with its
-# arithmetic would add a sixth to the server's CPU time.
+# Inserts one ready job. The time is returned in binary form because the statement is parsed and planned for every job,
+# and extract() with its arithmetic would add a sixth to the server's CPU time.
 SEND = Statement(
     sql="""
     INSERT INTO pgbus_messages (queue, priority, task, backend, payload)
@@ -16,29 +16,31 @@ SEND = Statement(
     """
 )
 
-# The same for a job that already has its id, and whose constraints need nothing at enqueue.
-SEND_WITH_ID = Statement(
-    sql="""
+
+def _send_with(id: str) -> str:
+    """Return the INSERT of a ready job whose id is the SQL expression `id`."""
+    return f"""
     INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, constraints)
-    VALUES (%(id)s::bigint, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text,
+    VALUES ({id}, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text,
             %(payload)s::json, %(constraints)s::json)
     RETURNING id, position, timestamptz_send(enqueued_at) AS enqueued_at
     """
-)
 
 
-def send_with_new_id(allocation: str) -> str:
-    """Return SEND_WITH_ID for an id that is allocated by the same statement. `allocation` returns it as `id`."""
-    return f"WITH allocated AS ({allocation})" + SEND_WITH_ID.sql.replace(
-        "%(id)s::bigint", "(SELECT id FROM allocated)"
-    )
+# Like SEND, for a job that already has its id, and whose constraints need nothing at enqueue.
+SEND_WITH_ID = Statement(sql=_send_with("%(id)s::bigint"))
 
 
-def send_later_with_new_id(allocation: str) -> str:
+def send_with_new_id(ctes: str) -> str:
+    """Return SEND_WITH_ID for an id that the same statement allocates. `ctes` must define `allocated`, with one `id`."""
+    return f"WITH {ctes}" + _send_with("(SELECT id FROM allocated)")
+
+
+def send_later_with_new_id(ctes: str) -> str:
     """Return the same for a job that has a due time. It takes and returns what SEND_LATER does, for one payload."""
     job = "id, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text, payload, constraints"
     return f"""
-    WITH allocated AS ({allocation}), sent AS (
+    WITH {ctes}, sent AS (
         SELECT id, %(payload)s::json AS payload, %(constraints)s::json AS constraints,
                coalesce(%(due_at)s::timestamptz, statement_timestamp() + %(due_in)s::interval) AS due_at
         FROM allocated

@@ -13,9 +13,9 @@ REGISTER = Statement(
     RETURNING job_id AS id
     """
 )
-
-SEND = Statement(sql=send_with_new_id(REGISTER.sql))
-SEND_LATER = Statement(sql=send_later_with_new_id(REGISTER.sql))
+_NEW_ID = f"allocated AS ({REGISTER.sql})"
+SEND = Statement(sql=send_with_new_id(_NEW_ID))
+SEND_LATER = Statement(sql=send_later_with_new_id(_NEW_ID))
 
 # The same for a member of a canvas. It gets a further row for each id of the canvas, which the sweep treats like its own.
 _CANVAS = "'pgbus:canvas:'"
@@ -30,10 +30,9 @@ REGISTER_MEMBER = Statement(
     RETURNING job_id AS id
     """
 )
-_REGISTERED = f"registered AS ({REGISTER_MEMBER.sql}), "
-_ONE_ID = "SELECT min(id) AS id FROM registered"
-SEND_MEMBER = Statement(sql=send_with_new_id(_ONE_ID).replace("WITH ", f"WITH {_REGISTERED}", 1))
-SEND_MEMBER_LATER = Statement(sql=send_later_with_new_id(_ONE_ID).replace("WITH ", f"WITH {_REGISTERED}", 1))
+_NEW_MEMBER_ID = f"registered AS ({REGISTER_MEMBER.sql}), allocated AS (SELECT min(id) AS id FROM registered)"
+SEND_MEMBER = Statement(sql=send_with_new_id(_NEW_MEMBER_ID))
+SEND_MEMBER_LATER = Statement(sql=send_later_with_new_id(_NEW_MEMBER_ID))
 
 # The jobs that are registered under these ids of canvases, and those that have such an id as their own.
 CANVAS_JOBS = Statement(
