@@ -70,9 +70,7 @@ def open_batch(new: NewBatch) -> int | KeyConflict:
     with nullcontext() if new.key is None else transaction.atomic(using=database()):
         callbacks = json.dumps({event: _as_stored(callback, new.context) for event, callback in new.callbacks.items()})
         name = "" if new.key is None else new.key
-        id: int = sql.OPEN.tuples(
-            description=new.description, properties=new.properties, callbacks=callbacks, key=name
-        )[0][0]
+        id: int = sql.OPEN.row(description=new.description, properties=new.properties, callbacks=callbacks, key=name).id
         if new.key is None or keys.hold(stored(new.key), shown(new.key), id):
             return id
         transaction.set_rollback(True, using=database())

@@ -119,7 +119,8 @@ class State:
 
 def read(keys: Collection[str]) -> dict[str, State]:
     """Return the states of those keys that have a row."""
-    return {row[0]: State(*row) for row in sql.READ.tuples(keys=sorted(keys))} if keys else {}
+    rows = sql.READ.rows(keys=sorted(keys)) if keys else []
+    return {row.key: State(*row) for row in rows}
 
 
 def lock_open(keys: Collection[str]) -> dict[str, State]:

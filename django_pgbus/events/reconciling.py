@@ -42,6 +42,11 @@ class Row(NamedTuple):
     priority: int
     idempotent: bool
 
+    @property
+    def identity(self) -> tuple[str, str]:
+        """Return the handler and the pattern, which together identify a subscription."""
+        return self.handler, self.pattern
+
 
 @dataclass(frozen=True, slots=True)
 class _State:
@@ -91,7 +96,7 @@ def reconcile(*, own: Collection[str] = (), rebinds: bool = False, waits: bool =
             current = _first_names(state, aliases)
             gone = absent & _undeclared(state, current)
             rows, wanted = state.rows, _wanted(state, current, gone)
-            if stale := {row[:2] for row in rows} - {row[:2] for row in wanted}:
+            if stale := {row.identity for row in rows} - {row.identity for row in wanted}:
                 sql.DROP.count(handlers=[name for name, _ in stale], patterns=[pattern for _, pattern in stale])
             write([row for row in wanted if row not in rows or current.get(row.handler, row.handler) in ours])
             return rows, wanted, gone
@@ -100,7 +105,7 @@ def reconcile(*, own: Collection[str] = (), rebinds: bool = False, waits: bool =
     for name in sorted(gone):
         patterns = sorted(row.pattern for row in rows if row.handler == name)
         signals.subscription_removed.send_robust(sender=None, handler=name, patterns=patterns, by="a worker")
-    return len({row[:2] for row in rows ^ wanted})
+    return len({row.identity for row in rows ^ wanted})
 
 
 def write(rows: Sequence[Row]) -> None:

@@ -167,7 +167,8 @@ def _backend(session: psycopg.Connection[Any]) -> int:
     """Return the pid of the server process that handles the session's next statement."""
     row = session.execute("SELECT pg_backend_pid()").fetchone()
     assert row is not None
-    return int(row[0])
+    (pid,) = row
+    return int(pid)
 
 
 def _is_transaction_pooled(one: psycopg.Connection[Any], another: psycopg.Connection[Any]) -> bool:

@@ -162,7 +162,8 @@ def _short_transaction(connection: Any, maintained: set[str]) -> Iterator[None]:
 
 
 def _is_pooled(connection: Any) -> bool:
-    return bool(_query(connection, BACKEND_PID.sql)[0][0] != connection.connection.info.backend_pid)
+    ((backend,),) = _query(connection, BACKEND_PID.sql)
+    return bool(backend != connection.connection.info.backend_pid)
 
 
 @contextmanager

@@ -279,7 +279,8 @@ def notify(notifications: list[list[Any]]) -> bool:
         rows = level_sql.NOTIFY_ONE.tuples(note=encode(notifications[0]))
     else:
         rows = level_sql.NOTIFY.tuples(notes=[encode(notification) for notification in notifications])
-    return _is_new_server(rows[0][-1])
+    _, _, server = rows[0]
+    return _is_new_server(server)
 
 
 def _is_new_server(server: str) -> bool:

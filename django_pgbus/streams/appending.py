@@ -35,7 +35,8 @@ def append(stream: str, payload: str) -> int:
     """Append one JSON-encoded payload and return its position."""
 
     def insert(log: StreamTable) -> int:
-        position: int = logs_sql.APPEND.of(log.id).tuples(payload=payload)[0][0]
+        position: int
+        ((position,),) = logs_sql.APPEND.of(log.id).tuples(payload=payload)
         log.headroom.record_position(position)
         return position
 
@@ -47,7 +48,8 @@ def append_many(stream: str, payloads: Sequence[str]) -> int:
 
     def insert(log: StreamTable) -> int:
         rows = logs_sql.APPEND_MANY.of(log.id).tuples(payloads=json_texts(payloads))
-        log.headroom.record_position(rows[-1][0])
+        (last_position,) = rows[-1]
+        log.headroom.record_position(last_position)
         return len(rows)
 
     def copy(log: StreamTable) -> int:

@@ -77,12 +77,12 @@ def _start(stream: int, size: int, start: Start) -> int:
         case "beginning":
             return _beginning(stream, size)
         case "end":
-            return int(logs_sql.HEAD.of(stream).tuples()[0][0])
+            return int(logs_sql.HEAD.of(stream).row().head)
         case datetime():
             ((before,),) = sql.LAST_BEFORE.of(stream).tuples(since=start)
             return _beginning(stream, size) if before is None else int(before)
         case int():
-            return min(start - 1, int(logs_sql.HEAD.of(stream).tuples()[0][0]))
+            return min(start - 1, int(logs_sql.HEAD.of(stream).row().head))
     raise AssertionError("unreachable")
 
 

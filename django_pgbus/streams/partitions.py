@@ -143,7 +143,7 @@ def create_for_append(stream: int, size: int, entries: int = 1) -> int:
 
 def _needed_numbers(stream: int, size: int, entries: int) -> range:
     """Return the numbers of the partitions needed for `entries` more entries, plus the spare ones after them."""
-    head = logs_sql.HEAD.of(stream).tuples()[0][0]
+    head = logs_sql.HEAD.of(stream).row().head
     return range((head + 1) // size, (head + entries) // size + SPARE_PARTITIONS + 1)
 
 

@@ -16,7 +16,16 @@ from typing import Any
 from django_pgbus import signals
 from django_pgbus.queues.walking import rows_written
 from django_pgbus.streams import sql
-from django_pgbus.streams.consuming.leases import EntryFailure, GroupId, LeaseId, Row, StreamLease, columns
+from django_pgbus.streams.consuming.leases import (
+    EntryFailure,
+    GroupId,
+    LeaseId,
+    Row,
+    StreamLease,
+    appended_at_of,
+    columns,
+    payload_of,
+)
 
 
 class RetryOutcome(StrEnum):
@@ -65,7 +74,7 @@ def claim(group: GroupId, *, limit: int, token: uuid.UUID, lease: float, after: 
 
     A claim does not count as an attempt. `begin()` counts it. Locks: stream_exceptions (skipping).
     """
-    found = sql.CLAIM_RETRY_ENTRIES.tuples(
+    found = sql.CLAIM_RETRY_ENTRIES.rows(
         group=group.id, after=after, limit=limit, token=token, lease=f"{lease} seconds"
     )
     return _read(group, token, found)
@@ -87,15 +96,15 @@ def claim_next(group: GroupId, keys: Collection[str], *, token: uuid.UUID, lease
     """
     if not keys:
         return []
-    found = sql.CLAIM_NEXT_OF_KEYS.tuples(group=group.id, keys=sorted(keys), token=token, lease=f"{lease} seconds")
+    found = sql.CLAIM_NEXT_OF_KEYS.rows(group=group.id, keys=sorted(keys), token=token, lease=f"{lease} seconds")
     return _read(group, token, found)
 
 
-def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> list[RetryEntry]:
+def _read(group: GroupId, token: uuid.UUID, found: list[Any]) -> list[RetryEntry]:
     claimed = []
-    for id, position, attempts, key, suspect in sorted(found, key=lambda row: row[1]):
+    for id, position, attempts, key, suspect in sorted(found, key=lambda row: row.position):
         rows = sql.READ_RETRY_ENTRY.of(group.stream).tuples(id=id, position=position)
-        row = rows[0] if rows and rows[0][2] is not None else None
+        row = rows[0] if rows and payload_of(rows[0]) is not None else None
         claimed.append(
             RetryEntry(
                 group=group,
@@ -234,8 +243,8 @@ def dead_letter(retry: RetryEntry, *, exception: str, traceback: str) -> bool:
         sql.DEAD_LETTER_RETRY.count(
             id=retry.id,
             token=retry.token,
-            payload=retry.row and retry.row[2],
-            appended_at=retry.row and retry.row[1],
+            payload=retry.row and payload_of(retry.row),
+            appended_at=retry.row and appended_at_of(retry.row),
             exception=exception,
             traceback=traceback,
         )

@@ -144,7 +144,8 @@ class Stream:
 
     def head(self) -> int:
         """Return the last position that was issued, whether or not its entry is committed. Return 0 for an unused stream."""
-        return int(self._query(logs_sql.HEAD)[0][0])
+        ((head,),) = self._query(logs_sql.HEAD)
+        return int(head)
 
     def lag(self, group: str) -> Lag:
         """
@@ -162,7 +163,10 @@ class Stream:
         ((committed,),) = found
         entries = max(0, self.head() - committed)
         oldest = self._query(logs_sql.OLDEST_AGE, after=committed) if entries else []
-        return Lag(entries=entries, seconds=max(0.0, oldest[0][0]) if oldest else 0.0)
+        if not oldest:
+            return Lag(entries=entries, seconds=0.0)
+        ((seconds,),) = oldest
+        return Lag(entries=entries, seconds=max(0.0, seconds))
 
     def ensure(self) -> bool:
         """

@@ -162,10 +162,10 @@ def _remote_brokers() -> list[str]:
 
 def _unsent_entries(stream: str) -> Iterator[Entry]:
     try:
-        found = logs_sql.COMMITTED.tuples(stream=logs.find(stream).id, group=GROUP)
+        found = logs_sql.COMMITTED.row(stream=logs.find(stream).id, group=GROUP)
     except StreamDoesNotExist:
         return
-    after = found[0][0] if found else 0
+    after = found.committed if found else 0
     while entries := Stream(stream).read(after, MAX_READ_ENTRIES):
         yield from entries
         after = entries[-1].position

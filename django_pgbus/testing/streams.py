@@ -276,7 +276,10 @@ class _InlineGroup:
             )
         self.handled += sum(queue is not None for queue in seen)
         self._count(len(seen))
-        return moved is not None and (moved[1] or moved[0] > row.claimed)
+        if moved is None:
+            return False
+        claimed, has_more = moved
+        return has_more or claimed > row.claimed
 
     def _recording_consumer(self, seen: list[Any]) -> Consumer:
         """

@@ -57,13 +57,13 @@ def lock_dead(ids: Sequence[int]) -> None:
 def states(ids: Sequence[int], batch: int) -> dict[int, ChildState]:
     """Return the states of these jobs and of the batch's other failed or unfinished members, by id."""
     rows = children_sql.STATES.tuples(ids=list(ids), batch=batch, limit=len(ids) + MAX_OTHER_FAILURES)
-    return {row[0]: ChildState(*row) for row in rows}
+    return {child.id: child for child in map(ChildState._make, rows)}
 
 
 def states_if_all_succeeded(ids: Sequence[int]) -> dict[int, ChildState] | None:
     """Return the states of these jobs by id, or None unless the archive has a success for each."""
     rows = children_sql.SUCCEEDED_STATES.tuples(ids=list(ids))
-    return {row[0]: ChildState(*row) for row in rows} if len(rows) == len(ids) else None
+    return {child.id: child for child in map(ChildState._make, rows)} if len(rows) == len(ids) else None
 
 
 def results(ids: Sequence[int]) -> dict[int, str | None]:
@@ -125,7 +125,8 @@ def refuse_keys_of_ancestors(run: Delivery, jobs: Sequence[tuple[str, Constraint
     held = {holder: (kind, key) for kind, key, holder in rows if (kind, key) in tasks}
     for id in chain([run.id] if including_job else [], _ancestors(run.id)) if held else ():
         if id in held:
-            kind = "uniqueness" if held[id][0] == "key" else "ordered"
+            waits_for, _ = held[id]
+            kind = "uniqueness" if waits_for == "key" else "ordered"
             raise WorkflowError(
                 f"A child job of {tasks[held[id]]} needs the {kind} key that job or batch {id} holds while it waits "
                 "for that child, so the child could never run. Use a different key for the child."

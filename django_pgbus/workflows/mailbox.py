@@ -50,8 +50,8 @@ def post(key: str, value: str = "null", expires: float | datetime | None = None,
 
 def take(key: str) -> str | None:
     """Delete the oldest unexpired message of a key, and return its encoded value or None. Locks: workflow_messages."""
-    rows = mailbox_sql.TAKE.tuples(key=key)
-    return rows[0][0] if rows else None
+    message = mailbox_sql.TAKE.row(key=key)
+    return message.value if message else None
 
 
 def clear(key: str) -> None:

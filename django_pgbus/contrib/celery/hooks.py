@@ -60,8 +60,8 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
         if job.state in {"dead", "discarded"} and not (run and run.reported):
             unreported.append(job.id)
     for start in range(0, len(unreported), MAX_COPIES):
-        rows = sql.ENDED.tuples(ids=unreported[start : start + MAX_COPIES], interrupted=interrupted)
-        for queue, found in groupby(rows, key=lambda row: row[0]):
+        rows = sql.ENDED.rows(ids=unreported[start : start + MAX_COPIES], interrupted=interrupted)
+        for queue, found in groupby(rows, key=lambda row: row.queue):
             create.create([_report(queue, args, batches) for _, args in found], create.PLACEHOLDER)
 
 

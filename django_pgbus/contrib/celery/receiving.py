@@ -95,11 +95,11 @@ class Channel(virtual.Channel):  # type: ignore[misc]
     def _new_scan(self) -> Iterator[tuple[int, str, bool]]:
         """Yield the id and the reader of each waiting job, oldest first."""
         after, readers = 0, {sending.queue_name(reader[0]): reader for reader in self.readers.values()}
-        while page := sql.NEXT_JOBS.tuples(after=after, limit=IDS_PER_PAGE):
+        while page := sql.NEXT_JOBS.rows(after=after, limit=IDS_PER_PAGE):
             for id, queue, may_leave in page:
                 if may_leave and queue in readers and id not in self._passed:
                     yield (id, *readers[queue])
-            after = page[-1][0]
+            after = page[-1].id
 
     def _offer(self, id: int, queue: str, *, no_ack: bool) -> bool:
         """Deliver a job if it may leave, and return whether it was delivered."""

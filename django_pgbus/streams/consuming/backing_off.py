@@ -20,7 +20,7 @@ from django_pgbus.postgres.values import storable
 from django_pgbus.streams import sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.calling import scrub_of
-from django_pgbus.streams.consuming.leases import Range, Row
+from django_pgbus.streams.consuming.leases import Range, Row, position_of
 from django_pgbus.streams.retry_entries import RetryEntry
 from django_pgbus.tasks.masking import MASK
 
@@ -42,7 +42,7 @@ class BackoffRequest:
 def request_in(consumer: Consumer, rows: Iterable[Row], error: BaseException) -> BackoffRequest | None:
     """Return the request if `error` is or contains a TryLater, or is excused. `rows` hold the sensitive values to mask."""
     if (found := backoff.try_later_in(error)) is None:
-        return excuse(consumer, min((row[0] for row in rows), default=0), error)
+        return excuse(consumer, min(map(position_of, rows), default=0), error)
     reason = str(found.reason)
     for row in rows:
         if scrub := scrub_of(consumer, row):

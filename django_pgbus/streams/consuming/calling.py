@@ -22,7 +22,7 @@ from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.signals import report_error
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.streams.consuming.leases import Range, Row
+from django_pgbus.streams.consuming.leases import Range, Row, payload_of
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
 from django_pgbus.tasks import tracing
@@ -119,8 +119,9 @@ async def _await_handler(consumer: Consumer, begin: Callable[[], Awaitable[Any]]
 
 def entry_of(stream: str, row: Row, attempt: int = 1) -> Entry:
     """Build an `Entry` from a database row. Raises InvalidPayload if the payload cannot be decoded."""
-    entry = Entry(stream, row[0], payload.decode_value(row[2]), row[1], attempt)
-    entry._text = row[2]
+    position, appended_at, text = row
+    entry = Entry(stream, position, payload.decode_value(text), appended_at, attempt)
+    entry._text = text
     return entry
 
 
@@ -144,7 +145,7 @@ def scrub_of(consumer: Consumer, row: Row) -> Scrub | None:
 
     def scrub(text: str) -> str:
         try:
-            return without(text, secrets_in(payload.decode_value(row[2]), consumer.sensitive))
+            return without(text, secrets_in(payload.decode_value(payload_of(row)), consumer.sensitive))
         except Exception:  # The payload cannot be decoded to find the sensitive values, so mask the whole text.
             return MASK
 

@@ -112,7 +112,7 @@ class Fence:
         Call this after `prove()` and before the claim. `sql.IS_REPARTITIONED` explains why.
         """
         proven = self.settled
-        if proven > self.passable and not sql.IS_REPARTITIONED.of(stream).tuples()[0][0]:
+        if proven > self.passable and not sql.IS_REPARTITIONED.of(stream).row().exists:
             self.passable = proven
         return self.passable == proven
 

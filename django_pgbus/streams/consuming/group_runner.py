@@ -292,7 +292,7 @@ class GroupRunner:
 
     def _next_entry_exists(self) -> bool:
         assert self.group is not None
-        return bool(sql.NEXT_ENTRY_EXISTS.of(self.group.stream).tuples(position=self.claimed + 1)[0][0])
+        return bool(sql.NEXT_ENTRY_EXISTS.of(self.group.stream).row(position=self.claimed + 1).exists)
 
     # --- retry entries; called by the stream loop -------------------------------------------------------
 

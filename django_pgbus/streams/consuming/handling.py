@@ -41,7 +41,7 @@ from django_pgbus.streams.consuming.calling import (
     scrub_of,
     traced,
 )
-from django_pgbus.streams.consuming.leases import EntryFailure, Range, Row
+from django_pgbus.streams.consuming.leases import EntryFailure, Range, Row, appended_at_of, position_of
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.retry_entries import RetryEntry
 
@@ -109,8 +109,9 @@ class HandlerRun:
         self.held = held
         self.control = control
         self.keys = known_keys
-        self.rows = {row[0]: row for row in rows}
-        self.low, self.high = (held.low, held.high) if isinstance(held, Range) else (rows[0][0] - 1, rows[-1][0])
+        self.rows = {position_of(row): row for row in rows}
+        self.low = held.low if isinstance(held, Range) else position_of(rows[0]) - 1
+        self.high = held.high if isinstance(held, Range) else position_of(rows[-1])
         self.failures: dict[int, EntryFailure] = {}
         self.failed_keys: set[str] = set()
         self.finished: list[Entry] = []
@@ -192,7 +193,7 @@ class HandlerRun:
             try:
                 decoded.append(entry_of(self.consumer.stream, row))
             except Exception as error:
-                self.fail(Entry(self.consumer.stream, row[0], None, row[1]), error)
+                self.fail(Entry(self.consumer.stream, position_of(row), None, appended_at_of(row)), error)
         return decoded
 
     def decode_again(self, entries: Sequence[Entry]) -> list[Entry]:

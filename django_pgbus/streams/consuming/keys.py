@@ -44,12 +44,13 @@ def keys_of(consumer: Consumer, rows: Sequence[Row]) -> dict[int, str | None]:
     broken: list[tuple[int, BaseException]] = []
     with savepoint_per_query(database()):
         for row in rows:
+            position, _, _ = row
             try:
                 value = consumer.key(entry_of(consumer.stream, row))
-                found[row[0]] = None if value is None else _checked_key(str(value))
+                found[position] = None if value is None else _checked_key(str(value))
             except BaseException as error:  # Includes SystemExit.
-                found[row[0]] = None
-                broken.append((row[0], describe_failure(consumer, row, error).exc_info))
+                found[position] = None
+                broken.append((position, describe_failure(consumer, row, error).exc_info))
     for position, reason in broken:
         signals.key_broken.send_robust(sender=None, handler=consumer.path, position=position, exception=reason)
     return found

@@ -22,7 +22,12 @@ from django_pgbus.streams import sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
 from django_pgbus.streams.partitions import in_autocommit
 
-Row = tuple[int, int, str]  # position, microseconds since 1970, payload
+# A stored entry: its position, when it was appended (microseconds since 1970), and its payload as JSON text. It is a
+# plain tuple because a worker reads tens of thousands per second. Unpack it, or use these functions.
+Row = tuple[int, int, str]
+position_of: Final[Callable[[Row], int]] = itemgetter(0)
+appended_at_of: Final[Callable[[Row], int]] = itemgetter(1)
+payload_of: Final[Callable[[Row], str]] = itemgetter(2)
 
 # Once a range of entries has been claimed this many times without being finished, it is split up and each entry is retried
 # separately. This isolates an entry that crashes the worker.
@@ -30,8 +35,6 @@ SPLIT_AFTER_CLAIMS: Final = 3
 # Identifies a lease: the row id of an entry that is retried separately (None for a range of entries), and the lease's
 # random token.
 LeaseId = tuple[int | None, uuid.UUID]
-
-_position = itemgetter(0)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -209,7 +212,7 @@ def claim(
         worker=worker,
         lease=f"{lease} seconds",
     )
-    rows.sort(key=_position)
+    rows.sort(key=position_of)
     (_, _, header), *entries = rows
     before, high, lease_id, freed, seen, xmin, xid, may_be_routed = json.loads(header)
     if xid is not None:
@@ -259,7 +262,7 @@ def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> Ran
 def _unrouted(group: GroupId, low: int, high: int, rows: list[Row]) -> list[Row]:
     """Leave out the entries that were already enqueued as jobs while the group had `route_to`."""
     routed = {position for (position,) in sql.ROUTED_IN_RANGE.tuples(group=group.id, low=low, high=high)}
-    return [row for row in rows if row[0] not in routed]
+    return [row for row in rows if position_of(row) not in routed]
 
 
 def settle(held: StreamLease, write: Callable[[], bool], *, dead: Sequence[int] = ()) -> bool:
@@ -313,7 +316,7 @@ def split(held: Range, keys: dict[int, str], reason: str) -> int:
 
     Locks: stream_leases, stream_keys.
     """
-    positions = [row[0] for row in held.rows]
+    positions = [position_of(row) for row in held.rows]
     return sql.SPLIT_RANGE.count(
         token=held.token, positions=positions, keys=[keys.get(position) for position in positions], reason=reason
     )
@@ -359,6 +362,6 @@ def columns(failures: Sequence[EntryFailure]) -> dict[str, Any]:
         "keys": [failure.key for failure in failures],
         "exceptions": [failure.exception for failure in failures],
         "tracebacks": [failure.traceback for failure in failures],
-        "payloads": [failure.dead and failure.dead[2] for failure in failures],
-        "appended_at": [failure.dead and failure.dead[1] for failure in failures],
+        "payloads": [failure.dead and payload_of(failure.dead) for failure in failures],
+        "appended_at": [failure.dead and appended_at_of(failure.dead) for failure in failures],
     }

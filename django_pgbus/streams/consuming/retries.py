@@ -39,7 +39,7 @@ from django_pgbus.streams.consuming.calling import (
     traced,
 )
 from django_pgbus.streams.consuming.handling import HandlerRun, LeaseLost, RangeOutcome, end_lease, in_transaction
-from django_pgbus.streams.consuming.leases import Row
+from django_pgbus.streams.consuming.leases import Row, appended_at_of
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
 
@@ -112,7 +112,7 @@ def _handle_one(consumer: Consumer, retry: RetryEntry, row: Row, control: RunCon
     """Increment the entry's attempt count, call the handler with it, and store its success or failure."""
     if not retry_entries.begin(retry) or retry.is_lost:
         return RetryOutcome.LOST
-    entry = Entry(consumer.stream, retry.position, None, row[1], retry.attempts)
+    entry = Entry(consumer.stream, retry.position, None, appended_at_of(row), retry.attempts)
     session, committed = None, threading.Event()
     try:
         entry = entry_of(consumer.stream, row, retry.attempts)

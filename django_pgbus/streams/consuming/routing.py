@@ -29,7 +29,7 @@ from django_pgbus.streams.consumers import Consumer, route_queue
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.calling import describe_failure
 from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
-from django_pgbus.streams.consuming.leases import GroupId
+from django_pgbus.streams.consuming.leases import GroupId, Row, position_of
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.partitions import in_autocommit
 
@@ -110,16 +110,17 @@ def route_in_transaction(
     # Work out which missing positions can no longer be committed, using the xmin of the snapshot that returned `rows`.
     # Do not use another worker's result: it could come from a newer snapshot, which has entries that `rows` lacks.
     fence.prove(xmin, (cursor.pending_head, cursor.pending_xid))
-    unrouted = [row for row in rows if not row[3]]
+    visible = [position for position, _, _, _ in rows]
+    unrouted = [(position, at, text) for position, at, text, is_routed in rows if not is_routed]
     end = upper
     if len(rows) == MAX_SCANNED_ENTRIES:
-        end = rows[-1][0]
+        end = visible[-1]
     if len(unrouted) > MAX_ROUTED_ENTRIES:
-        end = unrouted[MAX_ROUTED_ENTRIES][0] - 1
+        end = position_of(unrouted[MAX_ROUTED_ENTRIES]) - 1
         unrouted = unrouted[:MAX_ROUTED_ENTRIES]
-    moved = max(_last_contiguous(mark, [row[0] for row in rows], end), min(fence.passable, end))
-    _enqueue_jobs(consumer, [(row[0], row[1], row[2]) for row in unrouted])
-    above = [row[0] for row in unrouted if row[0] > moved]
+    moved = max(_last_contiguous(mark, visible, end), min(fence.passable, end))
+    _enqueue_jobs(consumer, unrouted)
+    above = [position for position, _, _ in unrouted if position > moved]
     if above:
         sql.RECORD_ROUTED.count(group=group.id, positions=above)
     is_free = cursor.pending_xid is None or cursor.pending_head <= max(fence.settled, mark)
@@ -127,14 +128,19 @@ def route_in_transaction(
     # Write the cursor row even if its position is unchanged but later entries were routed. A claim that is waiting for
     # the row's lock then sees that the row was updated, and checks for entries that are already routed.
     if moved > mark or above or (is_free and waits):
-        kept = (cursor.pending_head, cursor.pending_xid) if not is_free else (head, xid if waits else None)
+        if is_free:
+            pending_head = head
+            pending_xid = xid if waits else None
+        else:
+            pending_head = cursor.pending_head
+            pending_xid = cursor.pending_xid
         sql.ADVANCE_CURSOR.count(
             group=group.id,
             mark=moved,
-            anchor=unrouted[-1][0] if unrouted else None,
+            anchor=position_of(unrouted[-1]) if unrouted else None,
             settled=fence.settled,
-            pending_head=kept[0],
-            pending_xid=None if kept[1] is None else str(kept[1]),
+            pending_head=pending_head,
+            pending_xid=None if pending_xid is None else str(pending_xid),
         )
     if moved > mark:
         sql.PURGE_ROUTED.count(group=group.id, mark=moved)
@@ -152,7 +158,7 @@ def _last_contiguous(mark: int, positions: Sequence[int], end: int) -> int:
     return mark
 
 
-def _enqueue_jobs(consumer: Consumer, rows: Sequence[tuple[int, int, str]]) -> None:
+def _enqueue_jobs(consumer: Consumer, rows: Sequence[Row]) -> None:
     """Enqueue a job for each entry that is routed to a queue, and notify workers after the commit."""
     with savepoint_per_query(database()):
         queues = [_queue(consumer, row) for row in rows]
@@ -161,14 +167,14 @@ def _enqueue_jobs(consumer: Consumer, rows: Sequence[tuple[int, int, str]]) -> N
         return
     sent = sql.ROUTE.tuples(
         queues=texts([queue for queue, _ in chosen]),
-        payloads=texts([f'{{"position":{row[0]},"at":{row[1]},"payload":{row[2]}}}' for _, row in chosen]),
+        payloads=texts([f'{{"position":{position},"at":{at},"payload":{text}}}' for _, (position, at, text) in chosen]),
         task=consumer.path,
         topic=consumer.name,
     )
     wake.after_commit({Level(queue, priority): position for queue, priority, position in sent})
 
 
-def _queue(consumer: Consumer, row: tuple[int, int, str]) -> str | None:
+def _queue(consumer: Consumer, row: Row) -> str | None:
     """
     Return the queue for an entry, or None if the entry is to be skipped.
 
