@@ -111,11 +111,14 @@ def resolve_statement(name: str) -> tuple[Any, str]:
     Return the module that defines a statement, and the statement's name in it.
 
     If several modules use the name, put the folder in front, as in `streams.CLAIM`. The default is `queues`.
+    Within a folder, `stats_sql` comes last.
     """
     folder, _, name = name.rpartition(".")
-    modules = [module for module in sql_modules() if name in vars(module)]
+    modules = [module for module in sql_modules() if name in vars(module) and _defines(module, name)]
     if len(modules) > 1:
         modules = [module for module in modules if module.__package__.endswith(f".{folder or 'queues'}")]
+    if len(modules) > 1:
+        modules = [module for module in modules if not module.__name__.endswith(".stats_sql")]
     assert len(modules) == 1, f"Expected one statement named {name}, found {len(modules)}. Check the name and folder."
     return modules[0], name
 
@@ -124,6 +127,12 @@ def resolve_statement(name: str) -> tuple[Any, str]:
 def sql_modules() -> list[ModuleType]:
     """Return the modules that define the package's SQL statements."""
     return [_import(file) for file in sorted(PACKAGE.rglob("*sql.py"))]
+
+
+@functools.cache
+def _defines(module: ModuleType, name: str) -> bool:
+    """Return whether the module assigns the name itself, rather than importing it."""
+    return f"\n{name} = " in inspect.getsource(module)
 
 
 def _import(file: Path) -> ModuleType:

@@ -8,7 +8,7 @@ from typing import Final
 
 from django_pgbus.releases import known, own
 from django_pgbus.releases.kinds import Declaration, Kind, Terms
-from django_pgbus.streams import sql
+from django_pgbus.streams import group_sql
 from django_pgbus.streams.consumers import Consumer, consumers
 from django_pgbus.streams.stream import UNSET, streams
 from django_pgbus.tasks.declarations import all_kinds
@@ -87,5 +87,5 @@ def _seconds_kept(stream: Declaration) -> float:
 
 def abandoned_groups() -> list[int]:
     """Return the ids of the groups that a failed deploy left behind long ago: never run, and in no release in force."""
-    rows = sql.AWAITED_GROUPS.rows(age=MAX_AWAITED)
+    rows = group_sql.AWAITED_GROUPS.rows(age=MAX_AWAITED)
     return [row.id for row in rows if not known.view().in_force(GROUPS.name, row.name)]

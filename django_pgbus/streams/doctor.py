@@ -9,7 +9,7 @@ from typing import Any, Final
 from django_pgbus.brokers.remote import GROUP, STREAM
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.plugins.findings import Finding, Grade
-from django_pgbus.streams import declarations, groups, logs, logs_sql, partitions, sql, stats
+from django_pgbus.streams import declarations, group_sql, groups, logs, logs_sql, partitions, range_sql, sql, stats
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.stats import GroupState, HeldByEntry, HeldByGap, HeldByLease, Hold, StreamState, Writer
 from django_pgbus.streams.stream import streams
@@ -220,11 +220,11 @@ def _never_declared() -> Iterator[Finding]:
 
 
 def _awaited() -> set[str]:
-    return {row.name for row in sql.AWAITED_GROUPS.rows(age=timedelta(0))}
+    return {row.name for row in group_sql.AWAITED_GROUPS.rows(age=timedelta(0))}
 
 
 def _followed() -> set[str]:
-    return {name for worker in sql.FOLLOWERS.rows() for name in _followed_by(worker)}
+    return {name for worker in group_sql.FOLLOWERS.rows() for name in _followed_by(worker)}
 
 
 def _followed_by(worker: Any) -> list[str]:
@@ -336,9 +336,9 @@ def _require_no_workers(name: str, group: int) -> None:
         "Stop the worker first, because its cached state could make it skip entries. If it has already exited, "
         "wait for its lease to expire or use --force."
     )
-    if followers := [worker.name for worker in sql.FOLLOWERS.rows() if name in _followed_by(worker)]:
+    if followers := [worker.name for worker in group_sql.FOLLOWERS.rows() if name in _followed_by(worker)]:
         raise CannotRepair(f"{name} is being consumed by {', '.join(followers)}. {stop}")
-    if held := sql.HELD_RANGES.rows(group=group):
+    if held := range_sql.HELD_RANGES.rows(group=group):
         raise CannotRepair(f"The worker {held[0].worker} holds an unexpired lease on a range of {name}. {stop}")
 
 

@@ -16,7 +16,17 @@ from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.schema_changes import run_with_retries
 from django_pgbus.reprs import short_repr
-from django_pgbus.streams import declarations, logs, logs_sql, partitions, sql
+from django_pgbus.streams import (
+    claiming_sql,
+    declarations,
+    group_sql,
+    logs,
+    logs_sql,
+    partitions,
+    resuming_sql,
+    routing_sql,
+    sql,
+)
 from django_pgbus.streams.consumers import Consumer, Start, consumers
 from django_pgbus.streams.consuming import backing_off
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
@@ -58,12 +68,14 @@ def _declare(consumer: Consumer, *, migrates: bool = False) -> None:
     with transaction.atomic(using=database()):
         log = logs.find(consumer.stream)
         stream = log.id
-        group, is_new = sql.DECLARE_GROUP.tuples(stream=stream, name=consumer.group, migrates=migrates, **terms)[0]
+        group, is_new = group_sql.DECLARE_GROUP.tuples(stream=stream, name=consumer.group, migrates=migrates, **terms)[
+            0
+        ]
         if is_new:
             partitions.keep_entries(stream)
             start = _start(stream, log.partition_size, consumer.start)
-            sql.ADD_CURSOR.count(group=group, stream=stream, start=start, fence=FENCE_VERSION)
-            sql.ANCHOR.of(stream).count(group=group)
+            group_sql.ADD_CURSOR.count(group=group, stream=stream, start=start, fence=FENCE_VERSION)
+            resuming_sql.ANCHOR.of(stream).count(group=group)
             signals.group_created.send_robust(sender=None, stream=consumer.stream, group=consumer.group, position=start)
 
 
@@ -79,7 +91,7 @@ def _start(stream: int, size: int, start: Start) -> int:
         case "end":
             return int(logs_sql.HEAD.of(stream).row().head)
         case datetime():
-            ((before,),) = sql.LAST_BEFORE.of(stream).tuples(since=start)
+            ((before,),) = group_sql.LAST_BEFORE.of(stream).tuples(since=start)
             return _beginning(stream, size) if before is None else int(before)
         case int():
             return min(start - 1, int(logs_sql.HEAD.of(stream).row().head))
@@ -94,7 +106,7 @@ def _beginning(stream: int, size: int) -> int:
 
 def stored(pairs: Sequence[tuple[str, str]]) -> dict[tuple[str, str], GroupId]:
     """Return the database ids of these (stream, group) pairs. Groups that are not in the database are omitted."""
-    rows = sql.GROUPS.rows(streams=[stream for stream, _ in pairs], names=[name for _, name in pairs])
+    rows = group_sql.GROUPS.rows(streams=[stream for stream, _ in pairs], names=[name for _, name in pairs])
     return {
         (row.stream, row.name): GroupId(id=row.id, stream=row.stream_id, partition_size=row.partition_size)
         for row in rows
@@ -115,7 +127,7 @@ def find(stream: str, group: str) -> GroupId:
 
 def probe(groups: Sequence[int], system: str) -> list[Any]:
     """Return the current state of each of these groups, using one read-only statement."""
-    return sql.PROBE.rows(groups=list(groups), system=system)
+    return claiming_sql.PROBE.rows(groups=list(groups), system=system)
 
 
 def halt_reason(name: str, row: Any) -> str | None:
@@ -173,7 +185,7 @@ def resume(stream: str, group: str, *, by: str = "") -> bool:
 
 
 def _set_paused(stream: str, group: str, *, paused: bool, by: str) -> bool:
-    changed = bool(sql.SET_PAUSED.count(stream=stream, name=group, paused=paused))
+    changed = bool(group_sql.SET_PAUSED.count(stream=stream, name=group, paused=paused))
     if changed:
         signals.group_paused.send_robust(sender=None, stream=stream, group=group, paused=paused, by=by)
     else:
@@ -188,7 +200,7 @@ def earliest_safe_rewind(group: GroupId, position: int, claimed: int) -> int:
     Only a relay has such a limit: receivers forget message ids after `INBOX_RETENTION`, and then store a message again.
     """
     age = RESEND_SHARE * get_settings().INBOX_RETENTION
-    statement = sql.RESENDS_OLD_ENTRY.of(group.stream)
+    statement = group_sql.RESENDS_OLD_ENTRY.of(group.stream)
 
     def is_safe(after: int) -> bool:
         return not any(
@@ -224,7 +236,7 @@ def rewind(stream: str, group: str, position: int, *, by: str = "", force: bool 
     def transition() -> int:
         with transaction.atomic(using=database()):
             partitions.keep_entries(found.stream)
-            ((claimed, _, _),) = sql.LOCK_CURSOR.tuples(group=found.id)
+            ((claimed, _, _),) = group_sql.LOCK_CURSOR.tuples(group=found.id)
             if position > claimed:
                 raise ValueError(
                     f"The group {group!r} of {stream!r} has claimed up to {claimed:,}, so it cannot be rewound to "
@@ -238,11 +250,11 @@ def rewind(stream: str, group: str, position: int, *, by: str = "", force: bool 
                     f"position {safe:,} are so old that receivers may have forgotten their ids (INBOX_RETENTION). Rewind "
                     f"to {safe:,} or later, or pass force=True."
                 )
-            sql.DROP_LEASES.count(group=found.id, position=position)
-            sql.DROP_KEYS.count(group=found.id)
-            sql.DROP_RETRY_ENTRIES.of(found.stream).count(group=found.id, position=position)
-            sql.DROP_ROUTED.count(group=found.id, position=position)
-            sql.REWIND.count(group=found.id, position=position)
+            group_sql.DROP_LEASES.count(group=found.id, position=position)
+            group_sql.DROP_KEYS.count(group=found.id)
+            group_sql.DROP_RETRY_ENTRIES.of(found.stream).count(group=found.id, position=position)
+            routing_sql.DROP_ROUTED.count(group=found.id, position=position)
+            group_sql.REWIND.count(group=found.id, position=position)
             return int(claimed - position)
 
     positions = retrying(transition)
@@ -259,12 +271,14 @@ def roll_forward(groups: Iterable[int] | None = None) -> int:
     Advance `committed` to the position up to which all entries are finished, and return how many groups advanced.
 
     `groups` holds group ids, or is None for all groups. One statement computes the positions and a second one writes
-    them (`sql.COMPUTE_COMMITTED` explains why). Locks: stream_cursors (skipping).
+    them (`group_sql.COMPUTE_COMMITTED` explains why). Locks: stream_cursors (skipping).
     """
-    rows = sql.COMPUTE_COMMITTED.rows(groups=None if groups is None else list(groups), limit=MAX_ROLL_FORWARD_GROUPS)
+    rows = group_sql.COMPUTE_COMMITTED.rows(
+        groups=None if groups is None else list(groups), limit=MAX_ROLL_FORWARD_GROUPS
+    )
     if not rows:
         return 0
-    return sql.RAISE_COMMITTED.count(
+    return group_sql.RAISE_COMMITTED.count(
         groups=[row.group_id for row in rows],
         rewinds=[row.rewinds for row in rows],
         committed=[row.may_be for row in rows],
@@ -286,7 +300,7 @@ def repair(stream: str, group: str) -> tuple[int, int]:
     if rows and halt_reason(f"{stream}/{group}", rows[0]) is None:
         return int(rows[0].claimed), int(rows[0].committed)
     with transaction.atomic(using=database()):
-        ((claimed, committed),) = sql.REPAIR.tuples(group=found.id, fence=FENCE_VERSION)
-        sql.ANCHOR.of(found.stream).count(group=found.id)
+        ((claimed, committed),) = group_sql.REPAIR.tuples(group=found.id, fence=FENCE_VERSION)
+        resuming_sql.ANCHOR.of(found.stream).count(group=found.id)
     signals.cursor_repaired.send_robust(sender=None, stream=stream, group=group, claimed=claimed, committed=committed)
     return claimed, committed

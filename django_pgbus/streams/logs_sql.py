@@ -1,5 +1,5 @@
 """
-The SQL statements for streams and their tables. The statements for consumer groups are in `sql.py`.
+The SQL statements for streams and their tables. `sql.py` lists the modules for consumer groups.
 
 Appends and reads take no row locks. A transaction that creates or drops partitions locks the stream's row in
 pgbus_streams. Sweeps skip a stream whose row is locked. An append that finds no partition waits for that lock.

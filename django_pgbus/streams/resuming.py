@@ -13,7 +13,7 @@ from django.db import transaction
 
 from django_pgbus.conf import database
 from django_pgbus.postgres.sequences import advance
-from django_pgbus.streams import groups, logs, sql
+from django_pgbus.streams import claiming_sql, group_sql, groups, logs, resuming_sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
 from django_pgbus.streams.logs_sql import log_table
 
@@ -30,7 +30,7 @@ def resume(group: int) -> bool:
 
     Locks: stream_cursors.
     """
-    cursor = sql.STREAM_CURSORS.row(group=group, is_moved=True, limit=1)
+    cursor = resuming_sql.STREAM_CURSORS.row(group=group, is_moved=True, limit=1)
     if cursor is None or cursor.fence != FENCE_VERSION or logs.faults(cursor.stream_id):
         return False
     stream = cursor.stream_id
@@ -44,11 +44,11 @@ def resume(group: int) -> bool:
     if not _is_complete(_evidence(stream, group)) or not _wait_for_appends(stream):
         return False
     with transaction.atomic(using=database()):
-        sql.LOCK_CURSOR.tuples(group=group)
+        group_sql.LOCK_CURSOR.tuples(group=group)
         if (
-            sql.STREAM_CURSORS.row(group=group, is_moved=True, limit=1) is None  # Another worker was faster.
+            resuming_sql.STREAM_CURSORS.row(group=group, is_moved=True, limit=1) is None  # Another worker was faster.
             or not _is_complete(_evidence(stream, group))
-            or sql.HAS_REISSUED_POSITION.of(stream).row(group=group, limit=MAX_CHECKED_ENTRIES).is_reissued
+            or resuming_sql.HAS_REISSUED_POSITION.of(stream).row(group=group, limit=MAX_CHECKED_ENTRIES).is_reissued
         ):
             return False
         groups.repair(cursor.stream, cursor.name)
@@ -57,21 +57,21 @@ def resume(group: int) -> bool:
 
 def resume_all() -> int:
     """Call `resume()` for each group whose stream has moved, and return how many go on. Locks: stream_cursors."""
-    return sum(resume(row.id) for row in sql.STREAM_CURSORS.rows(group=None, is_moved=True, limit=MAX_CURSORS))
+    return sum(resume(row.id) for row in resuming_sql.STREAM_CURSORS.rows(group=None, is_moved=True, limit=MAX_CURSORS))
 
 
 def anchor_all() -> int:
     """Update the anchors that older workers have left behind their cursors, and return how many. Locks: stream_cursors."""
     anchored = 0
-    for row in sql.STREAM_CURSORS.rows(group=None, is_moved=False, limit=MAX_CURSORS):
+    for row in resuming_sql.STREAM_CURSORS.rows(group=None, is_moved=False, limit=MAX_CURSORS):
         with transaction.atomic(using=database()):
-            if sql.TRY_LOCK_CURSOR.tuples(group=row.id):
-                anchored += sql.ANCHOR.of(row.stream_id).count(group=row.id)
+            if resuming_sql.TRY_LOCK_CURSOR.tuples(group=row.id):
+                anchored += resuming_sql.ANCHOR.of(row.stream_id).count(group=row.id)
     return anchored
 
 
 def _evidence(stream: int, group: int) -> Any:
-    return sql.EVIDENCE.of(stream).row(group=group)
+    return resuming_sql.EVIDENCE.of(stream).row(group=group)
 
 
 def _is_complete(found: Any) -> bool:
@@ -81,7 +81,7 @@ def _is_complete(found: Any) -> bool:
 def _wait_for_appends(stream: int) -> bool:
     """Return whether the transactions that are appending now end in time."""
     deadline = time.monotonic() + APPEND_WAIT_SECONDS
-    appenders = sql.APPENDERS.of(stream)
+    appenders = claiming_sql.APPENDERS.of(stream)
     first = found = appenders.row()
     while found.oldest is not None and found.oldest <= first.newest:
         if time.monotonic() >= deadline:

@@ -15,7 +15,7 @@ from typing import Any
 
 from django_pgbus import signals
 from django_pgbus.queues.walking import rows_written
-from django_pgbus.streams import sql
+from django_pgbus.streams import key_sql, retry_sql
 from django_pgbus.streams.consuming.leases import (
     EntryFailure,
     GroupId,
@@ -74,7 +74,7 @@ def claim(group: GroupId, *, limit: int, token: uuid.UUID, lease: float, after: 
 
     A claim does not count as an attempt. `begin()` counts it. Locks: stream_exceptions (skipping).
     """
-    found = sql.CLAIM_RETRY_ENTRIES.rows(
+    found = retry_sql.CLAIM_RETRY_ENTRIES.rows(
         group=group.id, after=after, limit=limit, token=token, lease=f"{lease} seconds"
     )
     return _read(group, token, found)
@@ -83,7 +83,7 @@ def claim(group: GroupId, *, limit: int, token: uuid.UUID, lease: float, after: 
 def search_state(group: GroupId) -> object:
     """Return a value that changes when `claim()` may find entries that it did not find before. Locks: none."""
     written = rows_written(("stream_exceptions", "stream_keys", "stream_groups"))
-    return object() if written is None else (written, sql.NEXT_RETRY_TIMES.row(group=group.id))
+    return object() if written is None else (written, retry_sql.NEXT_RETRY_TIMES.row(group=group.id))
 
 
 def claim_next(group: GroupId, keys: Collection[str], *, token: uuid.UUID, lease: float) -> list[RetryEntry]:
@@ -96,14 +96,14 @@ def claim_next(group: GroupId, keys: Collection[str], *, token: uuid.UUID, lease
     """
     if not keys:
         return []
-    found = sql.CLAIM_NEXT_OF_KEYS.rows(group=group.id, keys=sorted(keys), token=token, lease=f"{lease} seconds")
+    found = retry_sql.CLAIM_NEXT_OF_KEYS.rows(group=group.id, keys=sorted(keys), token=token, lease=f"{lease} seconds")
     return _read(group, token, found)
 
 
 def _read(group: GroupId, token: uuid.UUID, found: list[Any]) -> list[RetryEntry]:
     claimed = []
     for id, position, attempts, key, suspect in sorted(found, key=lambda row: row.position):
-        rows = sql.READ_RETRY_ENTRY.of(group.stream).tuples(id=id, position=position)
+        rows = retry_sql.READ_RETRY_ENTRY.of(group.stream).tuples(id=id, position=position)
         row = rows[0] if rows and payload_of(rows[0]) is not None else None
         claimed.append(
             RetryEntry(
@@ -130,7 +130,7 @@ def may_run_now(retry: RetryEntry) -> bool:
     """
     if retry.key is None:
         return True
-    return sql.MAY_RUN_NOW.tuples(group=retry.group.id, id=retry.id, token=retry.token) == [(True,)]
+    return key_sql.MAY_RUN_NOW.tuples(group=retry.group.id, id=retry.id, token=retry.token) == [(True,)]
 
 
 def gather_backlog(retry: RetryEntry, limit: int) -> list[Row]:
@@ -142,9 +142,11 @@ def gather_backlog(retry: RetryEntry, limit: int) -> list[Row]:
     """
     if retry.key is None or retry.attempts > 1 or retry.suspect or limit < 2:
         return []
-    found = sql.GATHER_BACKLOG.tuples(group=retry.group.id, key=retry.key, id=retry.id, token=retry.token, limit=limit)
+    found = key_sql.GATHER_BACKLOG.tuples(
+        group=retry.group.id, key=retry.key, id=retry.id, token=retry.token, limit=limit
+    )
     retry.backlog = dict(sorted(found))
-    return sql.READ_POSITIONS.of(retry.group.stream).tuples(positions=list(retry.backlog)) if found else []
+    return key_sql.READ_POSITIONS.of(retry.group.stream).tuples(positions=list(retry.backlog)) if found else []
 
 
 def end_backlog(retry: RetryEntry, upto: int, failures: Sequence[EntryFailure]) -> bool:
@@ -159,7 +161,7 @@ def end_backlog(retry: RetryEntry, upto: int, failures: Sequence[EntryFailure]) 
         EntryFailure(position=position, attempts=0, delay=0.0) for position in retry.backlog if position > upto
     ]
     remaining = columns([*failures, *not_begun])
-    return sql.END_BACKLOG.tuples(ids=list(retry.backlog.values()), token=retry.token, **remaining) != [(0,)]
+    return key_sql.END_BACKLOG.tuples(ids=list(retry.backlog.values()), token=retry.token, **remaining) != [(0,)]
 
 
 def release_backlog(retry: RetryEntry) -> None:
@@ -171,7 +173,7 @@ def release_backlog(retry: RetryEntry) -> None:
     Locks: stream_exceptions (skipping).
     """
     if retry.key is not None:
-        sql.RELEASE_BACKLOG.count(
+        key_sql.RELEASE_BACKLOG.count(
             group=retry.group.id, key=retry.key, ids=list(retry.backlog.values()), token=retry.token
         )
 
@@ -184,7 +186,7 @@ def release(retry: RetryEntry) -> int:
 
     Locks: stream_exceptions (skipping).
     """
-    return sql.RELEASE_RETRY_ENTRIES.count(ids=[id for id, _ in retry.holds], token=retry.token)
+    return retry_sql.RELEASE_RETRY_ENTRIES.count(ids=[id for id, _ in retry.holds], token=retry.token)
 
 
 def begin(retry: RetryEntry) -> bool:
@@ -194,7 +196,7 @@ def begin(retry: RetryEntry) -> bool:
     This is separate from the claim so that a crash counts against the entry that was running, but not against the other
     entries that the process had claimed. Locks: stream_exceptions.
     """
-    retry.begun = bool(sql.BEGIN_RETRY.count(id=retry.id, token=retry.token))
+    retry.begun = bool(retry_sql.BEGIN_RETRY.count(id=retry.id, token=retry.token))
     return retry.begun
 
 
@@ -204,7 +206,7 @@ def done(retry: RetryEntry) -> bool:
 
     Return False if the lease was lost. Locks: stream_exceptions.
     """
-    return bool(sql.COMPLETE_RETRY.count(id=retry.id, token=retry.token))
+    return bool(retry_sql.COMPLETE_RETRY.count(id=retry.id, token=retry.token))
 
 
 def reschedule(retry: RetryEntry, delay: float, *, exception: str, traceback: str) -> bool:
@@ -214,7 +216,7 @@ def reschedule(retry: RetryEntry, delay: float, *, exception: str, traceback: st
     Locks: stream_exceptions.
     """
     return bool(
-        sql.RESCHEDULE_RETRY.count(
+        retry_sql.RESCHEDULE_RETRY.count(
             id=retry.id, token=retry.token, delay=delay, exception=exception, traceback=traceback, uncounted=False
         )
     )
@@ -227,7 +229,7 @@ def requeue(retry: RetryEntry, delay: float = 0.0) -> bool:
     Return False if the lease was lost. Locks: stream_exceptions.
     """
     return bool(
-        sql.RESCHEDULE_RETRY.count(
+        retry_sql.RESCHEDULE_RETRY.count(
             id=retry.id, token=retry.token, delay=delay, exception="", traceback="", uncounted=True
         )
     )
@@ -240,7 +242,7 @@ def dead_letter(retry: RetryEntry, *, exception: str, traceback: str) -> bool:
     Locks: stream_exceptions.
     """
     return bool(
-        sql.DEAD_LETTER_RETRY.count(
+        retry_sql.DEAD_LETTER_RETRY.count(
             id=retry.id,
             token=retry.token,
             payload=retry.row and payload_of(retry.row),
@@ -258,7 +260,7 @@ def redrive(ids: Iterable[int], *, by: str = "") -> int:
     `ids` are primary keys of the model `EntryException`. A redriven entry runs out of order: later entries with the same
     key may already have been handled. Locks: stream_exceptions (skipping).
     """
-    count = len(sql.REDRIVE.tuples(ids=list(ids)))
+    count = len(retry_sql.REDRIVE.tuples(ids=list(ids)))
     if count:
         signals.entries_redriven.send_robust(sender=None, count=count, by=by)
     return count
@@ -270,7 +272,7 @@ def discard(ids: Iterable[int], *, by: str = "") -> int:
 
     `ids` are as for redrive(). An entry that is currently running is not deleted. Locks: stream_exceptions (skipping).
     """
-    count = len(sql.DISCARD.tuples(ids=list(ids)))
+    count = len(retry_sql.DISCARD.tuples(ids=list(ids)))
     if count:
         signals.entries_discarded.send_robust(sender=None, count=count, by=by)
     return count

@@ -6,8 +6,8 @@ entries is estimated: from planner statistics for full partitions, and from the 
 """
 
 from django_pgbus.postgres import Statement
+from django_pgbus.streams.claiming_sql import WITH_APPENDERS
 from django_pgbus.streams.logs_sql import LogStatement
-from django_pgbus.streams.sql import WITH_APPENDERS
 
 # --- streams ----------------------------------------------------------------------------------------------
 
@@ -139,7 +139,7 @@ NEWEST = LogStatement(
 # --- groups -----------------------------------------------------------------------------------------------
 
 # Reads each group's cursor, lowest leased range, lowest unfinished retry entry and the stream's last issued position in
-# one snapshot. `committed` follows the rule of `sql.COMPUTE_COMMITTED`, but is written to use an index however many
+# one snapshot. `committed` follows the rule of `group_sql.COMPUTE_COMMITTED`, but is written to use an index however many
 # dead letters exist.
 GROUPS = Statement(
     sql="""

@@ -17,7 +17,17 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres import is_conflict, retrying
 from django_pgbus.queues.purging import Bookmark, next_batch
 from django_pgbus.queues.sweeps import Sweep
-from django_pgbus.streams import declarations, groups, layout, logs, logs_sql, partitions, resuming, sql
+from django_pgbus.streams import (
+    declarations,
+    group_sql,
+    groups,
+    layout,
+    logs,
+    logs_sql,
+    partitions,
+    resuming,
+    retry_sql,
+)
 
 # The most rows that one DELETE statement removes.
 MAX_DELETE_ROWS: Final = 1000
@@ -59,7 +69,7 @@ def purge_dead(bookmark: Bookmark | None = None) -> int:
     """
     return len(
         next_batch(
-            sql.PURGE_DEAD, bookmark, age=f"{get_settings().DEAD_LETTER_RETENTION} seconds", limit=MAX_DELETE_ROWS
+            retry_sql.PURGE_DEAD, bookmark, age=f"{get_settings().DEAD_LETTER_RETENTION} seconds", limit=MAX_DELETE_ROWS
         )
     )
 
@@ -171,7 +181,7 @@ def store_options() -> int:
                 changed += logs.set_retention(log.name, retention)
     if declared := declarations.terms_in_force(declarations.GROUPS):
         wanted = json.dumps([{"name": name, **terms} for name, terms in declared.items()])
-        changed += sql.SET_GROUP_OPTIONS.count(groups=wanted, limit=MAX_DELETE_ROWS)
+        changed += group_sql.SET_GROUP_OPTIONS.count(groups=wanted, limit=MAX_DELETE_ROWS)
     return changed
 
 

@@ -16,7 +16,7 @@ from django.db import transaction
 
 from django_pgbus.models import EntryException, KeyLease, RangeLease
 from django_pgbus.postgres import Statement
-from django_pgbus.streams import groups, sql
+from django_pgbus.streams import group_sql, groups
 from django_pgbus.streams.consuming import handling, leases
 from django_pgbus.streams.consuming.leases import EntryFailure
 from tests.mutations import fails_if, without
@@ -344,7 +344,9 @@ def test_a_position_computed_before_a_rewind_is_not_written_after_it():
     execute("DELETE FROM pgbus_stream_leases")
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(
-            sql, "COMPUTE_COMMITTED", _Then(sql.COMPUTE_COMMITTED, lambda: groups.rewind("ledger", "totals", 2))
+            group_sql,
+            "COMPUTE_COMMITTED",
+            _Then(group_sql.COMPUTE_COMMITTED, lambda: groups.rewind("ledger", "totals", 2)),
         )
         groups.roll_forward()
     assert cursor()[:2] == (2, 0)
@@ -355,7 +357,7 @@ def test_a_position_computed_before_a_rewind_is_not_written_after_it():
 
 def forgets_no_lease(monkeypatch):
     """if leases outlive it"""
-    monkeypatch.setattr(sql, "DROP_LEASES", Statement(sql="SELECT 1"))
+    monkeypatch.setattr(group_sql, "DROP_LEASES", Statement(sql="SELECT 1"))
 
 
 @fails_if(forgets_no_lease)

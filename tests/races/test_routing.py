@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from django_pgbus.exceptions import ConsumeRefused
-from django_pgbus.streams import groups, sql
+from django_pgbus.streams import groups, routing_sql
 from django_pgbus.streams.consumers import Consumer, consumers
 from django_pgbus.streams.consuming import routing
 from tests.mutations import fails_if, without
@@ -197,7 +197,7 @@ def test_a_rolled_back_routing_routes_nothing():
     router = Router()
     router.look()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(sql.ADVANCE_CURSOR.__class__, "count", None)
+        patch.setattr(routing_sql.ADVANCE_CURSOR.__class__, "count", None)
         with pytest.raises(TypeError):
             router.route()
     assert (sent(), cursor()[:2]) == ([], (0, 0))

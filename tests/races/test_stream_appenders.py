@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import pytest
 
 from django_pgbus.live import positions
-from django_pgbus.streams import logs, sql, stats
+from django_pgbus.streams import claiming_sql, logs, stats
 from django_pgbus.streams.consuming import group_runner
 from django_pgbus.streams.consuming.fence import Fence
 from tests.mutations import fails_if, mutated_statement, without, without_code
@@ -209,7 +209,7 @@ def test_an_appender_is_not_given_the_id_of_a_transaction_that_it_waits_for(stre
         xid = producer.do(take_id)
         waiting = producer.begin(execute, lock)
         producer.wait_until_blocked()
-        found = sql.APPENDERS.of(stream.id()).row()
+        found = claiming_sql.APPENDERS.of(stream.id()).row()
         older.commit()
         waiting.result()
     assert found[:2] == (xid, xid)

@@ -11,7 +11,7 @@ from django.contrib.auth.models import Group
 from django.db import transaction
 
 from django_pgbus.models import EntryException
-from django_pgbus.streams import groups, retry_entries, sql
+from django_pgbus.streams import groups, key_sql, retry_entries
 from django_pgbus.streams.consuming import leases, retries
 from django_pgbus.streams.retry_entries import RetryEntry
 from tests.architecture.plans import explained
@@ -228,7 +228,7 @@ def test_reading_the_first_entry_of_a_key_does_not_scan_those_behind_it(name, pa
     execute("ANALYZE pgbus_stream_exceptions")
     (first,) = retry_entries.claim_next(one.claimer.group, ["a"], token=uuid.uuid4(), lease=30.0)
     params = {"group": first.group.id, "id": first.id, "ids": [], "token": first.token, "key": "a"}
-    nodes = explained(getattr(sql, name).sql, params, analyze=True)
+    nodes = explained(getattr(key_sql, name).sql, params, analyze=True)
     assert max(plan["Actual Rows"] + plan.get("Rows Removed by Filter", 0) for plan in nodes) < 5
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from django.db import transaction
 
-from django_pgbus.streams import groups, retry_entries, sql
+from django_pgbus.streams import claiming_sql, group_sql, groups, retry_entries, routing_sql, sql
 from django_pgbus.streams.consuming import leases, routing
 from django_pgbus.streams.consuming.leases import EntryFailure
 from tests.mutations import fails_if, without
@@ -26,9 +26,11 @@ ANY_SERVER = ("%(server)s::text <>", "NULL::text <>")
 
 def fail_over(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let the statements see another start time from now on."""
-    for name, statement in list(vars(sql).items()):
-        if name.isupper() and STARTED in getattr(statement, "sql", ""):
-            monkeypatch.setattr(sql, name, replace(statement, sql=statement.sql.replace(STARTED, f"({STARTED} + 1)")))
+    for module in (sql, claiming_sql, group_sql, routing_sql):
+        for name, statement in list(vars(module).items()):
+            if name.isupper() and STARTED in getattr(statement, "sql", ""):
+                text = statement.sql.replace(STARTED, f"({STARTED} + 1)")
+                monkeypatch.setattr(module, name, replace(statement, sql=text))
 
 
 def on_the_old_server() -> Claimer:
@@ -103,8 +105,8 @@ def test_what_was_done_on_the_old_server_is_not_committed_on_the_new_one(monkeyp
     a_group()
     assert Claimer().poll() == [1, 2]
     execute("DELETE FROM pgbus_stream_leases")
-    elsewhere = sql.RAISE_COMMITTED.sql.replace(STARTED, f"({STARTED} + 1)")
-    monkeypatch.setattr(sql, "RAISE_COMMITTED", replace(sql.RAISE_COMMITTED, sql=elsewhere))
+    elsewhere = group_sql.RAISE_COMMITTED.sql.replace(STARTED, f"({STARTED} + 1)")
+    monkeypatch.setattr(group_sql, "RAISE_COMMITTED", replace(group_sql.RAISE_COMMITTED, sql=elsewhere))
     groups.roll_forward()
     assert cursor()[:2] == (2, 0)
 

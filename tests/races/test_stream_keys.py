@@ -11,7 +11,7 @@ import pytest
 from django.db import transaction
 
 from django_pgbus.models import EntryException
-from django_pgbus.streams import groups, retry_entries, sql
+from django_pgbus.streams import groups, key_sql, retry_entries
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import handling, keys, leases, retries
 from django_pgbus.streams.consuming.handling import RangeOutcome
@@ -350,7 +350,7 @@ def test_a_range_that_is_handed_back_keeps_its_keys():
     rest = leases.reclaim(one.claimer.group, worker=uuid.uuid4(), lease=30.0, token=uuid.uuid4())
     assert (rest.low, rest.high, rest.reclaims) == (1, 2, 0)
     leases.commit(rest.token)
-    assert not sql.BLOCKED_KEYS.tuples(group=other.claimer.group.id, low=2, first=3, keys=["a", "b"])
+    assert not key_sql.BLOCKED_KEYS.tuples(group=other.claimer.group.id, low=2, first=3, keys=["a", "b"])
 
 
 def test_a_rewind_forgets_keys_with_their_ranges():

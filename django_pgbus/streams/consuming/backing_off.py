@@ -17,7 +17,7 @@ from typing import Final
 from django_pgbus import signals
 from django_pgbus.execution import backoff, shortages
 from django_pgbus.postgres.values import storable
-from django_pgbus.streams import sql
+from django_pgbus.streams import backoff_sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.calling import scrub_of
 from django_pgbus.streams.consuming.leases import Range, Row, position_of
@@ -71,7 +71,7 @@ def _first_excused_at(group: str, position: int) -> float:
 
 def begin(consumer: Consumer, held: Range | RetryEntry, request: BackoffRequest) -> None:
     """Make the group wait, unless the lease `held` was lost. Locks: stream_groups."""
-    found = sql.BEGIN_BACKOFF.tuples(
+    found = backoff_sql.BEGIN_BACKOFF.tuples(
         group=held.group.id,
         token=held.token,
         id=held.id if isinstance(held, RetryEntry) else None,
@@ -92,7 +92,7 @@ def end(stream: str, group: str, id: int, *, force: bool = False) -> bool:
 
     Without `force`, a backoff whose current wait has not passed is kept. Locks: stream_groups.
     """
-    found = sql.END_BACKOFF.tuples(group=id, force=force)
+    found = backoff_sql.END_BACKOFF.tuples(group=id, force=force)
     for (seconds,) in found:
         signals.group_backoff_ended.send_robust(sender=None, stream=stream, group=group, seconds=seconds)
     return bool(found)

@@ -20,7 +20,7 @@ from django.db import connections
 
 from django_pgbus.conf import database
 from django_pgbus.exceptions import ConsumeRefused
-from django_pgbus.streams import sql
+from django_pgbus.streams import claiming_sql, sql
 
 # The version number of this module's algorithm for deciding when a missing stream position may be skipped. It is stored
 # with each consumer group's position (its cursor), and workers refuse to consume a group whose cursor has another number.
@@ -77,7 +77,7 @@ class Fence:
         self.observations = [(head, xid) for head, xid in self.observations if head > self.settled]
 
     def apply_probe(self, row: Any) -> None:
-        """Learn what a group's row from `sql.PROBE` shows, without a further statement."""
+        """Learn what a group's row from `claiming_sql.PROBE` shows, without a further statement."""
         self.head = max(self.head, row.head)
         self.settled = max(self.settled, row.settled_head)
         self.prove(row.xmin, (row.pending_head, row.pending_xid))
@@ -93,7 +93,7 @@ class Fence:
 
         If some are left, return an id above theirs, with which a reader that takes no id can observe `head`.
         """
-        found = sql.APPENDERS.of(stream).row()
+        found = claiming_sql.APPENDERS.of(stream).row()
         if self.server not in {None, found.server}:
             return None
         if found.oldest is None:
@@ -109,10 +109,10 @@ class Fence:
 
         It may not while a partition is being attached, because that partition's entries could look missing.
 
-        Call this after `prove()` and before the claim. `sql.IS_REPARTITIONED` explains why.
+        Call this after `prove()` and before the claim. `claiming_sql.IS_REPARTITIONED` explains why.
         """
         proven = self.settled
-        if proven > self.passable and not sql.IS_REPARTITIONED.of(stream).row().exists:
+        if proven > self.passable and not claiming_sql.IS_REPARTITIONED.of(stream).row().exists:
             self.passable = proven
         return self.passable == proven
 

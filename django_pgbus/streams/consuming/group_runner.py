@@ -25,7 +25,7 @@ from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.isolation.cleanup import adopt_thread, reset_between_calls, reset_thread
 from django_pgbus.queues import leases as job_leases
 from django_pgbus.signals import report_error
-from django_pgbus.streams import retry_entries, sql
+from django_pgbus.streams import claiming_sql, retry_entries
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import backing_off, handling, leases, retries
 from django_pgbus.streams.consuming.fence import Fence
@@ -292,7 +292,7 @@ class GroupRunner:
 
     def _next_entry_exists(self) -> bool:
         assert self.group is not None
-        return bool(sql.NEXT_ENTRY_EXISTS.of(self.group.stream).row(position=self.claimed + 1).exists)
+        return bool(claiming_sql.NEXT_ENTRY_EXISTS.of(self.group.stream).row(position=self.claimed + 1).exists)
 
     # --- retry entries; called by the stream loop -------------------------------------------------------
 

@@ -27,7 +27,7 @@ from django_pgbus.exceptions import TaskSuperseded
 from django_pgbus.execution import backoff
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.postgres.after_commit import isolate_commit_hooks
-from django_pgbus.streams import retry_entries, sql
+from django_pgbus.streams import backoff_sql, retry_entries
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import keys, leases
 from django_pgbus.streams.consuming.backing_off import BackoffRequest, request_in
@@ -86,7 +86,7 @@ def end_lease(held: Range | RetryEntry, upto: int, failures: Sequence[EntryFailu
     if isinstance(held, Range):
         return leases.requeue(held.token, upto, failures) if upto < held.high else leases.commit(held.token, failures)
     if held.begun:
-        return bool(sql.UNDO_RETRY.count(id=held.id, token=held.token))
+        return bool(backoff_sql.UNDO_RETRY.count(id=held.id, token=held.token))
     return retry_entries.end_backlog(held, upto, failures)
 
 

@@ -11,7 +11,7 @@ from django_pgbus.exceptions import InvalidKey
 from django_pgbus.postgres.cleanup import savepoint_per_query
 from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.postgres.values import first_missing, storable
-from django_pgbus.streams import sql
+from django_pgbus.streams import key_sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.calling import describe_failure, entry_of
 from django_pgbus.streams.consuming.leases import GroupId, Row
@@ -70,7 +70,7 @@ def hold(group: GroupId, lease: int, keys: Iterable[str]) -> None:
 
     Call this in the transaction that claimed the range.
     """
-    sql.HOLD_KEYS.count(group=group.id, lease=lease, keys=sorted(set(keys)))
+    key_sql.HOLD_KEYS.count(group=group.id, lease=lease, keys=sorted(set(keys)))
 
 
 def blocked(group: GroupId, low: int, keys: Iterable[str], *, first: int) -> BlockedKeys:
@@ -83,6 +83,6 @@ def blocked(group: GroupId, low: int, keys: Iterable[str], *, first: int) -> Blo
     """
     found = BlockedKeys()
     if wanted := sorted(set(keys)):
-        for key, by_retry_entry in sql.BLOCKED_KEYS.tuples(group=group.id, low=low, first=first, keys=wanted):
+        for key, by_retry_entry in key_sql.BLOCKED_KEYS.tuples(group=group.id, low=low, first=first, keys=wanted):
             (found.by_retry_entry if by_retry_entry else found.by_range).add(key)
     return found

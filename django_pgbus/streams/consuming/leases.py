@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.queues.leases import last_confirmed
-from django_pgbus.streams import sql
+from django_pgbus.streams import claiming_sql, range_sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
 from django_pgbus.streams.partitions import in_autocommit
 
@@ -196,7 +196,7 @@ def claim(
             "autocommit off."
         )
     head = max(fence.head, low)
-    rows = sql.CLAIM.of(group.stream).tuples(
+    rows = claiming_sql.CLAIM.of(group.stream).tuples(
         group=group.id,
         fence=FENCE_VERSION,
         system=system,
@@ -231,13 +231,13 @@ def claim(
 
 def reclaim(group: GroupId, *, worker: uuid.UUID, lease: float, token: uuid.UUID) -> Range | None:
     """Take over and return the first range of entries whose lease expired, if any. Locks: stream_leases (skipping)."""
-    found = sql.RECLAIM.tuples(group=group.id, worker=worker, lease=f"{lease} seconds", token=token)
+    found = range_sql.RECLAIM.tuples(group=group.id, worker=worker, lease=f"{lease} seconds", token=token)
     return _read(group, token, found)
 
 
 def find(group: GroupId, token: uuid.UUID) -> Range | None:
     """Return the range of entries leased under this token, or None. Used when the connection broke during a claim."""
-    return _read(group, token, sql.FIND_LEASE.tuples(token=token))
+    return _read(group, token, range_sql.FIND_LEASE.tuples(token=token))
 
 
 def resume_range(group: GroupId, token: uuid.UUID) -> Range | None:
@@ -248,20 +248,22 @@ def resume_range(group: GroupId, token: uuid.UUID) -> Range | None:
 
     This increments the lease's `reclaims` count. Locks: stream_leases (skipping).
     """
-    return _read(group, token, sql.RESUME_RANGE.tuples(token=token))
+    return _read(group, token, range_sql.RESUME_RANGE.tuples(token=token))
 
 
 def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> Range | None:
     if not found:
         return None
     id, low, high, reclaims = found[0]
-    rows = _unrouted(group, low, high, sql.READ_RANGE.of(group.stream).tuples(low=low, high=high, limit=high - low))
+    rows = _unrouted(
+        group, low, high, range_sql.READ_RANGE.of(group.stream).tuples(low=low, high=high, limit=high - low)
+    )
     return Range(group=group, token=token, lease=id, low=low, high=high, rows=rows, reclaims=reclaims)
 
 
 def _unrouted(group: GroupId, low: int, high: int, rows: list[Row]) -> list[Row]:
     """Leave out the entries that were already enqueued as jobs while the group had `route_to`."""
-    routed = {position for (position,) in sql.ROUTED_IN_RANGE.tuples(group=group.id, low=low, high=high)}
+    routed = {position for (position,) in range_sql.ROUTED_IN_RANGE.tuples(group=group.id, low=low, high=high)}
     return [row for row in rows if position_of(row) not in routed]
 
 
@@ -278,7 +280,7 @@ def settle(held: StreamLease, write: Callable[[], bool], *, dead: Sequence[int] 
         return True
     if not was_sent or lost(held.holds) != set(held.holds):
         return False
-    return not dead or sql.COUNT_DEAD.tuples(group=held.group.id, positions=list(dead)) == [(len(dead),)]
+    return not dead or range_sql.COUNT_DEAD.tuples(group=held.group.id, positions=list(dead)) == [(len(dead),)]
 
 
 def dead_positions(failures: Sequence[EntryFailure]) -> list[int]:
@@ -294,7 +296,7 @@ def commit(token: uuid.UUID, failures: Sequence[EntryFailure] = ()) -> bool:
 
     Runs in the caller's transaction if there is one. Locks: stream_leases, stream_keys.
     """
-    return bool(sql.COMMIT.tuples(token=token, **columns(failures)))
+    return bool(range_sql.COMMIT.tuples(token=token, **columns(failures)))
 
 
 def requeue(token: uuid.UUID, low: int, failures: Sequence[EntryFailure] = ()) -> bool:
@@ -305,7 +307,7 @@ def requeue(token: uuid.UUID, low: int, failures: Sequence[EntryFailure] = ()) -
 
     Locks: stream_leases.
     """
-    return bool(sql.REQUEUE_RANGE.tuples(token=token, low=low, **columns(failures)))
+    return bool(range_sql.REQUEUE_RANGE.tuples(token=token, low=low, **columns(failures)))
 
 
 def split(held: Range, keys: dict[int, str], reason: str) -> int:
@@ -317,7 +319,7 @@ def split(held: Range, keys: dict[int, str], reason: str) -> int:
     Locks: stream_leases, stream_keys.
     """
     positions = [position_of(row) for row in held.rows]
-    return sql.SPLIT_RANGE.count(
+    return range_sql.SPLIT_RANGE.count(
         token=held.token, positions=positions, keys=[keys.get(position) for position in positions], reason=reason
     )
 
@@ -329,7 +331,7 @@ def expire(worker: uuid.UUID, *, stopped: bool) -> int:
     Pass `stopped=True` if the worker was asked to stop. The exit then does not count as a crash. (A range that crashes
     its workers repeatedly is split into single entries.) Locks: stream_leases (skipping).
     """
-    return sql.EXPIRE_LEASES.count(worker=worker, stopped=stopped)
+    return range_sql.EXPIRE_LEASES.count(worker=worker, stopped=stopped)
 
 
 def renew(held: Collection[LeaseId], lease: float) -> set[LeaseId]:
@@ -341,16 +343,16 @@ def renew(held: Collection[LeaseId], lease: float) -> set[LeaseId]:
     """
     ids, tokens = [id for id, _ in held if id is not None], list({token for _, token in held})
     if ranges := [token for id, token in held if id is None]:
-        sql.RENEW.count(tokens=ranges, lease=f"{lease} seconds")
+        range_sql.RENEW.count(tokens=ranges, lease=f"{lease} seconds")
     if ids:
-        sql.RENEW_RETRY_ENTRIES.count(ids=ids, tokens=tokens, lease=f"{lease} seconds")
+        range_sql.RENEW_RETRY_ENTRIES.count(ids=ids, tokens=tokens, lease=f"{lease} seconds")
     return lost(held)
 
 
 def lost(held: Collection[LeaseId]) -> set[LeaseId]:
     """Return the leases that no longer exist in the database under their tokens."""
     ids, tokens = [id for id, _ in held if id is not None], list({token for _, token in held})
-    return set(held) - set(sql.STILL_HELD.tuples(tokens=tokens, ids=ids))
+    return set(held) - set(range_sql.STILL_HELD.tuples(tokens=tokens, ids=ids))
 
 
 def columns(failures: Sequence[EntryFailure]) -> dict[str, Any]:

@@ -24,7 +24,7 @@ from django_pgbus.postgres.cleanup import savepoint_per_query
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
-from django_pgbus.streams import retry_entries, sql
+from django_pgbus.streams import retry_entries, routing_sql
 from django_pgbus.streams.consumers import Consumer, route_queue
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.calling import describe_failure
@@ -96,7 +96,7 @@ def route_in_transaction(
     # committed, fence.py pairs it with this transaction's id. That is only correct if the position was read before the id
     # was assigned.
     head = fence.head
-    cursor = sql.LOCK_TO_ROUTE.of(group.stream).row(
+    cursor = routing_sql.LOCK_TO_ROUTE.of(group.stream).row(
         group=group.id, fence=FENCE_VERSION, system=system, server=fence.server, epoch=fence.epoch
     )
     if cursor is None:
@@ -104,7 +104,7 @@ def route_in_transaction(
     mark = cursor.claimed
     upper = group.upper(mark, MAX_SCANNED_ENTRIES)
     (_, _, header, _), *rows = sorted(
-        sql.UNROUTED.of(group.stream).tuples(group=group.id, low=mark, upper=upper, limit=MAX_SCANNED_ENTRIES)
+        routing_sql.UNROUTED.of(group.stream).tuples(group=group.id, low=mark, upper=upper, limit=MAX_SCANNED_ENTRIES)
     )
     seen, xmin, xid = json.loads(header)
     # Work out which missing positions can no longer be committed, using the xmin of the snapshot that returned `rows`.
@@ -122,7 +122,7 @@ def route_in_transaction(
     _enqueue_jobs(consumer, unrouted)
     above = [position for position, _, _ in unrouted if position > moved]
     if above:
-        sql.RECORD_ROUTED.count(group=group.id, positions=above)
+        routing_sql.RECORD_ROUTED.count(group=group.id, positions=above)
     is_free = cursor.pending_xid is None or cursor.pending_head <= max(fence.settled, mark)
     waits = moved == mark and head > mark
     # Write the cursor row even if its position is unchanged but later entries were routed. A claim that is waiting for
@@ -134,7 +134,7 @@ def route_in_transaction(
         else:
             pending_head = cursor.pending_head
             pending_xid = cursor.pending_xid
-        sql.ADVANCE_CURSOR.count(
+        routing_sql.ADVANCE_CURSOR.count(
             group=group.id,
             mark=moved,
             anchor=position_of(unrouted[-1]) if unrouted else None,
@@ -143,7 +143,7 @@ def route_in_transaction(
             pending_xid=None if pending_xid is None else str(pending_xid),
         )
     if moved > mark:
-        sql.PURGE_ROUTED.count(group=group.id, mark=moved)
+        routing_sql.PURGE_ROUTED.count(group=group.id, mark=moved)
     fence.observe(head, xid)
     fence.head = max(fence.head, seen)
     return moved, bool(unrouted) or (moved > mark and fence.head > moved)
@@ -165,7 +165,7 @@ def _enqueue_jobs(consumer: Consumer, rows: Sequence[Row]) -> None:
     chosen = [(queue, row) for queue, row in zip(queues, rows, strict=True) if queue is not None]
     if not chosen:
         return
-    sent = sql.ROUTE.tuples(
+    sent = routing_sql.ROUTE.tuples(
         queues=texts([queue for queue, _ in chosen]),
         payloads=texts([f'{{"position":{position},"at":{at},"payload":{text}}}' for _, (position, at, text) in chosen]),
         task=consumer.path,

@@ -1,0 +1,215 @@
+"""The statements that keep entries with the same key in order, and handle the postponed entries of one key together."""
+
+from django_pgbus.postgres import Statement
+from django_pgbus.streams.logs_sql import LogStatement
+
+HOLD_KEYS = Statement(
+    sql="""
+    INSERT INTO pgbus_stream_keys (lease_id, group_id, key)
+    SELECT %(lease)s::bigint, %(group)s::bigint, held.key
+    FROM unnest(%(keys)s::text[]) AS held (key)
+    """
+)
+# Returns the ordering keys whose entries must wait, because an earlier entry with the same key is leased by a worker or
+# awaits a retry.
+BLOCKED_KEYS = Statement(
+    sql="""
+    SELECT DISTINCT wanted.key,
+           EXISTS (
+               SELECT FROM pgbus_stream_exceptions AS exception
+               WHERE exception.group_id = %(group)s::bigint
+                 AND exception.key = wanted.key
+                 AND exception.position < %(first)s::bigint
+                 AND exception.status IN ('ready', 'running')
+           ) AS by_exception
+    FROM unnest(%(keys)s::text[]) AS wanted (key)
+    WHERE EXISTS (
+              SELECT FROM pgbus_stream_exceptions AS exception
+              WHERE exception.group_id = %(group)s::bigint
+                AND exception.key = wanted.key
+                AND exception.position < %(first)s::bigint
+                AND exception.status IN ('ready', 'running')
+          )
+       OR EXISTS (
+              SELECT FROM pgbus_stream_keys AS held
+              JOIN pgbus_stream_leases AS lease ON lease.id = ANY (ARRAY[held.lease_id])
+              WHERE held.group_id = %(group)s::bigint
+                AND held.key = wanted.key
+                AND lease.low < %(low)s::bigint
+          )
+    """
+)
+# Checks that a claimed retry entry (a failed or postponed stream entry) may run. An operator can redrive a dead letter
+# (make it ready to run again) while later entries with the same key are already running. So a worker runs this check for
+# every retry entry that has a key, after the claim has committed. If two workers claimed entries of one key at the same
+# time, the second worker to check sees the other's claim. A redriven entry, whose row holds a copy of the payload, also
+# waits for the ranges of entries that were leased when it was first checked. Workers that lease a range later see the
+# redriven entry and wait for it.
+MAY_RUN_NOW = Statement(
+    sql="""
+    WITH noted AS (
+        UPDATE pgbus_stream_exceptions
+        SET redriven_behind = (SELECT claimed FROM pgbus_stream_cursors WHERE group_id = %(group)s::bigint)
+        WHERE id = %(id)s::bigint
+          AND token = %(token)s::uuid
+          AND payload IS NOT NULL
+          AND redriven_behind IS NULL
+        RETURNING redriven_behind
+    )
+    SELECT mine.position = (
+               SELECT first.position
+               FROM pgbus_stream_exceptions AS first
+               WHERE first.group_id = mine.group_id
+                 AND first.key BETWEEN mine.key AND mine.key
+                 AND first.status <> 'dead'
+               ORDER BY first.key, first.position
+               LIMIT 1
+           )
+           AND (
+               mine.payload IS NULL
+               OR NOT EXISTS (
+                      SELECT FROM pgbus_stream_exceptions AS later
+                      WHERE later.group_id = mine.group_id
+                        AND later.status = 'running'
+                        AND later.until >= statement_timestamp()
+                        AND (later.key = mine.key AND later.id <> mine.id) IS TRUE -- avoids the key index: few entries run
+                      ORDER BY later.due_at
+                      OFFSET 0
+                  )
+                  AND NOT EXISTS (
+                      SELECT FROM pgbus_stream_keys AS held
+                      JOIN pgbus_stream_leases AS lease ON lease.id = ANY (ARRAY[held.lease_id])
+                      WHERE held.group_id = mine.group_id
+                        AND held.key = mine.key
+                        AND lease.low < coalesce(mine.redriven_behind, (SELECT redriven_behind FROM noted))
+                      OFFSET 0
+                  )
+           )
+    FROM pgbus_stream_exceptions AS mine
+    WHERE mine.id = %(id)s::bigint
+      AND mine.token = %(token)s::uuid
+    """,
+    locks=("stream_exceptions",),
+)
+# After a worker has claimed the oldest waiting entry of a key, this claims the key's later entries too, so that they run
+# together. It stops at the first entry that has been attempted before, may have crashed a process (`suspect`), was once a
+# dead letter, or must wait because a worker is still handling earlier entries with this key. No other worker claims these
+# entries, since they are not the first of their key, so the lock can only wait for an operator's discard. The statement
+# sets `suspect` in advance and storing the outcome clears it, so the flag remains only after a crash.
+# Nothing is claimed if there are fewer than two entries or if the group is paused.
+GATHER_BACKLOG = Statement(
+    sql="""
+    WITH line AS MATERIALIZED (
+        SELECT open.id, open.position,
+               open.attempts = 0 AND NOT open.suspect AND open.payload IS NULL AND NOT EXISTS (
+                   SELECT FROM pgbus_stream_keys AS held
+                   JOIN pgbus_stream_leases AS lease ON lease.id = ANY (ARRAY[held.lease_id])
+                   WHERE held.group_id = open.group_id
+                     AND held.key = open.key
+                     AND lease.low < open.position
+                   OFFSET 0
+               ) AS has_only_waited
+        FROM pgbus_stream_exceptions AS open
+        WHERE open.group_id = %(group)s::bigint
+          AND open.key BETWEEN %(key)s::text AND %(key)s::text
+          AND open.status <> 'dead'
+        ORDER BY open.key, open.position
+        LIMIT %(limit)s::int
+    ), unbroken AS (
+        SELECT line.id
+        FROM line
+        WHERE (line.position >= (SELECT min(position) FROM line WHERE NOT has_only_waited)) IS NOT TRUE
+    ), mine AS MATERIALIZED (
+        SELECT exception.id, exception.token, exception.until
+        FROM pgbus_stream_exceptions AS exception
+        WHERE exception.id = ANY (ARRAY(SELECT id FROM unbroken))
+        ORDER BY exception.id
+        FOR NO KEY UPDATE
+    ), head AS (
+        SELECT until FROM mine WHERE id = %(id)s::bigint AND token = %(token)s::uuid
+    )
+    UPDATE pgbus_stream_exceptions AS exception
+    SET status = 'running',
+        token = %(token)s::uuid,
+        until = (SELECT until FROM head),
+        suspect = true
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM mine))
+      AND EXISTS (SELECT FROM head)
+      AND (SELECT count(*) FROM mine) > 1
+      AND NOT EXISTS (SELECT FROM pgbus_stream_groups WHERE id = %(group)s::bigint AND paused_at IS NOT NULL)
+    RETURNING exception.position, exception.id
+    """,
+    locks=("stream_exceptions",),
+)
+READ_POSITIONS = LogStatement(
+    sql="""
+    SELECT position, (extract(epoch FROM appended_at) * 1000000)::bigint, payload::text
+    FROM pgbus_stream_0
+    WHERE position = ANY (%(positions)s::bigint[])
+    ORDER BY position
+    """
+)
+# Stores the outcome of handling several postponed entries of one key together. The retry entries at `positions` are
+# updated and kept, and the others are deleted. As with the statement that commits a range, nothing is written if the worker
+# has lost the lease on any of them.
+END_BACKLOG = Statement(
+    sql="""
+    WITH mine AS MATERIALIZED (
+        SELECT exception.id, array_position(%(positions)s::bigint[], exception.position) AS nth
+        FROM pgbus_stream_exceptions AS exception
+        WHERE exception.id = ANY (%(ids)s::bigint[])
+          AND exception.token = %(token)s::uuid
+        ORDER BY exception.id
+        FOR UPDATE
+    ), whole AS MATERIALIZED (
+        SELECT id, nth FROM mine WHERE (SELECT count(*) FROM mine) = cardinality(%(ids)s::bigint[])
+    ), done AS (
+        DELETE FROM pgbus_stream_exceptions
+        WHERE id = ANY (ARRAY(SELECT id FROM whole WHERE nth IS NULL))
+    ), staying AS (
+        UPDATE pgbus_stream_exceptions AS exception
+        SET (token, until, suspect, attempts, due_at, exception, traceback, failed_at, status, payload, appended_at) = (
+            SELECT NULL::uuid, NULL::timestamptz, false, failure.attempts,
+                   statement_timestamp() + failure.delay * interval '1 second',
+                   failure.exception, failure.traceback,
+                   CASE WHEN failure.attempts > 0 THEN statement_timestamp() END,
+                   CASE WHEN failure.payload IS NULL THEN 'ready' ELSE 'dead' END,
+                   failure.payload::json, to_timestamp(failure.appended_at / 1000000.0)
+            FROM unnest(%(positions)s::bigint[], %(attempts)s::int[], %(delays)s::float8[], %(exceptions)s::text[],
+                        %(tracebacks)s::text[], %(payloads)s::text[], %(appended_at)s::bigint[])
+                 AS failure (position, attempts, delay, exception, traceback, payload, appended_at)
+            WHERE failure.position = exception.position
+        )
+        WHERE exception.id = ANY (ARRAY(SELECT id FROM whole WHERE nth IS NOT NULL))
+    )
+    SELECT count(*) FROM whole
+    """,
+    locks=("stream_exceptions",),
+)
+# Makes the postponed entries of one key ready again after their joint run was interrupted: those held under this token,
+# and those whose lease has expired. Otherwise each would stay `running` until it became the first of its key.
+RELEASE_BACKLOG = Statement(
+    sql="""
+    WITH left_behind AS MATERIALIZED (
+        SELECT exception.id
+        FROM pgbus_stream_exceptions AS exception
+        WHERE exception.group_id = %(group)s::bigint
+          AND exception.status = 'running'
+          AND (
+              exception.key = %(key)s::text
+              AND (
+                  exception.until < statement_timestamp()
+                  OR (exception.id = ANY (%(ids)s::bigint[]) AND exception.token = %(token)s::uuid)
+              )
+          ) IS TRUE -- avoids the key index: few entries run
+        ORDER BY exception.due_at
+        FOR NO KEY UPDATE SKIP LOCKED
+    )
+    UPDATE pgbus_stream_exceptions AS exception
+    SET status = 'ready',
+        token = NULL,
+        until = NULL
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM left_behind))
+    """,
+    locks=("stream_exceptions",),
+)

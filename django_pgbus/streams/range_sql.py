@@ -1,0 +1,238 @@
+"""The statements that read, renew, reclaim and end the leases that workers hold on ranges of stream entries."""
+
+from django_pgbus.postgres import Statement
+from django_pgbus.streams.logs_sql import LogStatement
+
+READ_RANGE = LogStatement(
+    sql="""
+    SELECT position, (extract(epoch FROM appended_at) * 1000000)::bigint, payload::text
+    FROM pgbus_stream_0
+    WHERE position > %(low)s::bigint
+      AND position <= %(high)s::bigint
+    ORDER BY position
+    LIMIT %(limit)s::int
+    """
+)
+ROUTED_IN_RANGE = Statement(
+    sql="""
+    SELECT position
+    FROM pgbus_stream_routed
+    WHERE group_id = %(group)s::bigint
+      AND position > %(low)s::bigint
+      AND position <= %(high)s::bigint
+    """
+)
+# Finds the lease on a range of stream entries by its token. If the connection broke while a worker was claiming those
+# entries, the worker uses this to learn whether the claim succeeded.
+FIND_LEASE = Statement(
+    sql="""
+    SELECT id, low, high, reclaims FROM pgbus_stream_leases WHERE token = %(token)s::uuid
+    """
+)
+# Lets a worker take back its range of entries after its connection broke while it was committing the handler's work. A
+# locked lease row means that the commit is still in progress, so that row is skipped. If the commit then fails, the lease
+# expires.
+RESUME_RANGE = Statement(
+    sql="""
+    WITH mine AS MATERIALIZED (
+        SELECT lease.id
+        FROM pgbus_stream_leases AS lease
+        WHERE lease.token = %(token)s::uuid
+        ORDER BY lease.token
+        FOR NO KEY UPDATE SKIP LOCKED
+    )
+    UPDATE pgbus_stream_leases AS lease
+    SET reclaims = lease.reclaims + 1
+    WHERE lease.id = ANY (ARRAY(SELECT id FROM mine))
+    RETURNING lease.id, lease.low, lease.high, lease.reclaims
+    """,
+    locks=("stream_leases",),
+)
+# Takes over the earliest range of stream entries whose lease has expired, unless the group is backing off.
+RECLAIM = Statement(
+    sql="""
+    WITH expired AS MATERIALIZED (
+        SELECT lease.id
+        FROM pgbus_stream_leases AS lease
+        WHERE lease.group_id = %(group)s::bigint
+          AND lease.until < statement_timestamp()
+          AND NOT EXISTS (
+              SELECT FROM pgbus_stream_groups WHERE id = %(group)s::bigint AND backoff_until > statement_timestamp()
+          )
+        ORDER BY lease.low
+        LIMIT 1
+        FOR UPDATE OF lease SKIP LOCKED
+    )
+    UPDATE pgbus_stream_leases AS lease
+    SET token = %(token)s::uuid,
+        worker = %(worker)s::uuid,
+        until = statement_timestamp() + %(lease)s::interval,
+        claimed_at = statement_timestamp(),
+        reclaims = lease.reclaims + 1
+    WHERE lease.id = ANY (ARRAY(SELECT id FROM expired))
+    RETURNING lease.id, lease.low, lease.high, lease.reclaims
+    """,
+    locks=("stream_leases",),
+)
+# Renews the leases on ranges of stream entries. Locked rows are skipped, because those ranges are being finished or taken
+# over by another worker.
+RENEW = Statement(
+    sql="""
+    WITH mine AS MATERIALIZED (
+        SELECT lease.id
+        FROM pgbus_stream_leases AS lease
+        WHERE lease.token = ANY (%(tokens)s::uuid[])
+        ORDER BY lease.token
+        FOR NO KEY UPDATE SKIP LOCKED
+    )
+    UPDATE pgbus_stream_leases AS lease
+    SET until = statement_timestamp() + %(lease)s::interval
+    WHERE lease.id = ANY (ARRAY(SELECT id FROM mine))
+    """,
+    locks=("stream_leases",),
+)
+RENEW_RETRY_ENTRIES = Statement(
+    sql="""
+    WITH mine AS MATERIALIZED (
+        SELECT exception.id
+        FROM pgbus_stream_exceptions AS exception
+        WHERE exception.id = ANY (%(ids)s::bigint[])
+          AND exception.token = ANY (%(tokens)s::uuid[])
+        ORDER BY exception.id
+        FOR NO KEY UPDATE SKIP LOCKED
+    )
+    UPDATE pgbus_stream_exceptions AS exception
+    SET until = statement_timestamp() + %(lease)s::interval
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM mine))
+    """,
+    locks=("stream_exceptions",),
+)
+STILL_HELD = Statement(
+    sql="""
+    SELECT NULL::bigint AS id, token FROM pgbus_stream_leases WHERE token = ANY (%(tokens)s::uuid[])
+    UNION ALL
+    SELECT id, token FROM pgbus_stream_exceptions
+    WHERE id = ANY (%(ids)s::bigint[]) AND token = ANY (%(tokens)s::uuid[])
+    """
+)
+COUNT_DEAD = Statement(
+    sql="""
+    SELECT count(*)
+    FROM pgbus_stream_exceptions
+    WHERE group_id = %(group)s::bigint
+      AND position = ANY (%(positions)s::bigint[])
+      AND (status = 'dead') IS TRUE -- keeps the planner from using the status index
+    """
+)
+# Marks a range of entries as handled: deletes its lease and stores the failed entries for retry. If no lease has this
+# token, the worker has lost the range and nothing is written. A failure that is passed with a payload becomes a dead
+# letter. The dead letter stores that payload, so retention may remove the original entry.
+COMMIT = Statement(
+    sql="""
+    WITH lease AS (
+        DELETE FROM pgbus_stream_leases
+        WHERE token = %(token)s::uuid
+        RETURNING id, group_id
+    ), keys AS (
+        DELETE FROM pgbus_stream_keys
+        WHERE lease_id = (SELECT id FROM lease)
+    ), failed AS (
+        INSERT INTO pgbus_stream_exceptions
+            (group_id, position, attempts, due_at, key, exception, traceback, failed_at, status, payload, appended_at)
+        SELECT lease.group_id, failure.position, failure.attempts,
+               statement_timestamp() + failure.delay * interval '1 second',
+               failure.key, failure.exception, failure.traceback,
+               CASE WHEN failure.attempts > 0 THEN statement_timestamp() END,
+               CASE WHEN failure.payload IS NULL THEN 'ready' ELSE 'dead' END,
+               failure.payload::json, to_timestamp(failure.appended_at / 1000000.0)
+        FROM lease
+        CROSS JOIN unnest(%(positions)s::bigint[], %(attempts)s::int[], %(delays)s::float8[], %(keys)s::text[],
+                          %(exceptions)s::text[], %(tracebacks)s::text[], %(payloads)s::text[], %(appended_at)s::bigint[])
+             AS failure (position, attempts, delay, key, exception, traceback, payload, appended_at)
+    )
+    SELECT group_id FROM lease
+    """,
+    locks=("stream_leases", "stream_keys"),
+)
+# Releases the unhandled rest of a range, so that any worker can reclaim it at once. `reclaims` counts takeovers in
+# order to detect crashes. This release is not a crash, so the statement lowers `reclaims` to make up for the takeover
+# that follows. The token is replaced by a random one, so repeating this statement after a lost reply does not store the
+# failures twice.
+REQUEUE_RANGE = Statement(
+    sql="""
+    WITH lease AS (
+        UPDATE pgbus_stream_leases
+        SET low = greatest(low, %(low)s::bigint),
+            token = gen_random_uuid(),
+            until = statement_timestamp() - interval '1 second',
+            reclaims = greatest(reclaims - 1, -1)
+        WHERE token = %(token)s::uuid
+        RETURNING id, group_id
+    ), failed AS (
+        INSERT INTO pgbus_stream_exceptions
+            (group_id, position, attempts, due_at, key, exception, traceback, failed_at, status, payload, appended_at)
+        SELECT lease.group_id, failure.position, failure.attempts,
+               statement_timestamp() + failure.delay * interval '1 second',
+               failure.key, failure.exception, failure.traceback,
+               CASE WHEN failure.attempts > 0 THEN statement_timestamp() END,
+               CASE WHEN failure.payload IS NULL THEN 'ready' ELSE 'dead' END,
+               failure.payload::json, to_timestamp(failure.appended_at / 1000000.0)
+        FROM lease
+        CROSS JOIN unnest(%(positions)s::bigint[], %(attempts)s::int[], %(delays)s::float8[], %(keys)s::text[],
+                          %(exceptions)s::text[], %(tracebacks)s::text[], %(payloads)s::text[], %(appended_at)s::bigint[])
+             AS failure (position, attempts, delay, key, exception, traceback, payload, appended_at)
+    )
+    SELECT group_id FROM lease
+    """,
+    locks=("stream_leases",),
+)
+# Splits a range of stream entries that has repeatedly crashed its workers. Each entry is then retried separately.
+SPLIT_RANGE = Statement(
+    sql="""
+    WITH lease AS (
+        DELETE FROM pgbus_stream_leases
+        WHERE token = %(token)s::uuid
+        RETURNING id, group_id, low, high
+    ), keys AS (
+        DELETE FROM pgbus_stream_keys
+        WHERE lease_id = (SELECT id FROM lease)
+    )
+    INSERT INTO pgbus_stream_exceptions (group_id, position, key, exception, suspect)
+    SELECT lease.group_id, apart.position, apart.key, %(reason)s::text, true
+    FROM lease
+    JOIN unnest(%(positions)s::bigint[], %(keys)s::text[]) AS apart (position, key)
+        ON apart.position > lease.low AND apart.position <= lease.high
+    """,
+    locks=("stream_leases", "stream_keys"),
+)
+# Expires the leases of a worker that has exited, so that other workers need not wait for them. `stopped` is true if the
+# worker was asked to stop. The next takeover of the range then does not count as a crash.
+EXPIRE_LEASES = Statement(
+    sql="""
+    WITH held AS MATERIALIZED (
+        SELECT lease.id
+        FROM pgbus_stream_leases AS lease
+        WHERE lease.worker = %(worker)s::uuid
+          AND lease.until >= statement_timestamp()
+        ORDER BY lease.id
+        FOR UPDATE SKIP LOCKED
+    )
+    UPDATE pgbus_stream_leases AS lease
+    SET until = statement_timestamp() - interval '1 second',
+        reclaims = greatest(lease.reclaims - %(stopped)s::boolean::int, -1)
+    WHERE lease.id = ANY (ARRAY(SELECT id FROM held))
+    """,
+    locks=("stream_leases",),
+)
+
+# The ranges of stream entries that workers of one consumer group hold with an unexpired lease.
+HELD_RANGES = Statement(
+    sql="""
+    SELECT lease.worker, lease.low, lease.high
+    FROM pgbus_stream_leases AS lease
+    WHERE lease.group_id = %(group)s::bigint
+      AND lease.until >= statement_timestamp()
+    ORDER BY lease.low
+    LIMIT 100
+    """
+)
