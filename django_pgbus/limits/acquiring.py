@@ -30,8 +30,8 @@ from django_pgbus.postgres.after_commit import in_autocommit
 from django_pgbus.postgres.timeouts import all_or_each
 from django_pgbus.postgres.values import numbers
 from django_pgbus.queues import wake
+from django_pgbus.queues.lease_sql import SET_CONSTRAINTS
 from django_pgbus.queues.message import Delivery, token_arrays
-from django_pgbus.queues.operation_sql import SET_CONSTRAINTS
 from django_pgbus.tasks.rules import as_declared_now
 
 

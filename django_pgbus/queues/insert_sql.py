@@ -1,10 +1,7 @@
 """The statements that insert new jobs, and move delayed jobs to the messages table."""
 
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import (
-    JOB,
-    job,
-)
+from django_pgbus.queues.fragments import JOB, job
 
 # Inserts one ready job. The time is returned in binary form because the statement is parsed and planned for every job,
 # and extract() with its arithmetic would add a sixth to the server's CPU time.

@@ -1,4 +1,4 @@
-"""The statements that renew, read and lock leases, and requeue claimed jobs that have no outcome."""
+"""The statements that renew, read and lock leases, and update or requeue claimed jobs that have no outcome."""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import (
@@ -110,6 +110,18 @@ LEASE_STATES = Statement(
     """
 )
 
+
+# Replaces the constraints of a claimed job that has not started.
+SET_CONSTRAINTS = Statement(
+    sql="""
+    UPDATE pgbus_messages
+    SET constraints = %(constraints)s::json
+    WHERE id = %(id)s::bigint
+      AND delivery = %(delivery)s::int
+      AND leased_until IS NOT NULL
+    """,
+    locks=("messages",),
+)
 
 _ERRORS_WITH_WORKER_LOST = errors_with(f"""
     jsonb_build_object(

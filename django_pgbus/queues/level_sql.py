@@ -1,9 +1,7 @@
 """The statements that record which queues and priorities have jobs, and notify workers."""
 
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import (
-    SERVER_IDENTITY,
-)
+from django_pgbus.queues.fragments import SERVER_IDENTITY
 
 REGISTER_LEVELS = Statement(
     sql="""

@@ -1,11 +1,7 @@
-"""The statements of an operator's actions: discard, redrive, pause and resume."""
+"""The statements of an operator's actions: discard, redrive, pause and resume. "Run now" is `insert_sql.RUN_NOW`."""
 
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import (
-    HAS_COMPENSATIONS,
-    JOB,
-    job,
-)
+from django_pgbus.queues.fragments import HAS_COMPENSATIONS, JOB, job
 
 # `is_parent`, here and below, is true for a workflow that has enqueued child jobs, which must be cancelled too.
 DISCARD_READY = Statement(
@@ -162,18 +158,6 @@ LOCK_DEAD = Statement(
     FOR UPDATE OF letter
     """,
     locks=("dead_letters",),
-)
-
-# Replaces the constraints of a claimed job that has not started.
-SET_CONSTRAINTS = Statement(
-    sql="""
-    UPDATE pgbus_messages
-    SET constraints = %(constraints)s::json
-    WHERE id = %(id)s::bigint
-      AND delivery = %(delivery)s::int
-      AND leased_until IS NOT NULL
-    """,
-    locks=("messages",),
 )
 
 # Replaces the payloads of dead letters that LOCK_DEAD has locked.

@@ -1,13 +1,7 @@
 """The statements that store the outcome of a claimed job by moving the job out of the messages table."""
 
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import (
-    ATTEMPTS,
-    JOB,
-    errors_with,
-    job,
-    same_claim,
-)
+from django_pgbus.queues.fragments import ATTEMPTS, JOB, errors_with, job, same_claim
 
 _ATTEMPTS_UNLESS_SNOOZED = f"{ATTEMPTS} - CASE WHEN outcome.reason IN ('snoozed', 'owned') THEN 1 ELSE 0 END"
 _OUTCOME_ERROR = """

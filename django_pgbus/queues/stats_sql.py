@@ -295,7 +295,6 @@ RECENT_DEAD_LETTERS = Statement(
 
 
 # --- The read-only statements behind `stats.py` for delayed jobs --------------------------------------------
-# They are bounded like those in `stats_sql.py`.
 
 # Finds the jobs that are delayed for a given reason. Searches only the jobs that are due first in each queue. Retries
 # are normally due within minutes, so they are among those.

@@ -474,7 +474,6 @@ PURGE_VERSIONS = Statement(
 
 
 # --- The read-only statements behind stats.py ---------------------------------------------------------------
-# Times are returned as microseconds since 1970, as in sql.py.
 
 # Whether the newest of a schedule's recent jobs that has ended is a dead letter. A frequent schedule may enqueue ten jobs
 # before one runs out of attempts, so the oldest counts as dead while it waits for a retry. `IS NULL` on a scalar subquery

@@ -16,7 +16,7 @@ from django_pgbus.jobs.outcomes import (
     StoredJobRow,
 )
 from django_pgbus.postgres import atomically
-from django_pgbus.queues import operation_sql, requirements
+from django_pgbus.queues import lease_sql, requirements
 from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import report_error
 from django_pgbus.tasks import rules, tenant_keys
@@ -62,7 +62,7 @@ def bind_late(
     now = _with_added(stored, added)
 
     def transition() -> None:
-        if operation_sql.SET_CONSTRAINTS.count(id=delivery.id, delivery=delivery.delivery, constraints=now.text()):
+        if lease_sql.SET_CONSTRAINTS.count(id=delivery.id, delivery=delivery.delivery, constraints=now.text()):
             delivery.ended = True  # The job's row is removed on purpose: the heartbeat must not report a lost lease.
             hooks.on_rules_added(delivery, stored, now)
 
