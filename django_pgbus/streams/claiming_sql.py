@@ -2,9 +2,7 @@
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
-from django_pgbus.streams.sql import (
-    SERVER,
-)
+from django_pgbus.streams.sql import SERVER
 
 # Defines `appender`: for each sequence of this database, the other transactions that may have taken a value from it.
 # Such a transaction locks the sequence and its own id until it ends. Every role may read these locks.

@@ -1,5 +1,7 @@
 """
-The statements that check a consumer's session and server. The other statements of streams are grouped by subject:
+The statements that check a consumer's session and server.
+
+The other statements of streams are grouped by subject:
 
 - `logs_sql`: create streams and their partitions, and append and read entries.
 - `group_sql`: declare, pause and rewind groups, and restart halted ones.
