@@ -35,10 +35,9 @@ def append(stream: str, payload: str) -> int:
     """Append one JSON-encoded payload and return its position."""
 
     def insert(log: StreamTable) -> int:
-        position: int
         ((position,),) = logs_sql.APPEND.of(log.id).tuples(payload=payload)
         log.headroom.record_position(position)
-        return position
+        return int(position)
 
     return _insert_with_retries(stream, 1, insert)
 
