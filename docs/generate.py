@@ -670,7 +670,9 @@ def find_transitions() -> Iterator[tuple[str, str, str]]:
     """
     for file in sorted(PACKAGE.rglob("*.py"), key=lambda file: (file.parent.name != "jobs", file)):
         source = file.read_text(encoding="utf-8")
-        if file.name == "sweeps.py" or not re.search(r"\b(retrying|atomically|all_or_each|operations\.\w+)\(", source):
+        begins = re.search(r"\b(retrying|atomically|all_or_each|operations\.\w+)\(", source)
+        creates = file == PACKAGE / "tasks" / "create.py"  # It leaves the transaction to jobs/inserting.py.
+        if file.name == "sweeps.py" or not (begins or creates):
             continue
         for node in ast.parse(source).body:
             if isinstance(node, ast.FunctionDef) and not node.name.startswith("_"):
