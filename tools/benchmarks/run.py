@@ -24,15 +24,44 @@ from typing import Final
 sys.path.pop(0)  # this folder, whose names are common words
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
-from tools.benchmarks import estimate, machine, systems
-from tools.benchmarks.bench import Bench
+from tools.benchmarks import machine, systems
+from tools.benchmarks.bench import SOME, Bench
 from tools.benchmarks.counters import Counters
 from tools.benchmarks.record import Record
 from tools.benchmarks.redis import Redis
 from tools.benchmarks.report import Report
 from tools.benchmarks.server import Server
 
-BENCHES: Final = tuple(estimate.TAKES)
+# The benchmarks in the order of `all`, and the most runs that `all` gives each.
+MAX_RUNS: Final = {
+    "everyday": SOME,
+    "network": SOME,
+    "pool": SOME,
+    "jobs": None,
+    "enqueue": None,
+    "latency": None,
+    "depth": None,
+    "snapshot": None,
+    "idle": None,
+    "growth": 1,
+    "trips": 1,
+    "commits": None,
+    "burst": None,
+    "hotkey": None,
+    "streams": None,
+    "schedules": SOME,
+    "rates": SOME,
+    "options": SOME,
+    "workflows": SOME,
+    "batch": SOME,
+    "preload": SOME,
+    "gil": SOME,
+    "events": SOME,
+    "relay": None,
+    "live": SOME,
+    "shop": SOME,
+}
+BENCHES: Final = tuple(MAX_RUNS)
 BUSY: Final = 1.0
 OWN_PEERS: Final = ("everyday", "network", "pool", "shop", "workflows")  # These ignore --peers, and default to 3 runs.
 
@@ -52,8 +81,6 @@ def main(arguments: list[str] | None = None) -> int:
         print(f"Not beside us, for want of a venv in BENCH_PEERS or of Redis: {', '.join(missing)}.", file=sys.stderr)
     if (load := machine.load()) >= BUSY:
         print(f"The load is {load} before anything has begun: do not quote these figures.", file=sys.stderr)
-    if whole:
-        print(estimate.told(chosen, asked.runs, len(here)), file=sys.stderr, flush=True)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that workers and databases do not stay behind
     failed = False
     with tempfile.TemporaryDirectory(prefix="pgbus-bench-", dir=os.environ.get("BENCH_FOLDER")) as folder:
@@ -66,7 +93,7 @@ def main(arguments: list[str] | None = None) -> int:
                     server=server,
                     redis=redis,
                     counters=Counters(Path(folder) / "run"),
-                    runs=estimate.runs_of(name, asked.runs) if whole else asked.runs,
+                    runs=min(asked.runs, MAX_RUNS[name] or asked.runs) if whole else asked.runs,
                     jobs=asked.jobs,
                     rows=asked.rows,
                     seconds=asked.seconds,

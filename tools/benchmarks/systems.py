@@ -148,7 +148,6 @@ class Peer:
 PEERS: Final = {
     "refskip": Peer("SELECT count(*) FROM line", 100, venv="sql"),
     "pgqueuer": Peer("SELECT count(*) FROM pgqueuer WHERE status IN ('queued', 'picked')", 100),
-    "chancy": Peer("SELECT count(*) FROM chancy_jobs WHERE state IN ('pending', 'running', 'retrying')", 1000, 0.25),
     "oban": Peer(
         "SELECT count(*) FROM oban_jobs WHERE state IN ('available', 'executing', 'scheduled', 'retryable')", 500, 0.2
     ),

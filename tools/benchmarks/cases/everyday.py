@@ -148,7 +148,7 @@ def choose(parts: tuple[str, ...], peers: list[Queue], seconds: float) -> Iterat
 def trickle(entrant: Entrant, rate: int, seed: int) -> dict[str, float]:
     one, seconds = entrant.installation, entrant.turns[rate]
     network = {f"{one.name}_round_trip_ms": rounded(one.round_trip_ms())} if one.latency else {}
-    figures = one.trickle(rate, seconds, min(WARM_UP_SECONDS, seconds), seed).figures
+    figures = one.trickle(rate, seconds, min(WARM_UP_SECONDS, seconds), seed)
     return network | {f"{one.name}_{rate}_{name}": rounded(value) for name, value in figures.items()}
 
 

@@ -50,7 +50,7 @@ def run(bench: Bench) -> Report:
             for one in systems:
                 figures = one.compute(max(CHILDREN, backlog // BACKLOG_PER_COMPUTATION))
                 trickle = one.trickle(SLOW, seconds, min(WARM_UP_SECONDS, seconds), number)
-                figures |= {f"{SLOW}_{name}": value for name, value in trickle.figures.items()}
+                figures |= {f"{SLOW}_{name}": value for name, value in trickle.items()}
                 runs[-1] |= {f"{one.name}_{name}": rounded(value) for name, value in figures.items()}
         runs = bench.in_calm(runs)
         for one in systems:

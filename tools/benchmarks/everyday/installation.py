@@ -20,7 +20,7 @@ import time
 import timeit
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
@@ -45,11 +45,6 @@ CONNECTIONS: Final = f"""
     SELECT count(*) FILTER (WHERE application_name LIKE 'pgbus%'), count(*) FILTER (WHERE application_name = '') - 2
     FROM pg_stat_activity WHERE datname = '{DATABASE}' AND backend_type = 'client backend'
 """
-SESSIONS: Final = r"""
-    SELECT pid, CASE WHEN backend_type = 'client backend'
-        THEN application_name || ': ' || left(regexp_replace(query, '\s+', ' ', 'g'), 60) ELSE backend_type END
-    FROM pg_stat_activity
-"""
 
 
 @dataclass(frozen=True)
@@ -61,24 +56,13 @@ class Reading:
     server_seconds: float
     transactions: int
     sessions: int
-    threads: dict[int, cpu.ThreadUsage]
-
-
-@dataclass(frozen=True)
-class Trickle:
-    """The cost of a steady flow of jobs."""
-
-    figures: dict[str, float]
-    threads: dict[str, tuple[float, float]] = field(default_factory=dict)  # (CPU ms, wake-ups) per job, by name
 
 
 class Installation:
     """A queue that is ready to be measured once `install()` has returned. Call `close()` in any case."""
 
-    def __init__(
-        self, name: str, queue: Queue, conn_max_age: int = 0, *, by_thread: bool = False, latency: float = 0
-    ) -> None:
-        self.name, self.queue, self.conn_max_age, self.by_thread = name, queue, conn_max_age, by_thread
+    def __init__(self, name: str, queue: Queue, conn_max_age: int = 0, *, latency: float = 0) -> None:
+        self.name, self.queue, self.conn_max_age = name, queue, conn_max_age
         self.latency = latency  # seconds added to each round trip of the producer and the worker
         self._relays: list[LatencyRelay] = []
         self._cleanup = contextlib.ExitStack()
@@ -110,7 +94,6 @@ class Installation:
             "broker": broker,
             "celery_pool": self.queue.celery_pool,
             "database": postgres.database(DATABASE, CONN_MAX_AGE=self.conn_max_age, **address),
-            "name_threads": self.by_thread,
         }
         self._producer = enter(self._start(f"{PROJECT}.producer", stdin=subprocess.PIPE, stdout=subprocess.PIPE))
         self._cleanup.callback(self._producer.kill)
@@ -134,7 +117,7 @@ class Installation:
             self._worker.wait()
             self._worker = None
 
-    def trickle(self, rate: float, seconds: float, warm_up: float, seed: int = 1) -> Trickle:
+    def trickle(self, rate: float, seconds: float, warm_up: float, seed: int = 1) -> dict[str, float]:
         """
         Send jobs at random times, and measure the `seconds` that follow the warm-up.
 
@@ -285,30 +268,14 @@ class Installation:
         server = machine.descendants(parents, self.servers)
         server -= {self._admin.info.backend_pid, self._database.info.backend_pid}
         totals = time.time(), cpu.tree_seconds(worker), cpu.tree_seconds(server)
-        threads = {}
-        if self.by_thread:
-            names = dict(self._admin.execute(SESSIONS).fetchall())
-            threads = {tid: one._replace(name=f"worker    {one.name}") for tid, one in cpu.threads(worker).items()}
-            for pid, one in cpu.threads(server).items():
-                threads[pid] = one._replace(name=f"postgres  {names.get(pid, 'postmaster or other')}")
-        return Reading(*totals, transactions, sessions, threads)
+        return Reading(*totals, transactions, sessions)
 
 
-def _per_job(before: Reading, after: Reading, waits: list[float]) -> Trickle:
+def _per_job(before: Reading, after: Reading, waits: list[float]) -> dict[str, float]:
     jobs = len(waits)
     worker = 1000 * (after.worker_seconds - before.worker_seconds) / jobs
     server = 1000 * (after.server_seconds - before.server_seconds) / jobs
-    threads: dict[str, tuple[float, float]] = {}
-    for tid, now in after.threads.items():
-        earlier = before.threads.get(tid, cpu.ThreadUsage("", 0, 0))
-        spent, wakeups = threads.get(now.name, (0, 0))
-        threads[now.name] = (
-            spent + 1000 * (now.seconds - earlier.seconds) / jobs,
-            wakeups + (now.wakeups - earlier.wakeups) / jobs,
-        )
-    if threads:
-        threads["ended threads and sessions"] = (worker + server - sum(spent for spent, _ in threads.values()), 0)
-    figures = {
+    return {
         "cpu_ms": worker + server,
         "worker_ms": worker,
         "server_ms": server,
@@ -317,7 +284,6 @@ def _per_job(before: Reading, after: Reading, waits: list[float]) -> Trickle:
         "wait_p50_ms": 1000 * (percentile(waits, 50) or 0),
         "jobs_a_second": jobs / (after.at - before.at),
     }
-    return Trickle(figures, threads)
 
 
 @contextlib.contextmanager

@@ -19,7 +19,6 @@ INSTALLED_APPS = [
     *(["django_tasks"] if django.VERSION < (6,) else []),
     "django_pgbus",
     *(["tools.benchmarks.project.followed"] if "BENCH_STREAMS" in os.environ else []),
-    *(["tools.benchmarks.project.stages.Stages"] if "BENCH_STAGES" in os.environ else []),
 ]
 DATABASES = {
     "default": {
