@@ -216,15 +216,6 @@ async def blocks_the_event_loop(name: str) -> None:
     time.sleep(3600)  # noqa: ASYNC251
 
 
-@task(transactional=True, takes_context=True, backoff=at_once)
-def has_one_effect(context: Any, seconds: float) -> None:
-    """Insert one row. Every seventh job fails on its first attempt, after the insert."""
-    record(context.task_result.id, "effect")
-    time.sleep(seconds)
-    if context.attempt == 1 and int(context.task_result.id) % 7 == 0:
-        raise ValueError("the first time")
-
-
 # --- ends ---------------------------------------------------------------------------------------------
 
 

@@ -21,14 +21,14 @@ DYING: Final = timedelta(seconds=3)  # from the beginning of a job that ends its
 
 KILLS: Final = frozenset({"kill_child", "kill_worker", "kill_pool_child", "poison"})
 STOPS: Final = frozenset({"deploy", "skew", "kill_supervisor"})  # SIGTERM: what does not end in time is handed back
-# Silence: leases lapse.
-SILENCES: Final = frozenset({"stop_child", "stop_worker", "stall", "stall_and_reset", "refuse", "restart", "starved"})
+RESTARTS: Final = frozenset({"restart", "restart_cleanly"})
 # The process itself did not run, so any time may have passed between two of its instructions.
-FREEZES: Final = frozenset({"stop_child", "stop_worker", "starved"})
+FREEZES: Final = frozenset({"stop_child", "stop_briefly", "stop_worker", "starved"})
+# Silence: leases lapse.
+SILENCES: Final = FREEZES | RESTARTS | {"stall", "stall_and_reset", "refuse"}
+TERMINATIONS: Final = frozenset({"end_job_sessions", "end_pgbus_sessions", "end_some_sessions"})
 # Sessions end: a transaction with them, and the reply of a claim, whose jobs then nobody knows of.
-LOSSES: Final = frozenset(
-    {"restart", "end_job_sessions", "end_pgbus_sessions", "drop", "cut", "refuse", "stall_and_reset"}
-)
+LOSSES: Final = RESTARTS | TERMINATIONS | {"drop", "cut", "refuse", "stall_and_reset"}
 
 
 class Causes:

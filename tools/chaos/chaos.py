@@ -15,7 +15,7 @@ from django.db import connection, transaction
 from tests.processes.harness import RunWorker, execute
 from tests.processes.server import Server
 from tools.chaos import events, records, schedules, tables, usage
-from tools.chaos.causes import Causes
+from tools.chaos.causes import RESTARTS, Causes
 from tools.chaos.checks import check
 from tools.chaos.faults import Faults
 from tools.chaos.fleet import APPS, LEASE, PROCESSES, Fleet
@@ -246,7 +246,8 @@ class Chaos:
         seen = records.read(execute, undone={id for producer in producers for id in producer.undone})
         causes = Causes(seen.faults, seen.runs)
         found.wrong = check(seen, sampler.samples, processes=len(self.fleet.members) * PROCESSES) | events.check(causes)
-        found.wrong |= self.streams.check(causes, self.faults.happened["restart"]) | self.schedules.check()
+        restarts = sum(self.faults.happened[name] for name in RESTARTS)
+        found.wrong |= self.streams.check(causes, restarts) | self.schedules.check()
         found.workload = seen.workload() | {"events": events.workload(), "streams": self.streams.workload()}
         found.workload["schedules"] = self.schedules.workload()
         workflows = reading.read(seen, self.plan.kinds)

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from tools.chaos.causes import FREEZES, KILLS, LOSSES, STOPS, Causes
+from tools.chaos.causes import FREEZES, KILLS, LOSSES, RESTARTS, STOPS, Causes
 from tools.chaos.records import Call, Move, Records, Run
 from tools.chaos.steps import DEAF, HEARD
 from tools.chaos.victims import victims
@@ -55,7 +55,7 @@ def cancel_ignored(records: Records) -> Iterator[str]:
         for run in runs.get(id, []):
             # A frozen process can still start a job that was taken from it before the cancellation.
             claim = _claim(records, run)
-            stale = claim is not None and claim.at < at and causes.any(FREEZES | {"restart"}, run.pid, claim.at, at)
+            stale = claim is not None and claim.at < at and causes.any(FREEZES | RESTARTS, run.pid, claim.at, at)
             if run.began > at and not stale:
                 yield f"#{id} was cancelled at {at} while it waited, but started at {run.began}"
 

@@ -10,10 +10,10 @@ from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
 from tests.processes.harness import execute
 from tools.chaos import event_checks, event_handlers
-from tools.chaos.causes import KILLS, STOPS, Causes
+from tools.chaos.causes import FREEZES, KILLS, STOPS, Causes
 
 # A handler does not know its delivery number, so any fault that can cost a lease excuses a repeated run.
-REPEATS: Final = KILLS | STOPS | {"stop_child", "stop_worker", "stall", "stall_and_reset", "starved"}
+REPEATS: Final = KILLS | STOPS | FREEZES | {"stall", "stall_and_reset"}
 CREATE: Final = (
     event_handlers.CREATE
     + "CREATE TABLE chaos_published (event uuid NOT NULL, publication int GENERATED ALWAYS AS IDENTITY);"

@@ -122,13 +122,18 @@ class Faults(Deck):
 
         return pids, member.name, LONGER, end
 
-    def _stop(self, pids: list[int], detail: str) -> Any:
+    def _stop(self, pids: list[int], detail: str, seconds: float = LONGER) -> Any:
         _signal(pids, signal.SIGSTOP)
-        return pids, detail, LONGER, lambda: _signal(pids, signal.SIGCONT)
+        return pids, detail, seconds, lambda: _signal(pids, signal.SIGCONT)
 
     def stop_child(self) -> Any:
         children = self.fleet.children()
         return self._stop([self.random.choice(children)] if children else [], "")
+
+    def stop_briefly(self) -> Any:
+        """Suspend a worker process for less than a lease."""
+        children = self.fleet.children()
+        return self._stop([self.random.choice(children)] if children else [], "", 0.5)
 
     def stop_worker(self) -> Any:
         member = self.random.choice(self.fleet.members)
@@ -182,7 +187,13 @@ class Faults(Deck):
     # --- the server -------------------------------------------------------------------------------------
 
     def restart(self) -> Any:
-        self.server.stop("immediate")
+        return self._restart("immediate")
+
+    def restart_cleanly(self) -> Any:
+        return self._restart("fast")
+
+    def _restart(self, mode: str) -> Any:
+        self.server.stop(mode)
         time.sleep(self.random.uniform(0, 2))
         self.server.start()
         return (self.fleet.children(),)
@@ -198,6 +209,11 @@ class Faults(Deck):
 
     def end_listen_session(self) -> Any:
         return self._terminate("pgbus listen")
+
+    def end_some_sessions(self) -> Any:
+        """End the sessions of one worker thread, or those of all threads and jobs together."""
+        names = self.random.choice((["pgbus completer"], ["pgbus consumer"], ["pgbus heart"], ["pgbus %", JOBS]))
+        return self.fleet.children(), f"{sum(map(terminate, names))} sessions of {names}"
 
     def slow_wal(self) -> Any:
         """Let each commit wait for a tenth of a second before it is flushed."""
@@ -273,13 +289,16 @@ FAULTS: Final[dict[str, Callable[[Faults], Any]]] = {
         Faults.kill_worker,
         Faults.kill_supervisor,
         Faults.stop_child,
+        Faults.stop_briefly,
         Faults.stop_worker,
         Faults.skew,
         Faults.deploy,
         Faults.restart,
+        Faults.restart_cleanly,
         Faults.end_job_sessions,
         Faults.end_pgbus_sessions,
         Faults.end_listen_session,
+        Faults.end_some_sessions,
         Faults.slow_wal,
         Faults.drop,
         Faults.refuse,
