@@ -1,6 +1,8 @@
 """
 The table of the attributes that pgbus replaces in Python and in other libraries, and the function that replaces them.
 
+`HOOKS` lists the code that relies on a library's internals in other ways.
+
 The table names its targets and replacements with strings, so importing this module imports and patches nothing.
 
 Monitoring agents wrap the same attributes, before or after pgbus. So a replacement calls whatever it finds in the attribute
@@ -116,6 +118,61 @@ ON_OBJECTS: Final = (
         "get_app_list",
         "admin.common.menu",
         "An admin site with pgbus pages orders them and hides those of unused features.",
+    ),
+)
+
+
+class Hook(NamedTuple):
+    """Code that relies on a library's internals, and that `install()` does not install."""
+
+    modules: str  # below django_pgbus, separated by spaces
+    action: str
+    if_changed: str  # what happens if the library no longer works that way
+
+
+HOOKS: Final = (
+    Hook(
+        "contrib.celery.caller",
+        "Reads the local variables `self`, `task_type` and `options` of Celery's `send_task()`, to learn which app"
+        " sends a task, and with which options.",
+        "If a variable is missing, the send raises `ImproperlyConfigured` and stores nothing. A message that "
+        "bypasses `send_task()` gets the current app and no options.",
+    ),
+    Hook(
+        "contrib.celery.waiting",
+        "Notices that Django discards its commit hooks, and reads the calling method's name to tell a rollback "
+        "from a commit.",
+        "The warning about dropped Celery tasks is not logged. The tasks still commit or roll back with the "
+        "transaction.",
+    ),
+    Hook(
+        "contrib.celery.ending contrib.celery.errbacks",
+        "Replaces a Celery task's `backend`, and its `run` or `__call__`, to commit its end together with the next"
+        " tasks of its canvas, and to call errbacks after that commit.",
+        "If Celery bypasses the function's wrapper, Celery continues the canvas itself, outside that commit. If "
+        "the function cannot be wrapped, or the canvas would be lost, the job becomes a dead letter with "
+        "`ImproperlyConfigured`.",
+    ),
+    Hook(
+        "contrib.celery.moving",
+        "Takes over `celery migrate` when it opens a pgbus channel, moves the messages and exits. Celery's own "
+        "loop can lose a message.",
+        "If one of the command's options is missing, the command fails before it moves a message.",
+    ),
+    Hook(
+        "joblogs.redaction",
+        "Adds a last filter to the project's log handlers or loggers, and calls custom formatters a second time, "
+        "so that a job's stored log is redacted as the project's own log is.",
+        "A record that the filter cannot see is not stored. If a formatter raises, a note is stored in place of "
+        "the record.",
+    ),
+    Hook(
+        "postgres.follow_up",
+        "Swaps the connection's cursor class during an enqueue, and drives psycopg's undocumented generators, to "
+        "insert, commit and notify in one round trip. It is off inside `atomic()` and under `DEBUG`.",
+        "Each process first tries these calls without sending anything. If they are missing or have changed, an "
+        "enqueue takes a second round trip. An error after the insert was sent is raised, and this hook never "
+        "repeats the insert.",
     ),
 )
 

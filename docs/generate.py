@@ -812,10 +812,19 @@ wrapped one in a subclass, such as `threading.Timer.start`, pgbus patches that w
 
 A child of the process pool runs one job at a time, and installs only the patches that say so."""
 
+HOOKS_INTRO = """## Hooks into internals
+
+These hooks rely on behaviour that Celery, Django, `logging` or psycopg does not document. The `celery` extra therefore
+limits Celery's version. psycopg has no upper limit.
+
+pgbus also reads frames and bytecode elsewhere, for example in system checks and to see what a workflow awaits, and adds
+filters to Celery's loggers. In the repository, `foreign_hooks.txt` and `foreign_names.txt` in `tests/architecture` list
+those uses and the private names that pgbus reads."""
+
 
 def patches() -> str:
     """Return the tables of `patches.py`."""
-    from django_pgbus.patches import ON_OBJECTS, PATCHES, When
+    from django_pgbus.patches import HOOKS, ON_OBJECTS, PATCHES, When
 
     parts = []
     for when in When:
@@ -830,7 +839,10 @@ def patches() -> str:
         ]
         parts += [f"## {when.value}", _table(("Owner", "Attributes", "Reason"), rows)]
     objects = [(f"`{name}`", reason) for name, _, reason in ON_OBJECTS]
-    return "\n\n".join([*parts, "## On single objects", _table(("Attribute", "Reason"), objects)])
+    parts += ["## On single objects", _table(("Attribute", "Reason"), objects)]
+    hooks = [(", ".join(f"`{name}`" for name in hook.modules.split()), hook.action, hook.if_changed) for hook in HOOKS]
+    parts += [HOOKS_INTRO, _table(("Module", "What it does", "If the library has changed"), hooks)]
+    return "\n\n".join(parts)
 
 
 PAGES: dict[str, tuple[str, Callable[[], str]]] = {

@@ -12,6 +12,7 @@ import json
 import logging
 import re
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -48,7 +49,8 @@ def observe(name: str, callback: Callback) -> Sequence[logging.Filterer]:
         if not owner.filters or not isinstance(owner.filters[-1], _Observer):
             # Build a new list, because another thread may be iterating over the old one.
             others = [each for each in owner.filters if not isinstance(each, _Observer)]
-            owner.filters = [*others, _Observer(owner, callback)]
+            with suppress(AttributeError):  # If `filters` is read-only, this owner passes no record to `callback`.
+                owner.filters = [*others, _Observer(owner, callback)]
     return owners
 
 

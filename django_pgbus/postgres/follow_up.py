@@ -8,11 +8,12 @@ project's cursor class, so execute wrappers and tracers see the first statement,
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Generator
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from django.db import connections
 from psycopg import ClientCursor, errors
@@ -22,7 +23,7 @@ from psycopg.pq import ExecStatus, TransactionStatus
 from django_pgbus.conf import database
 from django_pgbus.postgres.statement import Statement
 
-# psycopg does not document these functions. If a version lacks them, an enqueue takes a second round trip.
+# psycopg does not document these functions. If a version lacks or changes them, an enqueue takes a second round trip.
 try:
     from psycopg.errors import error_from_result
     from psycopg.generators import fetch, send
@@ -32,6 +33,7 @@ else:
     CAN_READ_RESULTS = True
 
 UP_TO_COMMIT: Final = 3  # the number of results for the statement, BEGIN and COMMIT
+logger: Final = logging.getLogger("django_pgbus")
 
 
 @dataclass(slots=True)
@@ -86,11 +88,12 @@ def _with_follow_ups(factory: type) -> type:
 class _Cursor(ClientCursor[Any]):
     """Adds the follow-up to the statement of the current request. Any other statement runs as usual."""
 
+    is_supported: ClassVar[bool | None] = None  # None until this process has rehearsed an exchange
     _fetched: list[Any] | None = None
 
     def execute(self, query: Any, params: Any = None, **options: Any) -> Any:
         self._fetched, request = None, _request.get()
-        if request is None or not self._is_alone(query, request.first):
+        if request is None or not self._is_alone(query, request.first) or not self._check_driver():
             return super().execute(query, params, **options)
         # BEGIN adopts the statement before it. In this order, a failure of that statement leaves no transaction open.
         results = self._exchange(
@@ -117,6 +120,33 @@ class _Cursor(ClientCursor[Any]):
         is_idle = pgconn.transaction_status == TransactionStatus.IDLE and not pgconn.pipeline_status
         is_wanted = isinstance(query, str) and wanted.strip() in query and query.count(";") == wanted.count(";")
         return is_wanted and is_idle and self.connection.autocommit
+
+    def _check_driver(self) -> bool:
+        """
+        Return whether psycopg's undocumented parts work as this cursor expects.
+
+        Decide before anything is sent. Afterwards the statement may have committed, and a fallback would run it twice.
+        """
+        if _Cursor.is_supported is None:
+            try:
+                self._rehearse()
+            except (AttributeError, LookupError, NotImplementedError, TypeError, ValueError) as error:
+                _Cursor.is_supported = False
+                logger.warning("Each enqueue takes a second round trip, because psycopg has changed (%r).", error)
+            else:
+                _Cursor.is_supported = True
+        return _Cursor.is_supported
+
+    def _rehearse(self) -> None:
+        """Make the undocumented calls of an exchange on the idle connection. Nothing reaches the server."""
+        session = self.connection
+        with session.lock:
+            session.wait(send(session.pgconn))
+            if (result := session.wait(fetch(session.pgconn))) is not None:
+                raise TypeError(f"Expected None from fetch() on an idle connection, got {result!r}.")
+        error_from_result(session.pgconn.make_empty_result(ExecStatus.FATAL_ERROR), encoding=session.info.encoding)
+        self._load(session.pgconn.make_empty_result(ExecStatus.TUPLES_OK))
+        self.pgresult = None  # execute() assigns it.
 
     def _exchange(self, message: str) -> list[Any]:
         """Send a message, and return the result of each statement up to the first that fails."""

@@ -1,4 +1,4 @@
-"""Find the attributes of other libraries that the package replaces, and the private names of theirs that it uses."""
+"""Find the attributes of other libraries that the package replaces, and the private names and internals that it uses."""
 
 from __future__ import annotations
 
@@ -13,6 +13,21 @@ PACKAGE = Path(__file__).parents[2] / "django_pgbus"
 DOCUMENTED = {"_meta", "_default_manager", "_base_manager", "_replace", "_asdict", "_fields", "_make", "_exit"}
 # Private names of the package that one of its modules reads from another.
 OWN = {"_at", "_text", "_create_jobs", "_failed", "_settled_before"}
+# Names that lead to internals without an underscore, by kind.
+INTERNALS = {
+    "frames": r"currentframe|_getframe|_current_frames|get(outer|inner)frames|(walk|extract)_stack|f_(back|code|globals)"
+    r"|(tb|cr|gi|ag)_frame|inspect\.(stack|trace)|sys\.set(trace|profile)",
+    "locals": r"f_locals|getargvalues|get(coroutine|generator)locals|getclosurevars|__closure__|__globals__",
+    "bytecode": r"dis|__code__|co_(names|consts|code|varnames|freevars|flags)",
+    "logging": r"addFilter|removeFilter|setLogRecordFactory|setLoggerClass|filters\.(append|insert|extend)",
+    "command": r"get_current_context",
+}
+# Source text does not tell who owns an object. Assigning a function, or one of these attributes, counts as replacing.
+REPLACEABLE = {"backend", "run", "wait", "filters", "handlers", "formatter", "cursor_factory", "__call__", "__class__"}
+# psycopg documents these modules and their classes, but not every function in them.
+DOCUMENTED_PSYCOPG = (
+    r"psycopg(\.(abc|adapt|conninfo|errors|pq|rows|sql))?(\.([A-Z].*|connect|\w+_row|__version__|__impl__))?"
+)
 
 
 def is_ours(value):
@@ -110,3 +125,64 @@ def private_names(trees):
                 names.add(node.slice.value)
         found |= {f"{path} {name}" for name in names if is_private(name)}
     return found
+
+
+def hooks(trees):
+    """Return "kind module name" for each use of frames, locals, bytecode, log filters and similar internals."""
+    found = set()
+    for path, tree in trees.items():
+        for name in used_names(tree):
+            for kind, pattern in INTERNALS.items():
+                if match := re.search(rf"(?:^|\.)({pattern})$", name):
+                    found.add(f"{kind} {path} {match[1]}")
+            if re.match(r"psycopg(_c|_binary)?\b", name) and not re.fullmatch(DOCUMENTED_PSYCOPG, name):
+                found.add(f"psycopg {path} {name}")
+        found |= {f"replaces {path} {name}" for name in replaced_on_objects(tree)}
+    return found
+
+
+def used_names(tree):
+    """Return the dotted names that a module imports or reads, with its imports resolved."""
+    names, imported = set(), {}
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Import):
+            imported |= {one.asname or one.name: one.name for one in node.names}
+        elif isinstance(node, ast.ImportFrom):
+            names.add(node.module or "")
+            imported |= {one.asname or one.name: f"{node.module}.{one.name}" for one in node.names}
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Attribute):
+            first, _, rest = ast.unparse(node).partition(".")
+            names.add(f"{imported.get(first, first)}.{rest}")
+        elif isinstance(node, ast.Call) and re.search(r"(getattr|attrgetter|import_module)$", ast.unparse(node.func)):
+            names |= {str(one.value) for one in node.args if isinstance(one, ast.Constant)}
+    return names | set(imported.values())
+
+
+def replaced_on_objects(tree):
+    """Return the attributes that a module replaces on objects other than `self` and the package's modules and classes."""
+    own = {"self", "cls"} | {node.name for node in ast.walk(tree) if isinstance(node, ast.ClassDef)}
+    for node in ast.walk(tree):
+        if isinstance(node, ast.ImportFrom) and (node.level or node.module.startswith("django_pgbus")):
+            own |= {one.asname or one.name for one in node.names}
+    methods = {each for node in ast.walk(tree) if isinstance(node, ast.ClassDef) for each in node.body}
+    definitions = (node for node in ast.walk(tree) if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)))
+    functions = {node.name for node in definitions if node not in methods}
+    names = set()
+    for owner, name, value in attribute_assignments(tree):
+        is_function = value in functions or re.match(r"lambda\b|(\w+\.)?(wraps|partial|MethodType)\(", value)
+        if owner not in {"self", "cls"} and (name in REPLACEABLE or (is_function and owner.split(".")[0] not in own)):
+            names.add(name)
+    return names
+
+
+def attribute_assignments(tree):
+    """Yield the source of the object, the attribute and the value of each assignment to an attribute."""
+    for node in ast.walk(tree):
+        if isinstance(node, (ast.Assign, ast.AugAssign, ast.AnnAssign)) and node.value:
+            for target in ast.walk(node):
+                if isinstance(target, ast.Attribute) and isinstance(target.ctx, ast.Store):
+                    yield ast.unparse(target.value), target.attr, ast.unparse(node.value)
+        elif isinstance(node, ast.Call) and root_of(node.func) == "setattr":
+            owner, name, value = node.args
+            yield ast.unparse(owner), name.value if isinstance(name, ast.Constant) else "*", ast.unparse(value)

@@ -9,11 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from django_pgbus.patches import ON_OBJECTS, PATCHES
+from django_pgbus.patches import HOOKS, ON_OBJECTS, PATCHES
 from tests.architecture import foreign
 
 LISTED = [line for line in Path(__file__).with_name("foreign_names.txt").read_text().splitlines() if line[0] != "#"]
 MOST_LINES = 93  # Lower this when you remove a line.
+HOOKED = [line for line in Path(__file__).with_name("foreign_hooks.txt").read_text().splitlines() if line[0] != "#"]
+MOST_HOOKED = 66  # likewise
 
 
 def run(*arguments):
@@ -51,6 +53,39 @@ class Ours:
     trees = {"new.py": ast.parse(source)}
     assert foreign.assignments(trees) == {"new.py time.sleep", "new.py time.*"}
     assert foreign.private_names(trees) == {f"new.py _{letter}" for letter in "abcd"}
+
+
+def test_the_list_of_hooks_is_complete_and_does_not_grow():
+    assert foreign.hooks(foreign.parse_package()) == set(HOOKED)
+    assert len(HOOKED) <= MOST_HOOKED
+
+
+def test_the_search_sees_each_hook_of_the_manual():
+    documented = {f"{module.replace('.', '/')}.py" for hook in HOOKS for module in hook.modules.split()}
+    assert documented <= {line.split()[1] for line in HOOKED}
+
+
+@pytest.mark.parametrize(
+    ("source", "kinds"),
+    [
+        ("from inspect import currentframe as here", {"frames"}),
+        ("import inspect as i; i.stack()", {"frames"}),
+        ("frame.f_locals", {"locals"}),
+        ("getattr(code, 'co_names')", {"bytecode"}),
+        ("from dis import get_instructions", {"bytecode"}),
+        ("task.backend = proxy", {"replaces"}),
+        ("type(task).retry = lambda: None", {"replaces"}),
+        ("def ours(): setattr(task, 'retry', ours)", {"replaces"}),
+        ("handler.filters += [ours]", {"replaces"}),
+        ("handler.addFilter(ours)", {"logging"}),
+        ("handler.filters.append(ours)", {"logging"}),
+        ("from psycopg import waiting", {"psycopg"}),
+        ("from psycopg import errors; errors.error_from_result", {"psycopg"}),
+        ("from psycopg import errors; errors.DataError; self.run = lambda: None; job.attempts = 1", set()),
+    ],
+)
+def test_the_search_finds_new_hooks(source, kinds):
+    assert {line.split()[0] for line in foreign.hooks({"new.py": ast.parse(source)})} == kinds
 
 
 def test_imports_patch_nothing_and_a_worker_patches_only_what_the_table_lists():

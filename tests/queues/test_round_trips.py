@@ -342,3 +342,41 @@ def test_a_driver_that_cannot_read_partial_results_notifies_separately(monkeypat
     with notifying_once_per_job():
         assert min(trips_of_each().values()) == 2
     assert len(stored()) == len(SENDS)
+
+
+def returns_a_list(pgconn):
+    yield from ()
+    return []
+
+
+@pytest.mark.parametrize(
+    ("name", "changed"),
+    [
+        ("send", lambda pgconn, timeout: None),
+        ("send", lambda pgconn: None),
+        ("fetch", lambda pgconn, timeout: None),
+        ("fetch", returns_a_list),
+        ("error_from_result", lambda result: None),
+        ("Transformer", lambda context: object()),
+    ],
+)
+def test_a_changed_driver_stores_and_notifies_each_job_once(monkeypatch, caplog, name, changed):
+    monkeypatch.setattr(follow_up._Cursor, "is_supported", None)
+    monkeypatch.setattr(follow_up, name, changed)
+    with notifying_once_per_job():
+        assert min(trips_of_each().values()) == 2
+    assert len(stored()) == len(SENDS)
+    assert sum("psycopg" in message for message in caplog.messages) == 1
+
+
+def test_checking_the_driver_takes_no_round_trip(monkeypatch):
+    monkeypatch.setattr(follow_up._Cursor, "is_supported", None)
+    assert trips_of_each() == ONE_EACH
+
+
+def test_a_driver_that_fails_after_the_check_does_not_repeat_the_insert(monkeypatch):
+    plain.enqueue("checks the driver")
+    monkeypatch.setattr(follow_up, "Transformer", lambda context: object())
+    with pytest.raises(AttributeError):
+        plain.enqueue("a")
+    assert len(stored()) == 2

@@ -216,6 +216,20 @@ def test_a_layout_or_a_console_for_debugging_changes_nothing(handler):
     assert logged(handler) == logged(other) == ["card VISA", '"done"']
 
 
+def test_a_handler_whose_filters_are_read_only_still_logs_and_nothing_is_stored(handler):
+    handler.__class__ = type("Frozen", (logging.StreamHandler,), {"filters": property(lambda self: (drops_cards,))})
+    with mock.patch.object(logger, "handlers", [handler]):
+        job = run(lambda: (logger.info("card VISA"), logger.info("done")))
+    assert (messages(job), handler.stream.getvalue()) == ([], "done\n")
+
+
+def test_a_record_whose_formatter_raises_is_not_stored_unredacted(handler):
+    handler.setFormatter(mock.Mock(format=mock.Mock(side_effect=[TypeError, "card hidden"])))
+    logged(handler, action=lambda: logger.info("card VISA"))
+    assert "VISA" not in StoredLog.objects.get().head
+    assert handler.stream.getvalue() == "card hidden\n"
+
+
 def test_a_filter_may_log(handler):
     handler.addFilter(lambda record: (record.args and logger.info("inner")) or True)
     assert logged(logging.StreamHandler(io.StringIO()), handler) == ["card VISA", "inner", '"done"']

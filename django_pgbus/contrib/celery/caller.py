@@ -5,12 +5,14 @@ from __future__ import annotations
 import inspect
 from collections.abc import Iterator, Mapping
 from itertools import count, islice
+from types import FrameType
 from typing import Any, NamedTuple
 
 from celery import Celery, current_app
 from django.db import connections
 
 from django_pgbus.conf import database_alias, get_settings
+from django_pgbus.contrib.celery.compatibility import unsupported
 
 
 class Caller(NamedTuple):
@@ -45,11 +47,23 @@ def find() -> Caller:
     """
     frame = inspect.currentframe()
     while frame := frame and frame.f_back:
-        if frame.f_code.co_name == "send_task" and isinstance((names := frame.f_locals).get("self"), Celery):
-            return Caller(names["self"], names.get("task_type"), names.get("options") or {})
+        if frame.f_code.co_name == "send_task" and (found := _read_call(frame)):
+            return found
     # With AUTOCOMMIT off, nothing would commit a message that `celery migrate` has taken from another broker.
     is_manual = not connections.settings.get(database_alias(), {}).get("AUTOCOMMIT", True)
     return Caller(current_app, None, {"send_at_once": True} if is_manual else {})
+
+
+def _read_call(frame: FrameType) -> Caller | None:
+    """Return the call in the frame of a function named `send_task`, or None if that is not a method of a Celery app."""
+    names = frame.f_locals
+    missing = [name for name in ("self", "task_type", "options") if name not in names]
+    # Defaults would ignore `send_at_once`, and a rollback would then drop the task. A project's override has its own names.
+    if missing and frame.f_globals.get("__name__") == Celery.__module__:
+        raise unsupported(f"send_task() lacks the variables {missing}, so the task was not sent")
+    if not isinstance(names.get("self"), Celery):
+        return None
+    return Caller(names["self"], names.get("task_type"), names.get("options") or {})
 
 
 def sends_at_once(task: Any) -> bool:

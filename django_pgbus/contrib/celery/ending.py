@@ -23,6 +23,7 @@ from celery.local import Proxy
 
 from django_pgbus.contrib.celery import requests, sending, sql
 from django_pgbus.contrib.celery.committing import Commit
+from django_pgbus.contrib.celery.compatibility import unsupported
 from django_pgbus.contrib.celery.errbacks import Errbacks, wrap_function
 from django_pgbus.execution.failures import describe
 from django_pgbus.execution.outcomes import error_entry
@@ -45,14 +46,16 @@ class Ending:
         self.returned_at = 0.0  # when the task's function ended
         self.will_retry = False  # The task has called retry(), so the job goes on whatever the tracer reports.
         self.state: str | None = None  # set once the job's outcome is committed
-        self._has_called = self._is_reporting = self._is_expected = False
+        self.has_called = False  # whether the tracer has called the function through call()
+        self._has_reported = False
+        self._is_reporting = self._is_expected = False
         self._hidden: dict[str, Any] = {}
 
     def call(self, task: Any, function: Callable[[], Any]) -> Any:
         """Call a task's function. If the tracer is the caller, hide the canvas afterwards."""
-        if self._has_called or task is not self._request.task:
+        if self.has_called or task is not self._request.task:
             return function()
-        began, self._has_called, self.in_function = time.monotonic(), True, True
+        began, self.has_called, self.in_function = time.monotonic(), True, True
         try:
             value = function()
         except Exception as error:
@@ -110,6 +113,11 @@ class Ending:
 
     def close(self, state: str) -> None:
         """Store the messages of replace(), and secure the lease, for an end that the backend was not told about."""
+        if state == states.SUCCESS and not self._has_reported and any(self._hidden.values()):
+            raise unsupported(
+                "the task has run, but the tracer did not call mark_as_done(id, result, request), so the task's "
+                "callbacks and the rest of its chain were not sent"
+            )
         if self.commit.held:
             is_done = state == states.IGNORED and self.state is None and not self.will_retry
             self.commit.together(lambda: None, self._success(sql.REPLACED) if is_done else None)
@@ -143,6 +151,7 @@ class Ending:
     def _end(
         self, context: Any, state: str, report: Callable[[], None], outcome: Callable[[], Success | DeadLettered] | None
     ) -> None:
+        self._has_reported = True
         context.update(self._hidden)
         canvas, children = {name: context.get(name) for name in CANVAS}, len(context.children)
 
@@ -198,7 +207,8 @@ class _Backend(Proxy):  # type: ignore[misc]
     def mark_as_done(self, *args: Any, **kwargs: Any) -> Any:
         mark = partial(self.__getattr__("mark_as_done"), *args, **kwargs)
         ending = current.get()
-        if ending and len(args) > 2 and ending.is_for(args[0], args[2]) and ending.state is None:
+        # A tracer that has bypassed call() has seen the canvas, and has continued it already.
+        if ending and ending.has_called and len(args) > 2 and ending.is_for(args[0], args[2]) and ending.state is None:
             return ending.succeed(args[2], args[1], mark)
         return mark()
 

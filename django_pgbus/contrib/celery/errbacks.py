@@ -16,6 +16,8 @@ from typing import Any, Final
 from celery.app import trace
 from celery.backends import base
 
+from django_pgbus.contrib.celery.compatibility import unsupported
+
 _collecting: Final[ContextVar[Errbacks | None]] = ContextVar("pgbus_celery_errbacks", default=None)
 
 
@@ -73,6 +75,8 @@ def _watch(task: Any) -> None:
 
 def wrap_function(task: Any, around: Callable[..., Any]) -> None:
     """Pass each call of a task's function to `around`, with the task, the function and the arguments."""
+    if not hasattr(trace, "task_has_custom"):
+        raise unsupported(f"celery.app.trace lacks task_has_custom(), so {task.name} was not run")
     if trace.task_has_custom(task, "__call__"):  # The tracer then calls that instead of run().
         method = type(task).__call__
         type(task).__call__ = wraps(method)(

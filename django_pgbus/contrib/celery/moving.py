@@ -24,8 +24,10 @@ from kombu import Consumer, Producer, Queue
 from kombu.exceptions import OperationalError
 
 from django_pgbus.contrib.celery import receiving_sql as sql
+from django_pgbus.contrib.celery.compatibility import unsupported
 from django_pgbus.contrib.celery.redis_source import RedisSource
 
+OPTIONS: Final = frozenset({"source", "destination", "ack_messages", "queues", "tasks", "limit", "timeout", "forever"})
 POLL_SECONDS: Final = 1.0
 MAX_SHOWN_REFUSALS: Final = 20
 
@@ -35,8 +37,10 @@ def take_over() -> None:
     context = click.get_current_context(silent=True)
     if context is None or context.command.name != "migrate" or __name__ in context.meta:
         return
-    if not {"source", "destination", "ack_messages"} <= context.params.keys():  # another program's command
-        return
+    if missing := sorted(OPTIONS - context.params.keys()):
+        if not getattr(context.command.callback, "__module__", "").startswith("celery."):  # another program's command
+            return
+        raise click.ClickException(str(unsupported(f"migrate lacks the options {missing}, so nothing was moved")))
     context.meta[__name__] = True
     if not context.params["ack_messages"]:
         raise click.ClickException(
