@@ -11,6 +11,7 @@ from django.test.utils import CaptureQueriesContext
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import promoting
 from django_pgbus.models import Semaphore, Slot
+from tests.factories import SemaphoreFactory
 from tests.limits.constrained import enqueue, one, one_or_error, parked, slots, two
 from tests.mutations import fails_if, without, without_code
 from tests.queueing import COMMITTED, claim_one, complete, state
@@ -159,7 +160,7 @@ def test_an_enqueue_does_not_wait_for_a_transaction_that_holds_the_semaphore(ato
 def test_an_enqueue_gives_way_to_a_transaction_that_creates_the_semaphore_unannounced(atomic):
     with sessions(2) as (ann, bob):
         ann.open()
-        ann.do(lambda: Semaphore.objects.create(key="a", capacity=1))
+        ann.do(lambda: SemaphoreFactory(key="a", capacity=1))
         id = bob.do(send, one, atomic)
         assert state(id) == "parked"
         ann.commit()

@@ -19,9 +19,10 @@ from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import admission, admission_sql, promoting
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
-from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot, UniquenessKey
+from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.sweeps import SWEEPS
+from tests.factories import SemaphoreFactory, SlotFactory, UniquenessKeyFactory
 from tests.limits import constrained
 from tests.limits.constrained import (
     alone,
@@ -172,7 +173,7 @@ def test_the_sweep_promotes_a_due_job_that_no_promotion_check_saw():
 
 @fails_if(without("LOCK_FREE", "SKIP LOCKED"))
 def test_the_sweep_is_correct_when_two_run_it():
-    Semaphore.objects.create(key="a", capacity=2)
+    SemaphoreFactory(key="a", capacity=2)
     with skipping_promotion_check():
         ids = [enqueue(two, "a") for _ in range(4)]
     with sessions(2) as (first, second):
@@ -268,7 +269,7 @@ def test_no_path_through_parking_repeats_a_delivery_number(through):
             promoting.promote_parked(["a"])
         elif through == "parked for a key":
             UniquenessKey.objects.all().delete()  # what was kept for it
-            UniquenessKey.objects.create(key="a", message_id=-1, strategy="until_executed", queue="default")
+            UniquenessKeyFactory(key="a", message_id=-1, strategy="until_executed", queue="default")
             assert pick_up([delivery]).parked == [delivery]
             UniquenessKey.objects.all().delete()
             promoting.promote_parked((), ["a"])
@@ -418,7 +419,7 @@ def test_a_parked_row_that_cannot_be_read_never_stops_the_others(constraints):
 def test_a_slot_that_a_restore_left_behind_stops_no_promotion(place):
     with skipping_promotion_check():
         bad, good = enqueue(one, "a"), enqueue(one, "b")
-    Slot.objects.create(message_id=bad, key="a" if place == "its own" else "c", ordinal=1, duration=900)
+    SlotFactory(message_id=bad, key="a" if place == "its own" else "c", ordinal=1, duration=900)
     PromotionSweep().sweep()
     assert state(good) == "ready"
     SlotReaper().reap()

@@ -19,6 +19,7 @@ from django_pgbus.limits.sweeps import SemaphoreReaper as Forgetter
 from django_pgbus.models import DeadLetter, Semaphore
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.tasks import lifecycle
+from tests.factories import SemaphoreFactory
 from tests.limits import constrained
 from tests.limits.constrained import (
     claim_and_pick_up,
@@ -60,7 +61,7 @@ def park(task, *args, number=1):
 @fails_if(without("LOCK_FREE", "FOR UPDATE SKIP LOCKED"), without("LOCK_FREE", "SKIP LOCKED"))
 def test_one_of_two_concurrent_promotions_skips_the_key():
     """Without the lock both hand out the same place; without SKIP LOCKED the second waits for the first's commit."""
-    Semaphore.objects.create(key="a", capacity=1)
+    SemaphoreFactory(key="a", capacity=1)
     first, second = park(one, "a", number=2)
     with sessions(2) as (ann, bob):
         ann.open()
@@ -170,7 +171,7 @@ def counted_with_the_lock(monkeypatch):
 @fails_if(without("limits.LOCK", "FOR UPDATE"), counted_with_the_lock)
 def test_under_raise_the_second_enqueue_waits_and_counts_the_first():
     """What it counts dates from after the wait: counted in the statement that waited, both would have the last place."""
-    Semaphore.objects.create(key="a", capacity=1)
+    SemaphoreFactory(key="a", capacity=1)
     with sessions(2) as (ann, bob):
         ann.open()
         first = ann.do(enqueue, one_or_error, "a")
@@ -184,7 +185,7 @@ def test_under_raise_the_second_enqueue_waits_and_counts_the_first():
 @pytest.mark.parametrize("there", [True, False], ids=["the semaphore is there", "it is made first"])
 def test_under_raise_the_second_enqueue_gets_the_slot_if_the_first_rolls_back(there):
     if there:
-        Semaphore.objects.create(key="a", capacity=1)
+        SemaphoreFactory(key="a", capacity=1)
     with sessions(2) as (ann, bob):
         ann.open()
         ann.do(enqueue, one_or_error, "a")
@@ -353,7 +354,7 @@ def test_two_processes_with_different_code_never_hand_out_a_slot_twice(monkeypat
 
 
 def test_a_semaphore_that_is_swept_meanwhile_is_made_anew():
-    Semaphore.objects.create(key="a", capacity=1)
+    SemaphoreFactory(key="a", capacity=1)
     with sessions(2) as (sweeper, web):
         sweeper.open()
         assert sweeper.do(Forgetter().forget) == 1
@@ -372,7 +373,7 @@ def test_a_semaphore_that_is_swept_meanwhile_is_made_anew():
 )
 def test_a_semaphore_that_is_used_meanwhile_stays():
     """It was unused when it was looked at; under its lock it is looked at again."""
-    Semaphore.objects.create(key="a", capacity=1)
+    SemaphoreFactory(key="a", capacity=1)
     enqueue(one_or_error, "a")
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(
@@ -389,7 +390,7 @@ def test_a_semaphore_that_is_used_meanwhile_stays():
 
 @fails_if(without("LOCK_FREE", "SKIP LOCKED"))
 def test_the_sweep_of_semaphores_waits_for_no_caller():
-    Semaphore.objects.create(key="a", capacity=1)
+    SemaphoreFactory(key="a", capacity=1)
     with sessions(2) as (caller, sweeper):
         caller.open()
         caller.do(enqueue, one_or_error, "a")
@@ -400,7 +401,7 @@ def test_the_sweep_of_semaphores_waits_for_no_caller():
 @fails_if(without_promotion_check)
 def test_a_job_parked_while_its_semaphore_is_swept_is_promoted_after_its_commit():
     """The enqueue found the semaphore locked and passed over; who had swept it looks again once that is committed."""
-    Semaphore.objects.create(key="a", capacity=1)
+    SemaphoreFactory(key="a", capacity=1)
     with sessions(2) as (sweeper, web):
         sweeper.open()
         assert sweeper.do(Forgetter().forget) == 1
@@ -422,7 +423,7 @@ def repeatable_read(session):
 @pytest.mark.parametrize("task", [one_or_error, constrained.unique], ids=["limited", "unique"])
 def test_a_caller_under_repeatable_read_gets_a_serialization_failure(task):
     """It cannot see who came first: neither lets it in beside the other, nor fails in another way than PostgreSQL's own."""
-    Semaphore.objects.create(key="a", capacity=1)
+    SemaphoreFactory(key="a", capacity=1)
     with sessions(2) as (caller, other):
         repeatable_read(caller)
         first = other.do(enqueue, task, "a")
@@ -437,7 +438,7 @@ def test_a_caller_under_repeatable_read_gets_a_serialization_failure(task):
 @pytest.mark.parametrize("number", [1, 2], ids=["the same candidate", "the next candidate"])
 def test_a_repeatable_read_connection_never_hands_out_a_slot_twice(number):
     """What it counts may date from before the lock; the place is taken, PostgreSQL says 40001, and it begins anew."""
-    Semaphore.objects.create(key="a", capacity=number)
+    SemaphoreFactory(key="a", capacity=number)
     ids = park(one if number == 1 else two, "a", number=4)
     with sessions() as other, repeatable_read_session() as strict, pytest.MonkeyPatch.context() as patch:
         real = sql.LOCK_FREE

@@ -15,6 +15,7 @@ from django_pgbus.limits.concurrency import slots as sweeps
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import leases
+from tests.factories import SlotFactory
 from tests.limits.constrained import (
     alone_and_one,
     claim_and_pick_up,
@@ -433,7 +434,7 @@ def test_the_slot_reaper_never_blocks():
 
 def test_an_orphaned_slot_is_eventually_freed():
     """Only a restore or a hand in psql leaves one; what waits behind it is let in."""
-    Slot.objects.create(message_id=2**40, key="a", ordinal=1, duration=900)
+    SlotFactory(message_id=2**40, key="a", ordinal=1, duration=900)
     with skipping_promotion_check():
         waiting = enqueue(one, "a")
     assert PromotionSweep().sweep() == 0

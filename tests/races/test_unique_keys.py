@@ -23,6 +23,7 @@ from django_pgbus.limits.uniqueness import keys as unique_keys
 from django_pgbus.limits.uniqueness.keys import discard_lock
 from django_pgbus.models import Archived, Message, UniquenessKey
 from django_pgbus.tasks import lifecycle
+from tests.factories import UniquenessKeyFactory
 from tests.limits.constrained import (
     alone_and_one,
     enqueue,
@@ -370,7 +371,7 @@ def test_the_reaper_leaves_a_key_that_was_taken_anew_meanwhile(place):
 def test_the_reaper_leaves_a_key_whose_job_was_redriven_meanwhile():
     delivery = started(unique, "a")
     dead_letter(delivery)
-    UniquenessKey.objects.create(key="z", message_id=delivery.id, strategy="until_executed", queue="default")
+    UniquenessKeyFactory(key="z", message_id=delivery.id, strategy="until_executed", queue="default")
     lifecycle.redrive([delivery.id])
     assert sweeps.reap(["a", "z"]) == []
     assert set(keys()) == {"a", "z"}
