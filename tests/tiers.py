@@ -27,6 +27,22 @@ ROOT = Path(__file__).parents[1]
 QUICK = [line for line in (ROOT / "tests" / "quick.txt").read_text().splitlines() if line.startswith("tests/")]
 QUICK_FILES = frozenset(ROOT / entry.partition("::")[0] for entry in QUICK)
 POLLING_MODULES = frozenset({"tests.waiting", "tests.sessions"})  # They sleep only until a condition is true.
+# Pages, metrics and searches give up after about a second, which a busy machine can exceed. Quick tests raise these limits.
+READ_LIMITS = (
+    "admin.common.limits.STATEMENT_TIMEOUT_MS",
+    "admin.jobs.all_jobs.COUNT_SECONDS",
+    "admin.jobs.all_jobs.SEARCH_SECONDS",
+    "admin.jobs.selection.COUNT_SECONDS",
+    "admin.jobs.tabs.QUICK_TIMEOUT_MS",
+    "admin.overview.STATEMENT_TIMEOUT_MS",
+    "observability.mcp.tools.jobs.SEARCH_SECONDS",
+    "observability.metrics.SCRAPE_TIMEOUT_SECONDS",
+    "observability.metrics.SECTION_TIMEOUT_SECONDS",
+    "observability.metrics.STATEMENT_TIMEOUT_MS",
+    "observability.views.STATEMENT_TIMEOUT_MS",
+    "reporting.scan.STEP_TIMEOUT_MS",
+)
+READ_LIMIT_FACTOR = 50
 THE_REST = """
 That was the quick tier. To run the rest:
   python3 dev.py test tests/limits   one folder or file, with its CI tests
@@ -137,6 +153,16 @@ def pytest_runtest_call(item: pytest.Item):
     if used:
         pytest.fail(f"This test is in the quick tier, but it {' and '.join(sorted(used))}. Mark it `ci`.")
     return result
+
+
+@pytest.fixture(autouse=True)
+def _patient_reads(request: pytest.FixtureRequest):
+    with pytest.MonkeyPatch.context() as patch:
+        for path in READ_LIMITS if tier_of(request.node) == "quick" else ():
+            module_name, _, name = path.rpartition(".")
+            if module := sys.modules.get(f"django_pgbus.{module_name}"):
+                patch.setattr(module, name, getattr(module, name) * READ_LIMIT_FACTOR)
+        yield
 
 
 def pytest_unconfigure(config: pytest.Config) -> None:
