@@ -5,7 +5,6 @@ from __future__ import annotations
 import inspect
 from collections.abc import Iterator, Mapping
 from itertools import count, islice
-from types import FrameType
 from typing import Any, NamedTuple
 
 from celery import Celery, current_app
@@ -47,23 +46,23 @@ def find() -> Caller:
     """
     frame = inspect.currentframe()
     while frame := frame and frame.f_back:
-        if frame.f_code.co_name == "send_task" and (found := _read_call(frame)):
+        if frame.f_code.co_name == "send_task" and (found := _read_call(frame.f_locals)):
             return found
     # With AUTOCOMMIT off, nothing would commit a message that `celery migrate` has taken from another broker.
     is_manual = not connections.settings.get(database_alias(), {}).get("AUTOCOMMIT", True)
     return Caller(current_app, None, {"send_at_once": True} if is_manual else {})
 
 
-def _read_call(frame: FrameType) -> Caller | None:
-    """Return the call in the frame of a function named `send_task`, or None if that is not a method of a Celery app."""
-    names = frame.f_locals
+def _read_call(names: Mapping[str, Any]) -> Caller | None:
+    """Return the call from the variables of a function named `send_task`, or None if it is not a method of a Celery app."""
+    app: Any = names.get("self")
+    is_method = isinstance(app, Celery)
     missing = [name for name in ("self", "task_type", "options") if name not in names]
-    # Defaults would ignore `send_at_once`, and a rollback would then drop the task. A project's override has its own names.
-    if missing and frame.f_globals.get("__name__") == Celery.__module__:
+    # A project's override, or its own function of that name, may have any variables.
+    is_celerys = type(app).send_task is Celery.send_task if is_method else missing == ["self"]
+    if missing and is_celerys:  # Defaults would ignore `send_at_once`, and a rollback would then drop the task.
         raise unsupported(f"send_task() lacks the variables {missing}, so the task was not sent")
-    if not isinstance(names.get("self"), Celery):
-        return None
-    return Caller(names["self"], names.get("task_type"), names.get("options") or {})
+    return Caller(app, names.get("task_type"), names.get("options") or {}) if is_method else None
 
 
 def sends_at_once(task: Any) -> bool:
