@@ -670,7 +670,7 @@ def find_transitions() -> Iterator[tuple[str, str, str]]:
     """
     for file in sorted(PACKAGE.rglob("*.py"), key=lambda file: (file.parent.name != "jobs", file)):
         source = file.read_text(encoding="utf-8")
-        begins = re.search(r"\b(retrying|atomically|all_or_each|operations\.\w+)\(", source)
+        begins = re.search(r"\b(retrying|atomically|all_or_each|transition_for|operations\.\w+)\(", source)
         creates = file == PACKAGE / "tasks" / "create.py"  # It leaves the transaction to jobs/inserting.py.
         if file.name == "sweeps.py" or not (begins or creates):
             continue

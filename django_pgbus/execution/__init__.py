@@ -1,1 +1,22 @@
-"""Run a claimed job: call its function, enforce its timeout, and turn the result into an outcome."""
+"""
+Run a claimed job: call its function, enforce its timeout, and turn the result into an outcome.
+
+Start with these, in this order:
+
+    executor.py      the steps of a run: `Executor.prepare()`, then `Executor.run()`
+    deciding.py      what follows a failure: a retry, a wait or a dead letter
+    endings.py       the signals, and through them the log lines, that report how a run has ended
+    outcomes.py      the values that a run returns, which `jobs/end.py` stores
+
+They use:
+
+    job_run.py, runnable.py       the state of a run, and what differs between tasks and handlers
+    wrapping.py                   middleware
+    timeouts.py, awaiting.py      interrupting a function or a coroutine
+    scope.py, threads.py, programs.py    the statements, threads and subprocesses that stop with a job
+    waiting.py, shortages.py, stop_signal.py    failures that use no attempt: missing code, a full database, a shutdown
+    backoff.py                    the delay before a retry
+    failures.py, reporting.py     masked tracebacks, and Sentry
+
+The supervisor uses `killed.py` for a job whose worker process was killed at the job's hard time limit.
+"""

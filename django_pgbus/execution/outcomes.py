@@ -1,4 +1,4 @@
-"""The outcomes that a run can have, and the functions that choose between them."""
+"""The outcomes that a run can have, and the functions that build them."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ import time
 from dataclasses import replace
 from typing import Any, Final
 
-from django_pgbus import signals
-from django_pgbus.exceptions import InvalidPayload, JobExpired, Snooze
-from django_pgbus.execution.failures import FailureDescription, describe, path_of, while_handling
+from django_pgbus.exceptions import InvalidPayload, Snooze
+from django_pgbus.execution import endings
+from django_pgbus.execution.failures import FailureDescription, describe, path_of
 from django_pgbus.execution.runnable import Call
 from django_pgbus.formats.document import for_error_entry, options_in
 from django_pgbus.jobs.outcomes import (
@@ -26,7 +26,6 @@ from django_pgbus.jobs.outcomes import (
 )
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
 from django_pgbus.queues.message import Delivery, Stop
-from django_pgbus.signals import send_safely
 from django_pgbus.tasks import tracing
 
 
@@ -161,14 +160,8 @@ def expire(
 
     `failure` and its stored `entry` describe an attempt that has just failed. Without them, no attempt is counted.
     """
-    ended, expired = time.monotonic(), JobExpired()
-    traceback, exc_info = ("", None) if failure is None else (failure.traceback, failure.exc_info)
-    send_safely(
-        signals.job_expired.send_robust, sender=sender, delivery=call.delivery, traceback=traceback, exc_info=exc_info
-    )
-    if call.started and (runnable := call.runnable) is not None:  # `task_started` was sent, so send `task_finished`.
-        runnable.remember(call, path_of(expired), str(expired))
-        while_handling(expired, lambda: send_safely(runnable.send_final_failure, call))
+    ended = time.monotonic()
+    endings.expired(sender, call, failure)
     return DeadLettered(
         delivery=call.delivery,
         reason=EXPIRED,
@@ -219,10 +212,9 @@ class Restarting(Suspension):
 
 def restarted(call: Call, successor: NewJob) -> Success:
     """Return the outcome of a run that has called restart(), and send its signal."""
-    assert call.runnable is not None
     ended, result = time.monotonic(), {"restarted_as": str(successor.id)}
     call.delivery.next_link = successor
-    send_safely(call.runnable.send_succeeded, call, result)
+    endings.succeeded(call, result)
     return Success(call.delivery, json.dumps(result), ended - call.began, ended)
 
 
@@ -233,7 +225,7 @@ def snoozed(sender: type, call: Call, seconds: float, wait: AwaitedStep | None =
             return expire(sender, call)
         seconds = left  # A message may wake the job in time. Otherwise the job expires at its deadline.
     ended = time.monotonic()
-    send_safely(signals.task_snoozed.send_robust, sender=sender, delivery=call.delivery, delay=seconds)
+    endings.snoozed(sender, call.delivery, seconds)
     return Rescheduled(
         delivery=call.delivery,
         delay=seconds,

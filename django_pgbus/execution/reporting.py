@@ -1,4 +1,4 @@
-"""Send the signals of a run. A receiver that raises or exits never changes the run's outcome."""
+"""Mask the errors that go to the log, and pass a failure to Sentry once. `endings.py` says what is reported."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from typing import Any, Final
 from asgiref.sync import sync_to_async
 
 from django_pgbus import signals
-from django_pgbus.execution.failures import FailureDescription, describe, path_of, rewritten_copy
+from django_pgbus.execution.failures import describe, path_of, rewritten_copy
 from django_pgbus.execution.runnable import Call, load
 from django_pgbus.queues.message import Delivery, current_job
-from django_pgbus.signals import call_safely, report_error, send_safely
+from django_pgbus.signals import call_safely, report_error
 from django_pgbus.tasks.masking import MASK, Masked
 from django_pgbus.tasks.policy import policy_of
 
@@ -60,45 +60,6 @@ async def asend_safely(sending: Awaitable[None]) -> None:
     except BaseException as error:
         # Use a thread, because receivers may query the database.
         await sync_to_async(report_error)(signals.RECEIVER, await sync_to_async(masked)(error, current_job.get()))
-
-
-def _report_attempt(
-    sender: type, call: Call, error: BaseException, failure: FailureDescription, delay: float | None
-) -> None:
-    """Send `event_failed` for a handler, or `attempt_failed` for a task that will be retried after `delay` seconds."""
-    arguments = {
-        "delivery": call.delivery,
-        "exception": error,
-        "delay": delay,
-        "traceback": failure.traceback,
-        "exc_info": failure.exc_info,
-    }
-    if call.delivery.topic is not None:
-        send_safely(signals.event_failed.send_robust, sender=sender, **arguments)
-    elif delay is not None:
-        send_safely(signals.attempt_failed.send_robust, sender=sender, **arguments)
-
-
-def report_failure(
-    sender: type, call: Call, error: BaseException, failure: FailureDescription, delay: float | None, reason: str
-) -> None:
-    """Send the signals for a failed attempt. The final one, without a `delay`, is logged once and reaches Sentry once."""
-    if delay is not None:
-        return _report_attempt(sender, call, error, failure, delay)
-    delivery, runnable = call.delivery, call.runnable
-    with reported_once(None if delivery.is_logged else failure.exc_info, about_job(delivery)):
-        _report_attempt(sender, call, error, failure, None)
-        logged_by_django = runnable is not None and bool(send_safely(runnable.send_final_failure, call))
-        send_safely(
-            signals.task_dead_lettered.send_robust,
-            sender=sender,
-            delivery=delivery,
-            exception=error,
-            reason=reason,
-            traceback=failure.traceback,
-            exc_info=failure.exc_info,
-            logged=logged_by_django or delivery.topic is not None,
-        )
 
 
 # --- Report a final failure to Sentry exactly once, if the project has initialised it -----------------------
@@ -149,30 +110,8 @@ def separate_sentry_scopes(context: Context) -> Iterator[None]:
         call_safely("restoring of Sentry's scopes", context.run, forked.close)
 
 
-def about_job(delivery: Delivery) -> dict[str, Any]:
-    """Return the details of a job that are attached to its Sentry event."""
-    return {"task": delivery.task, "id": delivery.id, "queue": delivery.queue, "attempt": delivery.attempts}
-
-
 def flush(seconds: float) -> None:
     """Wait until queued events are sent. The SDK does this at exit, which os._exit() skips."""
     sdk: Any = sys.modules.get("sentry_sdk")
     if hasattr(sdk, "flush"):
         sdk.flush(seconds)
-
-
-# --- Report a job that became a dead letter outside a normal run, so that the log and Sentry show it like any other
-
-
-def report_without_run(delivery: Delivery, error: BaseException, reason: str) -> None:
-    """Send `task_dead_lettered`. `error` is not masked, so it must not quote the job's arguments."""
-    with reported_once(error, about_job(delivery)):
-        signals.task_dead_lettered.send_robust(
-            sender=None,
-            delivery=delivery,
-            exception=error,
-            reason=reason,
-            traceback=describe(error).traceback,
-            exc_info=error,
-            logged=False,
-        )

@@ -65,6 +65,8 @@ class Call:
     started: whether the job passed every check before its call. `Delivery.started` is true for a suspect from its claim.
     layers, entered_in: the middleware of a sync job with its context, and the seconds of the timeout spent entering it.
     observers: the middleware that has `on_outcome()`, with its context. `value` and `error` are kept only for those.
+    is_logged: the run has logged its own failure, or expects it, so the worker raises no alarm.
+    is_expected: the task declares this run's failure as routine, so the job is archived with its error.
 
     The repr omits the arguments, because error trackers send the repr of local variables.
     """
@@ -82,6 +84,8 @@ class Call:
     observers: Sequence[tuple[Any, Any]] = field(default=(), repr=False)
     value: Any = field(default=None, repr=False)
     error: BaseException | None = field(default=None, repr=False)
+    is_logged: bool = False
+    is_expected: bool = False
 
     @property
     def scrub(self) -> Callable[[str], str] | None:
@@ -396,9 +400,8 @@ def without_secrets(delivery: Delivery, message: str) -> str:
         return MASK
     if not runnable.policy.sensitive:
         return message
-    # Decode the arguments again, because the task may be changing its own copy in another thread. `open()` may set
-    # the delivery's flags.
-    call = Call(replace(delivery), runnable, 0.0)
+    # Decode the arguments again, because the task may be changing its own copy in another thread.
+    call = Call(delivery, runnable, 0.0)
     try:
         runnable.open(call, "")
         return runnable.scrubbed(message, call)

@@ -10,15 +10,11 @@ discarded instead, because it was cancelled or has expired}, and omit the jobs t
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, TypeVar
 
 from django.db import DatabaseError
 
-from django_pgbus import signals
-from django_pgbus.exceptions import TaskTimeout
-from django_pgbus.execution import backoff, reporting
 from django_pgbus.formats import document
 from django_pgbus.jobs import constraints, hooks, missing_code
 from django_pgbus.jobs.outcomes import (
@@ -26,18 +22,17 @@ from django_pgbus.jobs.outcomes import (
     DeadLettered,
     EndedJob,
     EndState,
-    FoundJobRow,
     Rescheduled,
     StoredOutcome,
     Success,
     is_expired_parent,
 )
-from django_pgbus.jobs.sql import DISCARD_IF_REQUESTED, FIND
+from django_pgbus.jobs.sql import DISCARD_IF_REQUESTED
 from django_pgbus.postgres import atomically, retrying
 from django_pgbus.postgres.early_commit import can_append_commit
 from django_pgbus.postgres.values import from_microseconds, seconds, texts
-from django_pgbus.queues import lease_sql, outcome_sql
-from django_pgbus.queues.message import Delivery, Level, token_arrays
+from django_pgbus.queues import outcome_sql
+from django_pgbus.queues.message import Delivery, token_arrays
 
 Outcome = TypeVar("Outcome", bound=StoredOutcome)
 Transition = Callable[[Sequence[Any], float], dict[int, bool]]
@@ -293,62 +288,3 @@ def settled_before(deliveries: Sequence[Delivery]) -> set[int]:
         if by_id[row.id].enqueued_at == from_microseconds(row.enqueued_at)
     ]
     return {row.id for row in rows if by_id[row.id].delivery == row.delivery}
-
-
-def fail_timed_out(
-    id: int, delivery: int, *, claimed_at: int | None = None, max_attempts: int, ran_for: float, worker: str
-) -> Rescheduled | DeadLettered | None:
-    """
-    Record a timeout for a job whose process was killed because the job exceeded its hard time limit.
-
-    The supervisor calls this after the process has exited. The job is rescheduled, or dead-lettered if it has no
-    attempts left. Return that outcome, or None if the job has been requeued or claimed again, or if an operator has
-    discarded the job. If `claimed_at` is None, any claim with this delivery number matches. `max_attempts` is the task's
-    limit, which the job's own options override.
-
-    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
-    """
-    row: FoundJobRow | None = FIND.row(id=id)
-    if row is None or row.state != "running" or row.delivery != delivery:
-        return None
-    current = [at for _, _, at, _ in lease_sql.LEASES.tuples(ids=[id]) if claimed_at in {None, at}]
-    state = lease_sql.LEASE_STATES.row(ids=[id], lease="0 seconds")
-    if not current or state is None:
-        return None
-    error = json.dumps(
-        {
-            "exception": "django_pgbus.exceptions.TaskTimeout",
-            "traceback": f"The job exceeded its hard time limit; its process was killed after {ran_for:.1f} s.",
-            "worker": worker,
-            "attempt": state.attempts,
-            **document.for_error_entry(row.payload),
-        }
-    )
-    held = Delivery(
-        position=0,
-        id=id,
-        level=Level(row.queue, row.priority),
-        delivery=delivery,
-        attempts=state.attempts,
-        task=row.task,
-        backend=row.backend,
-        payload=row.payload,
-        errors=row.errors,
-        enqueued_at=row.enqueued_at,
-        confirmed_at=0.0,
-        claimed_at=current[0],
-        constraints=row.constraints,
-        batch=row.batch_id,
-        event=row.event_id,
-        topic=row.topic,
-    )
-    signals.task_timed_out.send_robust(sender=None, delivery=held, hard=True)
-    if state.attempts >= (document.options_in(row.payload).max_attempts or max_attempts):
-        gave_up = DeadLettered(delivery=held, reason="exhausted", error=error, ran_for=ran_for, ended=0.0)
-        if dead_letter([gave_up], 0.0).get(id) is not False:
-            return None
-        reporting.report_without_run(held, TaskTimeout(json.loads(error)["traceback"]), gave_up.reason)
-        return gave_up
-    delay = backoff.default_delay(state.attempts)
-    put = Rescheduled(delivery=held, delay=delay, reason="retry", error=error, ran_for=ran_for, ended=0.0)
-    return put if retry([put], 0.0).get(id) is False else None

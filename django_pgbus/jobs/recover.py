@@ -10,16 +10,18 @@ from django_pgbus.jobs import parked
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import (
     EndedJob,
+    FoundJobRow,
     HeldMessage,
     LeaseStateRow,
     ReadyRow,
     RequeuedRow,
     notify_ready,
 )
+from django_pgbus.jobs.sql import FIND
 from django_pgbus.postgres import atomically, retrying
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
 from django_pgbus.queues import lease_sql, queue
-from django_pgbus.queues.message import Delivery, Token
+from django_pgbus.queues.message import Delivery, Level, Token
 
 
 class RequeueRequest(NamedTuple):
@@ -127,6 +129,35 @@ def reap(held: Iterable[HeldMessage]) -> list[int]:
             )
             for m in held
         ]
+    )
+
+
+def find_claim(id: int, delivery: int, claimed_at: int | None) -> Delivery | None:
+    """Return another process's claim of a job, or None if the job no longer runs under it. See `HeldMessage`."""
+    row: FoundJobRow | None = FIND.row(id=id)
+    if row is None or row.state != "running" or row.delivery != delivery:
+        return None
+    current = [at for _, _, at, _ in lease_sql.LEASES.tuples(ids=[id]) if claimed_at in {None, at}]
+    state = lease_sql.LEASE_STATES.row(ids=[id], lease="0 seconds")
+    if not current or state is None:
+        return None
+    return Delivery(
+        position=0,
+        id=id,
+        level=Level(row.queue, row.priority),
+        delivery=delivery,
+        attempts=state.attempts,
+        task=row.task,
+        backend=row.backend,
+        payload=row.payload,
+        errors=row.errors,
+        enqueued_at=row.enqueued_at,
+        confirmed_at=0.0,
+        claimed_at=current[0],
+        constraints=row.constraints,
+        batch=row.batch_id,
+        event=row.event_id,
+        topic=row.topic,
     )
 
 

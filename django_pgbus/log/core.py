@@ -61,9 +61,15 @@ def _is_success_logged(delivery: Any) -> bool:
     return django_reaches_our_handlers(next(filter(None, loggers), task_signals.logger), INFO)
 
 
+def _is_already_logged(delivery: Any) -> bool:
+    from django_pgbus.execution import endings  # A process that runs no jobs need not import this at its start.
+
+    return endings.is_already_logged(delivery)
+
+
 @logs_signal(signals.attempt_failed)
 def _attempt_failed(*, delivery: Any, exception: BaseException, delay: float, **kwargs: Any) -> None:
-    is_logged = getattr(delivery, "is_logged", False)
+    is_logged = _is_already_logged(delivery)
     logger.log(
         INFO if is_logged else WARNING,
         "%s failed: %s. Next attempt in %.1f s.",
@@ -82,7 +88,7 @@ def _task_dead_lettered(
     # Django logs a task's.
     shown = logged and (delivery.topic is not None or django_reaches_our_handlers())
     label = job_label(delivery, attempts_run(delivery, exception))
-    if getattr(delivery, "is_logged", False):
+    if _is_already_logged(delivery):
         logger.info("%s was dead-lettered: %s.", label, reason)
         return
     logger.error("%s was dead-lettered: %s.", label, reason, **({} if shown else with_traceback(**kwargs)))
@@ -90,7 +96,7 @@ def _task_dead_lettered(
 
 @logs_signal(signals.job_expired)
 def _job_expired(*, delivery: Any, **kwargs: Any) -> None:
-    level = INFO if getattr(delivery, "is_logged", False) else WARNING
+    level = INFO if _is_already_logged(delivery) else WARNING
     logger.log(level, "%s #%s expired and was discarded.", delivery.task, delivery.id, **with_traceback(**kwargs))
 
 

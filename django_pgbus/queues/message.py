@@ -140,8 +140,6 @@ class Delivery:
     outlasts_grace: bool = (
         False  # the job is running, and a stopping process waits for it unless a grace period was given
     )
-    is_logged: bool = False  # the run has logged its own failure, or expects it, so the worker raises no alarm
-    is_expected: bool = False  # the task declares this run's failure as routine, so the job is archived with its error
     release_seen_at: datetime | None = None  # tells a child of the process pool about its worker; see releases/known.py
 
     def __reduce__(self) -> tuple[Any, ...]:

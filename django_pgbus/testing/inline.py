@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from functools import partial
+from types import TracebackType
 from typing import Any, Final, TypeVar
 
 from asgiref.sync import async_to_sync, sync_to_async
@@ -231,6 +232,7 @@ class _InlineExecutor(Executor):
         super().__init__(worker=str(self.worker), watch=TimeoutWatch())
         capturing.install()
         self._raised: BaseException | None = None
+        self._origin: TracebackType | None = None
 
     def run_and_settle(self, delivery: Delivery) -> BaseException | None:
         """Run one claimed job and store its outcome. Return the exception that failed the attempt, or None."""
@@ -254,7 +256,7 @@ class _InlineExecutor(Executor):
             recover.requeue([delivery.token])
         elif isinstance(outcome, outcomes.StoredOutcome):
             end.transition_for(outcome)([outcome], time.monotonic())
-        return self._raised
+        return None if self._raised is None else self._raised.with_traceback(self._origin)
 
     def _call(self, run: JobRun) -> Any:
         patience.in_test.set(True)  # Each job has a context of its own.
@@ -264,11 +266,9 @@ class _InlineExecutor(Executor):
             return call_in_savepoints(lambda: async_to_sync(await_with_steps)(run.delivery, function()))
         return call_in_savepoints(lambda: call_with_steps(run.delivery, function))
 
-    def _failed(self, run: JobRun, error: BaseException) -> Outcome:
-        origin = error.__traceback__
-        outcome = super()._failed(run, error)
-        self._raised = error.with_traceback(origin)
-        return outcome
+    def note_failure(self, error: BaseException) -> None:
+        self._raised = error
+        self._origin = error.__traceback__  # Handling the failure may add frames.
 
     def _settled_before(self, run: JobRun) -> bool:
         # After a connection error, a worker checks whether the job's commit succeeded. Skip that check inside a

@@ -21,6 +21,7 @@ from django_pgbus.batches import finish
 from django_pgbus.breakers import hooks as breaker_hooks
 from django_pgbus.breakers import state as breaker_state
 from django_pgbus.events import claiming, subscriptions
+from django_pgbus.execution import killed
 from django_pgbus.jobs import constraints, end, operations, parked, recover
 from django_pgbus.jobs.claim import lock_leased, pick_up, promote_supported
 from django_pgbus.jobs.outcomes import Cancelled, EndedJob, HeldMessage, NewJob
@@ -365,7 +366,7 @@ def key_of_a_silent_run() -> str:
 
 
 def time_out(delivery: Any) -> None:
-    end.fail_timed_out(delivery.id, delivery.delivery, max_attempts=5, ran_for=1, worker="w")
+    killed.fail_timed_out(delivery.id, delivery.delivery, max_attempts=5, ran_for=1, worker="w")
 
 
 # A case for each transition that the architecture page lists. It prepares the call and returns it, so that the locks of
@@ -408,7 +409,7 @@ CASES: dict[str, list[Case]] = {
     "jobs.end.await_code": [lambda w: partial(await_code, *EVERY_KIND(w))],
     "jobs.end.dead_letter": [lambda w: partial(dead_letter, *EVERY_KIND(w))],
     "jobs.end.archive_cancelled": [lambda w: partial(cancel_runs, *EVERY_KIND(w))],
-    "jobs.end.fail_timed_out": [
+    "execution.killed.fail_timed_out": [
         lambda w: partial(time_out, w.limited_running),
         lambda w: partial(time_out, w.event_running),
     ],

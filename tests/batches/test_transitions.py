@@ -11,7 +11,7 @@ from django.db import transaction
 
 from django_pgbus import Batch, concurrency
 from django_pgbus.batches.sweeps import BatchFinisher, OrphanedCounts, purge_batches
-from django_pgbus.jobs import end as job_end
+from django_pgbus.execution import killed
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits import promoting
@@ -248,7 +248,7 @@ def _marked_limited_then_snoozed() -> Member:
 def _hard_timeout(most: int) -> Callable[[], Member]:
     def bring() -> Member:
         member = Member().claimed()
-        job_end.fail_timed_out(member.id, member.delivery.delivery, max_attempts=most, ran_for=1.0, worker="w")
+        killed.fail_timed_out(member.id, member.delivery.delivery, max_attempts=most, ran_for=1.0, worker="w")
         return member
 
     return bring

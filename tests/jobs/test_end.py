@@ -8,6 +8,7 @@ import pytest
 
 from django_pgbus import Batch, workflows
 from django_pgbus.batches import hooks as batch_hooks
+from django_pgbus.execution import killed
 from django_pgbus.execution.executor import Executor
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs import end, hooks, operations, recover
@@ -47,7 +48,7 @@ def cancel_and_crash(delivery):
 
 
 def time_out(delivery):
-    end.fail_timed_out(delivery.id, delivery.delivery, max_attempts=1, ran_for=1, worker="w")
+    killed.fail_timed_out(delivery.id, delivery.delivery, max_attempts=1, ran_for=1, worker="w")
 
 
 RUN_ENDINGS = {

@@ -19,8 +19,9 @@ from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
 from django_pgbus.brokers.inbox import receiving
 from django_pgbus.compat import InvalidTask, task_enqueued
 from django_pgbus.exceptions import InvalidSchedule
+from django_pgbus.execution import killed
 from django_pgbus.formats.document import options_in
-from django_pgbus.jobs import constraints, end, operations, recover
+from django_pgbus.jobs import constraints, operations, recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import promoting
 from django_pgbus.queues import requirements
@@ -189,7 +190,7 @@ def expire(id):
 def time_out(id):
     delivery = start(id)
     execute("UPDATE pgbus_messages SET attempts = 100 WHERE id = %s", [id])
-    end.fail_timed_out(id, delivery.delivery, max_attempts=1, ran_for=1, worker=str(uuid.uuid4()))
+    killed.fail_timed_out(id, delivery.delivery, max_attempts=1, ran_for=1, worker=str(uuid.uuid4()))
     return "dead"
 
 

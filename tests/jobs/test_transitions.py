@@ -10,6 +10,7 @@ import pytest
 from django.db import transaction
 
 from django_pgbus import signals
+from django_pgbus.execution import killed
 from django_pgbus.jobs import end, operations, recover
 from django_pgbus.jobs.outcomes import DeadLettered, HeldMessage, NewJob, Rescheduled, Success
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message, QueueState
@@ -295,7 +296,7 @@ def test_a_job_past_its_hard_timeout_fails(attempts, place):
         told.append((delivery.id, hard))
 
     signals.task_timed_out.connect(note)
-    end.fail_timed_out(id, delivery.delivery, max_attempts=attempts, ran_for=12.5, worker="w")
+    killed.fail_timed_out(id, delivery.delivery, max_attempts=attempts, ran_for=12.5, worker="w")
     signals.task_timed_out.disconnect(note)
     assert state(id) == place
     assert told == [(id, True)]
@@ -308,8 +309,8 @@ def test_a_timeout_of_an_older_delivery_changes_nothing():
     (id,) = put()
     old = claim_one()
     requeue(old)
-    end.fail_timed_out(id, old.delivery, max_attempts=1, ran_for=1, worker="w")
-    end.fail_timed_out(10**9, 1, max_attempts=1, ran_for=1, worker="w")
+    killed.fail_timed_out(id, old.delivery, max_attempts=1, ran_for=1, worker="w")
+    killed.fail_timed_out(10**9, 1, max_attempts=1, ran_for=1, worker="w")
     assert state(id) == "ready"
 
 

@@ -26,8 +26,9 @@ from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
 from django_pgbus.brokers.inbox import receiving
 from django_pgbus.compat import InvalidTask
 from django_pgbus.exceptions import Snooze, TryLater, WorkflowError
+from django_pgbus.execution import killed
 from django_pgbus.jobs import claim as job_claim
-from django_pgbus.jobs import end, operations
+from django_pgbus.jobs import operations
 from django_pgbus.jobs import sql as jobs_sql
 from django_pgbus.jobs.outcomes import Success
 from django_pgbus.limits import checks, handing_over, promoting
@@ -360,7 +361,7 @@ def test_a_halt_ends_with_a_discard(discard):
 
 def test_a_hard_timeout_halts_the_key():
     a, _, _ = abc(halting)
-    end.fail_timed_out(a, start().delivery, max_attempts=1, ran_for=1.0, worker="w")
+    killed.fail_timed_out(a, start().delivery, max_attempts=1, ran_for=1.0, worker="w")
     sweep()
     assert (state(a), drain(), slots()) == ("dead", "", {a: 1})
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 from django.db import connection
 
+from django_pgbus.execution import killed
 from django_pgbus.execution.executor import Executor
 from django_pgbus.execution.timeouts import TimeoutWatch
-from django_pgbus.jobs import end, recover
+from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import Cancelled, HeldMessage
 from django_pgbus.models import Archived, Message
 from django_pgbus.queues import claim_sql, leases
@@ -49,7 +50,7 @@ def let_lapse(delivery):
 
 
 def time_out(delivery):
-    end.fail_timed_out(delivery.id, delivery.delivery, max_attempts=5, ran_for=1, worker="w")
+    killed.fail_timed_out(delivery.id, delivery.delivery, max_attempts=5, ran_for=1, worker="w")
 
 
 ENDINGS = {

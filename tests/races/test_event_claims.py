@@ -15,8 +15,8 @@ from django_pgbus.events import claiming
 from django_pgbus.events import claims as verbs
 from django_pgbus.events import sweeps as claim_sweeps
 from django_pgbus.events.claims import completed
+from django_pgbus.execution import killed
 from django_pgbus.jobs import claim as job_claim
-from django_pgbus.jobs import end as job_end
 from django_pgbus.jobs import operations, recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits import promoting
@@ -1037,7 +1037,7 @@ def discards_what_lapses(delivery):
 
 
 def times_out(delivery):
-    job_end.fail_timed_out(delivery.id, delivery.delivery, max_attempts=5, ran_for=1.0, worker="w")
+    killed.fail_timed_out(delivery.id, delivery.delivery, max_attempts=5, ran_for=1.0, worker="w")
     return state(delivery.id) == "delayed"
 
 

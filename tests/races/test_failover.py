@@ -14,6 +14,7 @@ import pytest
 
 from django_pgbus import signals
 from django_pgbus.events import claims
+from django_pgbus.execution import killed
 from django_pgbus.jobs import end, recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.outcomes import HeldMessage
@@ -101,7 +102,7 @@ def reap(delivery):
 
 
 def time_out(delivery):
-    return end.fail_timed_out(
+    return killed.fail_timed_out(
         delivery.id, delivery.delivery, claimed_at=delivery.claimed_at, max_attempts=5, ran_for=1.0, worker="w"
     )
 

@@ -32,10 +32,9 @@ from django_pgbus import (
 from django_pgbus.compat import InvalidTask
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
-from django_pgbus.execution import outcomes
+from django_pgbus.execution import killed, outcomes
 from django_pgbus.execution.runnable import Call
 from django_pgbus.formats import document as job_options
-from django_pgbus.jobs import end
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
 from django_pgbus.queues import leases
 from django_pgbus.queues.message import current_job
@@ -281,7 +280,7 @@ def test_a_schedule_refuses_the_options_of_using():
 def test_a_hard_timeout_uses_the_attempts_of_the_job():
     plain.using(max_attempts=1).enqueue()
     [held] = claim()
-    end.fail_timed_out(held.id, held.delivery, max_attempts=3, ran_for=1.0, worker="w")
+    killed.fail_timed_out(held.id, held.delivery, max_attempts=3, ran_for=1.0, worker="w")
     assert DeadLetter.objects.get().reason == "exhausted"
 
 

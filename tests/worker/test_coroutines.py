@@ -12,6 +12,7 @@ from asgiref.sync import SyncToAsync
 
 from django_pgbus import signals, task
 from django_pgbus.compat import task_finished, task_started
+from django_pgbus.execution import deciding
 from django_pgbus.execution.executor import Executor, Requeued, Success
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
@@ -118,14 +119,14 @@ def test_a_run_cancelled_during_its_receivers_has_one_outcome(pool, outcomes, si
 
 def test_a_failure_reported_during_cancellation_stays_a_failure(pool, outcomes, monkeypatch):
     heard, go_on = threading.Event(), threading.Event()
-    tell = Executor._outcome_of_exception
+    tell = deciding.after_exception
 
-    def slowly(self, run, error):
+    def slowly(run, error):
         heard.set()
         go_on.wait(10)
-        return tell(self, run, error)
+        return tell(run, error)
 
-    monkeypatch.setattr(Executor, "_outcome_of_exception", slowly)
+    monkeypatch.setattr(deciding, "after_exception", slowly)
     job = CoroutineDeliveryFactory(task="tests.jobs.sleeps_for_ever")
     job.payload = '{"args": [], "kwargs": {}}'
     put(pool, job)

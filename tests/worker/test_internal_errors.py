@@ -64,6 +64,7 @@ def transactional(fails):
 
 KINDS = [plain, awaited, transactional]
 EXECUTOR = "execution.executor:"
+DECIDING = "execution.deciding:"
 
 # The jobs are on their way to a thread.
 AFTER_THE_CLAIM = [
@@ -74,7 +75,7 @@ AFTER_THE_CLAIM = [
 # The attempt fails before the function is called.
 BEFORE_THE_CALL = [
     EXECUTOR + "load",
-    EXECUTOR + "Executor._prepare",
+    EXECUTOR + "Executor._load_function",
     "execution.wrapping:attach",
     "worker.reports:Reporter.started",
     EXECUTOR + "outcome_if_skipped",
@@ -82,11 +83,11 @@ BEFORE_THE_CALL = [
 ]
 # The function raises, and so does the handling of that failure.
 IN_THE_FAILURE = [
-    EXECUTOR + "Executor._outcome_of_exception",
-    EXECUTOR + "describe",
-    EXECUTOR + "JobRun.forbids_retry",
-    EXECUTOR + "Executor._error_entry",
-    EXECUTOR + "outcome_of_failure",
+    DECIDING + "after_exception",
+    DECIDING + "describe",
+    DECIDING + "_forbids_retry",
+    DECIDING + "_error_entry",
+    DECIDING + "outcome_of_failure",
 ]
 # The job does not depend on these steps, or has already succeeded.
 BESIDE_THE_JOB = [

@@ -9,7 +9,8 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus import concurrency, ensures_uniqueness, limits_concurrency, task, workflows
-from django_pgbus.jobs import end, operations, recover
+from django_pgbus.execution import killed
+from django_pgbus.jobs import operations, recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits.acquiring import acquire
 from django_pgbus.models import Message
@@ -66,7 +67,7 @@ def expire(run):
 LOSSES = {
     "killed": lambda run: recover.reap([HeldMessage(id=run.id, delivery=run.delivery, started=True)]),
     "lease expired": expire,
-    "hard timeout": lambda run: end.fail_timed_out(run.id, run.delivery, max_attempts=3, ran_for=1, worker="w"),
+    "hard timeout": lambda run: killed.fail_timed_out(run.id, run.delivery, max_attempts=3, ran_for=1, worker="w"),
 }
 
 

@@ -103,7 +103,7 @@ class RunnableCeleryTask(Runnable):
         call.args, call.kwargs, call.worker, call.runnable = run.request.args, run.request.kwargs, worker, own
         own.func = run
         # Celery regards an expiry as routine.
-        call.delivery.is_logged = expires_within(call, 0.0)
+        call.is_logged = expires_within(call, 0.0)
         if run.hard or run.soft:
             soft = run.soft and (run.soft, SoftTimeLimitExceeded)
             retry_on = (TaskTimeout,) if run.repeats_timeouts else ()
@@ -187,15 +187,15 @@ class Run:
         if self.ending.state == states.SUCCESS:  # A hook cannot undo that.
             return value if state == states.SUCCESS else None
         if self.retry is not None:
-            delivery.is_logged = True
+            self.call.is_logged = True
             raise self._retried(self.retry, state, value)
         if self.requeue and self.ending.state is None:
             raise Snooze(0)
         if state in {states.FAILURE, states.REJECTED, states.PENDING}:
             delivery.reported = state != states.PENDING
-            delivery.is_expected = state == states.FAILURE and isinstance(value, task.throws)
-            is_expected = state == states.REJECTED or delivery.is_expected
-            delivery.is_logged = delivery.reported and (is_expected or trace.logger.isEnabledFor(logging.ERROR))
+            self.call.is_expected = state == states.FAILURE and isinstance(value, task.throws)
+            is_expected = state == states.REJECTED or self.call.is_expected
+            self.call.is_logged = delivery.reported and (is_expected or trace.logger.isEnabledFor(logging.ERROR))
             raise value
         return value if state == states.SUCCESS else None
 

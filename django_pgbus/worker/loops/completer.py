@@ -9,14 +9,14 @@ from collections.abc import Callable, MutableMapping, Sequence
 from typing import Any, Final
 
 from django_pgbus import signals
+from django_pgbus.execution import endings
 from django_pgbus.execution import outcomes as unstorable
-from django_pgbus.execution import reporting
 from django_pgbus.execution.executor import Committed, Outcome, Requeued, Superseded
 from django_pgbus.insights.counting import Counter
 from django_pgbus.insights.recording import RunOutcome
 from django_pgbus.joblogs.storing import LogWriter
 from django_pgbus.jobs import end, recover
-from django_pgbus.jobs.outcomes import EXPECTED, EXPIRED, Cancelled, DeadLettered, Rescheduled, StoredOutcome, Success
+from django_pgbus.jobs.outcomes import EXPIRED, Cancelled, DeadLettered, Rescheduled, StoredOutcome, Success
 from django_pgbus.log import logger
 from django_pgbus.log.core import log_success
 from django_pgbus.plugins.loops import ConnectedLoop
@@ -269,9 +269,7 @@ class Completer(ConnectedLoop):
             if isinstance(outcome, DeadLettered):
                 expired = outcome.reason == EXPIRED
                 overrides[outcome.delivery] = None if expired and outcome.not_run else RunOutcome.FAILED
-                if expired or outcome.reason == EXPECTED:
-                    continue  # Nobody has discarded the job, and its run has already reported its end.
-            signals.task_discarded.send_robust(sender=type(self), delivery=outcome.delivery)
+            endings.discarded(type(self), outcome)
 
     def _requeue(self, deliveries: Sequence[Delivery], overrides: Overrides) -> None:
         returned: Sequence[int] = ()
@@ -316,12 +314,12 @@ class Completer(ConnectedLoop):
             discarded = written[outcome.delivery.id]
             overrides[outcome.delivery] = RunOutcome.FAILED if discarded else RunOutcome.DEAD
             if not discarded:
-                reporting.report_without_run(outcome.delivery, unstorable.refused_result(refusal), "gave_up")
+                endings.dead_lettered_outside_run(outcome.delivery, unstorable.refused_result(refusal), "gave_up")
         return written
 
     def _report_superseded(self, delivery: Delivery) -> None:
         self.superseded += 1
-        signals.task_superseded.send_robust(sender=type(self), delivery=delivery)
+        endings.superseded(type(self), delivery)
 
 
 def _can_wait(outcome: Outcome) -> bool:

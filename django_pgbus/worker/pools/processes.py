@@ -21,7 +21,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from django_pgbus.exceptions import TaskTimeout, WorkerLost
-from django_pgbus.execution import shortages, timeouts
+from django_pgbus.execution import killed, shortages, timeouts
 from django_pgbus.execution.outcomes import Outcome
 from django_pgbus.execution.stop_signal import StopSignal
 from django_pgbus.joblogs import capturing
@@ -92,8 +92,7 @@ class Child:
         self.has_worked = True
         if end is None:
             self.kill()
-            ran_for = time.monotonic() - job.started_at
-            return TaskTimeout(f"The job exceeded its hard time limit; its process was killed after {ran_for:.1f} s.")
+            return killed.timeout_error(time.monotonic() - job.started_at)
         self.is_leaving = end.is_last
         if end.is_stopped:
             self._wait_for_exit(FLUSH_SECONDS + 1)

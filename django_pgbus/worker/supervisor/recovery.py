@@ -20,8 +20,9 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
+from django_pgbus.execution import killed
 from django_pgbus.insights.counting import count_at_once
-from django_pgbus.jobs import end, outcomes, recover
+from django_pgbus.jobs import outcomes, recover
 from django_pgbus.limits import sweeps
 from django_pgbus.plugins.loops import Loop, backoff
 from django_pgbus.postgres import is_conflict, is_connection_loss
@@ -203,7 +204,7 @@ class DatabaseRepairs:
     def fail_timed_out(self, held: HeldJob, timed_out: TimedOut, worker: uuid.UUID) -> None:
         """Record a failed attempt for the job whose hard timeout ended the process."""
         self._connect()
-        settled = end.fail_timed_out(
+        settled = killed.fail_timed_out(
             held.id,
             held.delivery,
             claimed_at=held.claimed_at,

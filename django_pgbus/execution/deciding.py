@@ -1,0 +1,346 @@
+"""
+Decide what follows a failure: a retry, a wait that uses no attempt, or a dead letter.
+
+Whoever notices the failure calls one of the `after_...()` functions, and gets the outcome to store. They all count attempts
+with `next_step()`, and leave the signals to `endings.py`.
+
+Handling a failure runs the project's code, and so can fail too. There are three levels, and each relies on less:
+
+1. `_fail_by_policy()` applies all of the job's options, and asks the features for an excuse.
+2. `_fail_with_defaults()` uses the default backoff, and asks no feature.
+3. `_last_resort()` does not even read the job's payload.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final, Literal
+
+from django_pgbus import signals
+from django_pgbus.conf import get_settings
+from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout
+from django_pgbus.execution import (
+    backoff,
+    endings,
+    outcomes,
+    shortages,
+    stop_signal,
+)
+from django_pgbus.execution.failures import FailureDescription, describe, path_of, while_handling
+from django_pgbus.execution.job_run import JobRun
+from django_pgbus.execution.outcomes import (
+    Outcome,
+    Requeued,
+    StepPending,
+    Superseded,
+    WorkerStopping,
+    outcome_if_cancelled,
+    outcome_of_failure,
+    record_for_tracing,
+    snoozed,
+)
+from django_pgbus.execution.reporting import masked
+from django_pgbus.execution.timeouts import Aborted
+from django_pgbus.formats.document import for_error_entry, options_in
+from django_pgbus.jobs import hooks
+from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Rescheduled
+from django_pgbus.queues.message import Delivery, Stop
+from django_pgbus.signals import report_error, send_safely
+from django_pgbus.tasks import tracing
+from django_pgbus.tasks.masking import Masked
+from django_pgbus.tasks.results import history
+
+# A stored traceback omits its leading frames in these modules, so that it starts in the project's code.
+_OWN_MODULES: Final = tuple(
+    f"django_pgbus.execution.{name}"
+    for name in ("executor", "job_run", "deciding", "wrapping", "awaiting", "reporting")
+)
+
+# The value is stored as the reason of the retry or the dead letter.
+NextStep = Literal["retry", "exhausted", "gave_up"]
+
+
+def next_step(attempts: int, limit: int, *, is_forbidden: bool = False, has_returned: bool = False) -> NextStep:
+    """
+    Return what follows a job's failed attempt. `_last_resort()` relies on this, so it must use only its arguments.
+
+    attempts: how many the job has used, including this one.
+    is_forbidden: the task rules out a retry after this error.
+    has_returned: the function has done its work, and only its result could not be stored.
+    """
+    if is_forbidden:
+        return "gave_up"
+    if attempts >= limit:
+        return "exhausted"
+    return "gave_up" if has_returned else "retry"
+
+
+# --- The ways in which a failure is noticed -----------------------------------------------------------------
+
+
+def after_exception(run: JobRun, error: BaseException) -> Outcome:
+    """Return the outcome of a run that raised. Not every exception is a failure: some stop the job, or make it wait."""
+    if run.delivery.halt is not None:
+        error = run.delivery.halt
+    if isinstance(error, Aborted):
+        error = error.reason(run.delivery)
+    if isinstance(error, outcomes.RetryAs):
+        run.retry = error
+        return _fail(run, error.error)
+    if isinstance(error, TaskSuperseded):
+        return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.call.began)
+    # Once the job has been told of its cancellation, treat any exception as that rather than as a failure, because a
+    # library can wrap JobCancelled in another exception.
+    is_told = run.delivery.cancel_seen or isinstance(error, JobCancelled)
+    if is_told and run.delivery.stop is not Stop.SHUTDOWN and (stopped := outcome_if_cancelled(run.call)):
+        return stopped
+    if (seconds := backoff.snooze_seconds(error, run.delivery.delivery)) is not None:
+        if isinstance(error, Snooze) and not isinstance(error, outcomes.NotCalled):
+            run.note_work_done()
+        is_excused = not isinstance(error, Snooze) and _ask_for_excuse(run, error)
+        return snoozed(run.sender, run.call, 0.0 if is_excused else seconds)
+    if isinstance(error, outcomes.StepExcused):
+        run.is_excused = True
+        error = error.error
+    if isinstance(error, StepPending):
+        if (workflow := run.delivery.workflow) and workflow.has_finished_step and not workflow.has_failed_step:
+            run.note_work_done()
+        return snoozed(run.sender, run.call, error.seconds, error.wait)
+    if isinstance(error, outcomes.Restarting):
+        return outcome_if_cancelled(run.call) or outcomes.restarted(run.call, error.successor)
+    if isinstance(error, WorkerStopping) or (not run.returned and stop_signal.is_to_blame(run.delivery, error)):
+        return outcome_if_cancelled(run.call) or Requeued(
+            delivery=run.delivery, ran_for=time.monotonic() - run.call.began
+        )
+    if isinstance(error, TaskTimeout):
+        endings.timed_out(run.sender, run.delivery, hard=False)
+    return _fail(run, error)
+
+
+def after_error_outside_call(run: JobRun, error: BaseException) -> Outcome:
+    """Return the outcome of an attempt that failed before its function was called, or whose child has died."""
+    if not tracing.hooks:
+        return _fail(run, error)
+    with tracing.running_delivery(run.delivery) as trace:
+        return record_for_tracing(trace, run.decide(_fail(run, error)))
+
+
+def after_internal_error(run: JobRun, error: BaseException) -> Outcome:
+    """
+    Return the outcome for a run in which `error` escaped the normal error handling. This never raises.
+
+    An outcome that was already decided stands. Otherwise the attempt fails with `error`.
+    """
+    shown = masked(error, run.delivery)
+    report_error("end of a run", shown)
+    if run.outcome is not None:
+        return run.outcome
+    try:
+        if isinstance(error, TaskSuperseded):
+            return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.call.began)
+        return outcome_if_cancelled(run.call) or while_handling(
+            shown, partial(_fail_with_defaults, run, error, describe(shown))
+        )
+    except BaseException as second_error:
+        report_error("handling of a failed attempt", masked(second_error, run.delivery))
+        return run.outcome or _last_resort(run, error, shown)
+
+
+def after_earlier_attempts(run: JobRun) -> DeadLettered | None:
+    """
+    Return a dead letter if the job had used all its attempts before this claim, otherwise None.
+
+    Recovery requeues the jobs of a lost worker without knowing their limits, so the next worker ends them here.
+    """
+    delivery = run.delivery
+    if next_step(delivery.attempts - 1, run.max_attempts) == "retry":
+        return None
+    if run.call.runnable is not None and _was_never_loaded(delivery):
+        return None
+    endings.found_exhausted(run.sender, delivery)
+    return DeadLettered(
+        delivery=delivery, reason="exhausted", error=None, ran_for=0.0, ended=time.monotonic(), not_run=True
+    )
+
+
+def after_worker_killed(
+    delivery: Delivery, error: TaskTimeout, *, max_attempts: int, ran_for: float, worker: str
+) -> Rescheduled | DeadLettered:
+    """
+    Return the outcome of a job whose worker process was killed at the job's hard time limit. The caller reports it.
+
+    The supervisor does not load the task, so neither `retry_on` nor a backoff function applies.
+    """
+    stored = json.dumps(outcomes.error_entry(delivery, error, str(error), worker))
+    step = next_step(delivery.attempts, options_in(delivery.payload).max_attempts or max_attempts)
+    if step != "retry":
+        return DeadLettered(delivery=delivery, reason=step, error=stored, ran_for=ran_for, ended=0.0)
+    delay = backoff.default_delay(delivery.attempts)
+    return Rescheduled(delivery=delivery, delay=delay, reason=step, error=stored, ran_for=ran_for, ended=0.0)
+
+
+# --- Fail an attempt ----------------------------------------------------------------------------------------
+
+
+def _fail(run: JobRun, error: BaseException) -> Outcome:
+    """Return a retry or a dead letter for a failed attempt, even if handling the failure raises too."""
+    run.executor.note_failure(error)
+    if run.call.observers:
+        run.call.error = error
+    try:
+        failure = describe(error, *_OWN_MODULES, scrub=run.call.scrub)
+        # Django logs sys.exc_info(), both for a failed task and for a receiver that raises.
+        return while_handling(failure.exc_info, partial(_fail_by_policy, run, error, failure))
+    except BaseException as second_error:
+        # Formatting an exception or an argument runs the project's code, which may raise.
+        shown = masked(second_error, run.delivery)
+        while_handling(shown, partial(report_error, "handling of a failed attempt", shown))
+        stand_in = Masked(_omitted(error))
+        failure = FailureDescription(path_of(error), _omitted(error), stand_in)
+        return while_handling(stand_in, partial(_fail_with_defaults, run, error, failure))
+
+
+def _fail_by_policy(run: JobRun, error: BaseException, failure: FailureDescription) -> Outcome:
+    """Choose and report the outcome of a failed attempt. The first rule that applies decides."""
+    ended = time.monotonic()
+    call = run.call
+    if call.runnable is not None:
+        call.runnable.remember(call, failure.path, failure.traceback)
+
+    # The task has asked for its own retry.
+    if run.retry is not None:
+        endings.failed(run.sender, call, error, failure, run.retry.delay, "retry")
+        entry = _error_entry(run, error, failure) | for_error_entry(run.retry.replacement.payload)
+        return outcome_of_failure(call, entry, run.retry.delay, "retry", ended, run.retry)
+
+    # The task declares this error as routine, so the job is archived without a report.
+    if call.is_expected:
+        return outcome_of_failure(call, _error_entry(run, error, failure), None, EXPECTED, ended)
+
+    # The database lacked something, so the job keeps its attempt.
+    if not (run.returned or run.is_excused) and (shortage := shortages.excuse(run.delivery, error)):
+        return _postponed(run, shortage, _error_entry(run, error, failure))
+
+    is_forbidden = _forbids_retry(run, error)
+    step = next_step(run.delivery.attempts, run.max_attempts, is_forbidden=is_forbidden, has_returned=run.returned)
+
+    # A feature, such as an open circuit breaker, lets the job keep its attempt.
+    if _ask_for_excuse(run, error, may_retry=not is_forbidden):
+        endings.failed(run.sender, call, error, failure, 0.0, "retry")
+        entry = _error_entry(run, error, failure) | {"excused": True}
+        return outcome_of_failure(call, entry, 0.0, "snoozed", ended)
+
+    # The attempt counts. The backoff function or the job's deadline may still prevent a retry.
+    delay = _retry_delay(run, error) if step == "retry" else None
+    if step == "retry" and delay is None:
+        step = "gave_up"
+    entry = _error_entry(run, error, failure)
+    if delay is not None and outcomes.expires_within(call, delay):
+        return outcomes.expire(run.sender, call, failure, entry)
+    endings.failed(run.sender, call, error, failure, delay, step)
+    return outcome_of_failure(call, entry, delay, step, ended)
+
+
+def _fail_with_defaults(run: JobRun, error: BaseException, failure: FailureDescription) -> Outcome:
+    """Choose between a retry and a dead letter using the default backoff. An error in the report does not change that."""
+    call = run.call
+    step = next_step(run.delivery.attempts, run.max_attempts, has_returned=run.returned)
+    delay = None
+    if run.retry is not None:
+        step = "retry"
+        delay = run.retry.delay
+    elif step == "retry" and _forbids_retry(run, error):
+        step = "gave_up"
+    elif step == "retry":
+        delay = backoff.default_delay(run.delivery.attempts)
+    entry = _error_entry(run, error, failure)
+    outcome = run.decide(outcome_of_failure(call, entry, delay, step, time.monotonic(), run.retry))
+    if call.runnable is not None:
+        send_safely(call.runnable.remember, call, failure.path, failure.traceback)
+    send_safely(endings.failed, run.sender, call, error, failure, delay, step)
+    return outcome
+
+
+def _last_resort(run: JobRun, error: BaseException, shown: BaseException) -> Outcome:
+    """Fail the attempt without the payload, the hooks or the retry rules, because one of them may be what raises."""
+    delivery = run.delivery
+    settings = get_settings()
+    now = time.monotonic()
+    entry = {"exception": path_of(error), "traceback": _omitted(error)}
+    stored = json.dumps(entry | {"worker": run.executor.worker_id, "attempt": delivery.attempts})
+    ending: dict[str, Any] = {"delivery": delivery, "error": stored, "ran_for": now - run.call.began, "ended": now}
+    limit = run.call.runnable.policy.max_attempts if run.call.runnable else settings.MAX_ATTEMPTS
+    step = next_step(delivery.attempts, limit, has_returned=run.returned)
+    if step == "retry":
+        return Rescheduled(delay=settings.BACKOFF_BASE, reason=step, **ending)
+    send_safely(endings.dead_lettered_outside_run, delivery, shown, step, is_logged=run.call.is_logged)
+    return DeadLettered(reason=step, **ending)
+
+
+# --- The single rules ---------------------------------------------------------------------------------------
+
+
+def _forbids_retry(run: JobRun, error: BaseException) -> bool:
+    """
+    Return whether `error` rules out a retry, because it is GiveUp or `retry_on` and `no_retry_on` exclude it.
+
+    An error that was raised before the job's function was called never rules out a retry. A workflow is not retried
+    either once a step has used its own `max_attempts`.
+    """
+    if run.delivery.workflow is not None and run.delivery.workflow.gives_up:
+        return True
+    return run.call.started and not run.runnable.policy.retries(error)
+
+
+def _ask_for_excuse(run: JobRun, error: BaseException, *, may_retry: bool = True) -> bool:
+    """Tell the features that the job's function has raised `error`, and return whether the job keeps its attempt."""
+    if run.is_excused or run.delivery.constraints is None or not run.call.started or run.returned:
+        return run.is_excused
+    return any(hooks.excuses(run.delivery, error, may_retry=may_retry))
+
+
+def _postponed(run: JobRun, shortage: shortages.Shortage, entry: dict[str, Any]) -> Outcome:
+    """Return the outcome of a run that is excused for a shortage. Its stored error counts the excuses."""
+    count = shortages.excuses_used(run.delivery) + 1
+    outcome = snoozed(run.sender, run.call, shortages.delay_after(count))
+    if not isinstance(outcome, Rescheduled):  # The job would expire before then.
+        return outcome
+    return replace(outcome, error=json.dumps(entry | {"shortages": count}), shortage=shortage.value)
+
+
+def _retry_delay(run: JobRun, error: BaseException) -> float | None:
+    runnable = run.call.runnable
+    declared = runnable.policy.backoff if runnable is not None else None
+    failures = run.delivery.attempts
+    try:
+        subject = runnable.subject_of(run.call) if declared is not None and runnable is not None else None
+        return backoff.delay(declared, error, subject, failures, path=run.delivery.task, scrub=run.call.scrub)
+    except BaseException as receiver_error:  # A receiver of the `backoff_broken` signal raised SystemExit.
+        report_error(signals.RECEIVER, receiver_error)
+        return backoff.default_delay(failures)
+
+
+def _error_entry(run: JobRun, error: BaseException, failure: FailureDescription) -> dict[str, Any]:
+    entry = outcomes.error_entry(run.delivery, error, failure.traceback, run.executor.worker_id)
+    if run.call.runnable is None and _was_never_loaded(run.delivery):
+        entry["never_loaded"] = True
+    return entry
+
+
+def _omitted(error: BaseException) -> str:
+    """Return the text that replaces a traceback whose secrets could not be masked."""
+    return f"{path_of(error)} (traceback omitted: a second error occurred while recording it; see the worker log)"
+
+
+def _was_never_loaded(delivery: Delivery) -> bool:
+    """
+    Return whether every earlier attempt, if any, failed to import the job's function.
+
+    A worker without the function cannot know its `max_attempts`, and may have retried the job beyond that limit.
+    """
+    before = delivery.attempts - 1
+    entries = history(delivery.errors).entries
+    return not before or any(entry.get("never_loaded") and entry.get("attempt") == before for entry in entries)

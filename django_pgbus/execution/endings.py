@@ -1,0 +1,186 @@
+"""
+Report how a run has ended. The log lines in `log/core.py` are receivers of the signals that are sent here.
+
+    Who notices                      What it reports                                     When
+    the job's thread or child        succeeded, failed, timed_out, snoozed, expired      before the outcome is stored
+    the thread of a dead child       failed, timed_out, snoozed, expired                 before
+    the next worker after a crash    found_exhausted                                     before
+    the supervisor                   timed_out                                           before
+    the supervisor, the completer    dead_lettered_outside_run                           after
+    the completer                    discarded, superseded                               after
+
+A job that commits its own success reports it after that commit. A receiver that raises or exits never changes an outcome.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from contextvars import ContextVar
+from typing import Any, Final
+
+from django_pgbus import signals
+from django_pgbus.exceptions import JobExpired, WorkerLost
+from django_pgbus.execution.failures import FailureDescription, describe, path_of, while_handling
+from django_pgbus.execution.reporting import asend_safely, reported_once
+from django_pgbus.execution.runnable import Call
+from django_pgbus.jobs.outcomes import EXPECTED, EXPIRED, DeadLettered, StoredOutcome
+from django_pgbus.queues.message import Delivery
+from django_pgbus.signals import send_safely
+from django_pgbus.tasks.results import history
+
+# The job whose ending is being reported, if `Call.is_logged` is set for it.
+_already_logged: Final[ContextVar[Delivery | None]] = ContextVar("pgbus_already_logged", default=None)
+
+
+def succeeded(call: Call, value: Any) -> None:
+    """Report that the function has returned `value`."""
+    assert call.runnable is not None
+    send_safely(call.runnable.send_succeeded, call, value)
+
+
+async def asucceeded(call: Call, value: Any) -> None:
+    """See succeeded()."""
+    assert call.runnable is not None
+    await asend_safely(call.runnable.asend_succeeded(call, value))
+
+
+def snoozed(sender: type, delivery: Delivery, seconds: float) -> None:
+    """Report that the job continues later, without using an attempt."""
+    send_safely(signals.task_snoozed.send_robust, sender=sender, delivery=delivery, delay=seconds)
+
+
+def timed_out(sender: type | None, delivery: Delivery, *, hard: bool) -> None:
+    """Report a timeout, which is `hard` if the job's process was killed. The failed attempt is reported separately."""
+    send_safely(signals.task_timed_out.send_robust, sender=sender, delivery=delivery, hard=hard)
+
+
+def failed(
+    sender: type, call: Call, error: BaseException, failure: FailureDescription, delay: float | None, reason: str
+) -> None:
+    """Report a failed attempt. The final one, without a `delay`, is logged once and reaches Sentry once."""
+    delivery = call.delivery
+    with _telling_the_log(delivery, is_logged=call.is_logged):
+        if delay is not None:
+            _send_attempt_failed(sender, call, error, failure, delay)
+            return
+        with reported_once(None if call.is_logged else failure.exc_info, _about(delivery)):
+            _send_attempt_failed(sender, call, error, failure, None)
+            logged_by_django = call.runnable is not None and bool(send_safely(call.runnable.send_final_failure, call))
+            _send_dead_lettered(
+                sender,
+                delivery,
+                reason,
+                failure.traceback,
+                exception=error,
+                exc_info=failure.exc_info,
+                logged=logged_by_django or delivery.topic is not None,
+            )
+
+
+def expired(sender: type, call: Call, failure: FailureDescription | None) -> None:
+    """Report that the job has missed its deadline. `failure` describes the attempt that has just failed, if any."""
+    with _telling_the_log(call.delivery, is_logged=call.is_logged):
+        send_safely(
+            signals.job_expired.send_robust,
+            sender=sender,
+            delivery=call.delivery,
+            traceback=failure.traceback if failure else "",
+            exc_info=failure.exc_info if failure else None,
+        )
+    runnable = call.runnable
+    if call.started and runnable is not None:  # `task_started` was sent, so send `task_finished`.
+        error = JobExpired()
+        runnable.remember(call, path_of(error), str(error))
+        while_handling(error, lambda: send_safely(runnable.send_final_failure, call))
+
+
+def found_exhausted(sender: type, delivery: Delivery) -> None:
+    """Report the dead letter of a job that had no attempt left when it was claimed."""
+    lost = WorkerLost(f"{delivery.task} has no attempts left, and no worker recorded its final failure.")
+    with reported_once(lost, _about(delivery)):
+        _send_dead_lettered(sender, delivery, "exhausted", _last_traceback(delivery))
+
+
+def dead_lettered_outside_run(
+    delivery: Delivery, error: BaseException, reason: str, *, is_logged: bool = False
+) -> None:
+    """Report a dead letter without using its task. `error` is not masked, so it must not quote the job's arguments."""
+    with _telling_the_log(delivery, is_logged=is_logged), reported_once(error, _about(delivery)):
+        _send_dead_lettered(None, delivery, reason, describe(error).traceback, exception=error, exc_info=error)
+
+
+def discarded(sender: type, outcome: StoredOutcome) -> None:
+    """Report that storing `outcome` has archived the job as discarded."""
+    if isinstance(outcome, DeadLettered) and outcome.reason in {EXPIRED, EXPECTED}:
+        return  # Nobody has discarded the job, and its run has already reported its end.
+    signals.task_discarded.send_robust(sender=sender, delivery=outcome.delivery)
+
+
+def superseded(sender: type, delivery: Delivery) -> None:
+    """Report that the run's outcome was not stored, because the job had lost its lease."""
+    signals.task_superseded.send_robust(sender=sender, delivery=delivery)
+
+
+def is_already_logged(delivery: Delivery) -> bool:
+    """Return `Call.is_logged` for the ending that is being reported. The signals' arguments do not include it."""
+    return _already_logged.get() is delivery
+
+
+@contextlib.contextmanager
+def _telling_the_log(delivery: Delivery, *, is_logged: bool) -> Iterator[None]:
+    """Set what `is_already_logged()` returns during the block."""
+    token = _already_logged.set(delivery if is_logged else None)
+    try:
+        yield
+    finally:
+        _already_logged.reset(token)
+
+
+def _send_attempt_failed(
+    sender: type, call: Call, error: BaseException, failure: FailureDescription, delay: float | None
+) -> None:
+    """Send `event_failed` for a handler, or `attempt_failed` for a task that will be retried after `delay` seconds."""
+    arguments = {
+        "delivery": call.delivery,
+        "exception": error,
+        "delay": delay,
+        "traceback": failure.traceback,
+        "exc_info": failure.exc_info,
+    }
+    if call.delivery.topic is not None:
+        send_safely(signals.event_failed.send_robust, sender=sender, **arguments)
+    elif delay is not None:
+        send_safely(signals.attempt_failed.send_robust, sender=sender, **arguments)
+
+
+def _send_dead_lettered(
+    sender: type | None,
+    delivery: Delivery,
+    reason: str,
+    traceback: str,
+    *,
+    exception: BaseException | None = None,
+    exc_info: BaseException | None = None,
+    logged: bool = False,
+) -> None:
+    send_safely(
+        signals.task_dead_lettered.send_robust,
+        sender=sender,
+        delivery=delivery,
+        exception=exception,
+        reason=reason,
+        traceback=traceback,
+        exc_info=exc_info,
+        logged=logged,
+    )
+
+
+def _about(delivery: Delivery) -> dict[str, Any]:
+    """Return the details of a job that are attached to its Sentry event."""
+    return {"task": delivery.task, "id": delivery.id, "queue": delivery.queue, "attempt": delivery.attempts}
+
+
+def _last_traceback(delivery: Delivery) -> str:
+    errors = history(delivery.errors).errors
+    return f"{errors[-1].exception_class_path}: {errors[-1].traceback}" if errors else ""

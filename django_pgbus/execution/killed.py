@@ -1,0 +1,40 @@
+"""End a run on behalf of a worker process that was killed at the job's hard time limit."""
+
+from __future__ import annotations
+
+from django_pgbus.exceptions import TaskTimeout
+from django_pgbus.execution import deciding, endings
+from django_pgbus.jobs import end, recover
+from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
+
+
+def timeout_error(ran_for: float) -> TaskTimeout:
+    """Return the error of a job whose worker process or child was killed after `ran_for` seconds."""
+    return TaskTimeout(f"The job exceeded its hard time limit; its process was killed after {ran_for:.1f} s.")
+
+
+def fail_timed_out(
+    id: int, delivery: int, *, claimed_at: int | None = None, max_attempts: int, ran_for: float, worker: str
+) -> Rescheduled | DeadLettered | None:
+    """
+    Record a timeout for a job whose process was killed because the job exceeded its hard time limit.
+
+    The supervisor calls this after the process has exited. The job is rescheduled, or dead-lettered if it has no
+    attempts left. Return that outcome, or None if the job has been requeued or claimed again, or if an operator has
+    discarded the job. If `claimed_at` is None, any claim with this delivery number matches. `max_attempts` is the task's
+    limit, which the job's own options override.
+
+    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    """
+    held = recover.find_claim(id, delivery, claimed_at)
+    if held is None:
+        return None
+    endings.timed_out(None, held, hard=True)
+    error = timeout_error(ran_for)
+    outcome = deciding.after_worker_killed(held, error, max_attempts=max_attempts, ran_for=ran_for, worker=worker)
+    was_discarded = end.transition_for(outcome)([outcome], outcome.ended)
+    if id not in was_discarded or was_discarded[id]:
+        return None
+    if isinstance(outcome, DeadLettered):
+        endings.dead_lettered_outside_run(held, error, outcome.reason)
+    return outcome
