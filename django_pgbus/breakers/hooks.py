@@ -16,6 +16,7 @@ from django_pgbus.breakers.policy import EXCUSED_WAITS, BoundBreaker, CircuitBre
 from django_pgbus.conf import database
 from django_pgbus.execution import backoff
 from django_pgbus.execution.failures import path_of
+from django_pgbus.execution.outcomes import ErrorDetails
 from django_pgbus.jobs import constraints, parked
 from django_pgbus.jobs.claim import lock_leased
 from django_pgbus.jobs.outcomes import EndedJob, PickedUp
@@ -135,7 +136,7 @@ def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool) -> boo
         is_overtaken = is_probe and not before.is_probe(delivery)
         record["excused_for"] += rule.longest_wait if is_overtaken else found.wait
     counts = {"failures": record["failures"] + 1, "attempts": record["attempts"] + (not is_excused)}
-    delivery.error_details = {"breaker": record | counts}
+    ErrorDetails.of(delivery).members["breaker"] = record | counts
     return is_excused
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import time
-from dataclasses import replace
+from dataclasses import field, replace
 from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayload, Snooze
@@ -26,6 +26,7 @@ from django_pgbus.jobs.outcomes import (
 )
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
 from django_pgbus.queues.message import Delivery, Stop
+from django_pgbus.queues.run_state import LOCAL, RunState
 from django_pgbus.tasks import tracing
 
 
@@ -83,10 +84,16 @@ def outcome_if_cancelled(call: Call) -> Superseded | Cancelled | Requeued | None
     return _OUTCOME_OF_STOP[stop](delivery=call.delivery, ran_for=time.monotonic() - call.began)
 
 
+class ErrorDetails(RunState):
+    """What features add to the stored error of a run."""
+
+    members: dict[str, Any] = field(default_factory=dict, metadata=LOCAL)
+
+
 def error_entry(delivery: Delivery, error: BaseException, traceback: str, worker: str) -> dict[str, Any]:
     """Return the entry for a failed attempt in its job's error history."""
     entry = {"exception": path_of(error), "traceback": traceback, "worker": worker, "attempt": delivery.attempts}
-    return entry | for_error_entry(delivery.payload) | (delivery.error_details or {})
+    return entry | for_error_entry(delivery.payload) | ErrorDetails.of(delivery).members
 
 
 def outcome_of_failure(

@@ -10,8 +10,11 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterable, Mapping
+from dataclasses import field
 from pathlib import Path
 from typing import Any, Final, NamedTuple
+
+from django_pgbus.queues.run_state import LOCAL, RunState
 
 # The environment variable that tags a job's subprocesses. Their descendants inherit it, so they can be found even after
 # their parent has exited.
@@ -22,6 +25,12 @@ POLL_SECONDS: Final = 0.02
 # A process that started this much later than recorded is a different one with a reused pid.
 START_TOLERANCE_SECONDS: Final = 1.0
 PROC: Final = Path("/proc")
+
+
+class Programs(RunState):
+    """Whether a run has started a subprocess. See `stop_signal.py`."""
+
+    were_started: bool = field(default=False, metadata=LOCAL)
 
 
 class ProcessInfo(NamedTuple):

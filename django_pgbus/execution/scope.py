@@ -70,7 +70,7 @@ class Scope:
         self.programs[pid] = time.monotonic()
         for delivery in (self.job, self.handler):
             if delivery is not None:
-                delivery.has_programs = True
+                programs.Programs.of(delivery).were_started = True
         _owners.pop(pid, None)
         _owners[pid] = self.programs
         for record in (self.programs, _owners):

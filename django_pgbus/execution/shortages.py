@@ -16,6 +16,7 @@ import re
 import time
 from collections.abc import Callable, Iterator
 from contextvars import ContextVar
+from dataclasses import field
 from enum import StrEnum
 from typing import Any, Final
 
@@ -27,6 +28,7 @@ from django_pgbus.execution.scope import Scope
 from django_pgbus.postgres.retrying import DISK_FULL, is_connection_loss, sqlstate
 from django_pgbus.postgres.session_state import mark_changed, state_of
 from django_pgbus.queues.message import Delivery, handler_job
+from django_pgbus.queues.run_state import LOCAL, TO_WORKER, RunState
 from django_pgbus.tasks.results import history
 
 WAIT_SECONDS: Final = 15.0  # how long a job waits in place for a connection
@@ -78,6 +80,21 @@ _patience: Final[ContextVar[float | None]] = ContextVar("pgbus_patience", defaul
 listeners: Final[list[Callable[[Shortage, bool], None]]] = []
 # Each closes connections that nothing uses any more. Called before a job tries to get a connection that may be scarce.
 releasers: Final[set[Callable[[], None]]] = set()
+
+
+class ConnectionWait(RunState):
+    """How a run waits for connections."""
+
+    # Replaces `WAIT_SECONDS` in all threads of the run.
+    seconds: float | None = field(default=None, metadata=LOCAL)
+    # The limit that has made the run wait.
+    waited_for: Shortage | None = field(default=None, metadata=TO_WORKER)
+
+
+class Excuses(RunState):
+    """Whether a shortage or a stop signal may excuse the run's failure, which runs the job again."""
+
+    are_allowed: bool = field(default=True, metadata=TO_WORKER)
 
 
 class Demand:
@@ -132,8 +149,8 @@ def waiting_at_most(seconds: float | None) -> Iterator[None]:
 def connect_patiently(scope: Scope, connection: Any, connect: Callable[[], Any]) -> Any:
     """Open a job's connection, and try again for a while if a limit refuses it."""
     job, seconds = scope.job or handler_job.get(), _patience.get()
-    if seconds is None and job is not None:
-        seconds = job.connection_wait
+    if seconds is None and job is not None and (wait := ConnectionWait.find(job)):
+        seconds = wait.seconds
     if seconds is None:
         # Async jobs share a connection. Those that queued behind a futile wait for it do not each wait again.
         has_waited = job is not None and job.started_at < getattr(connection, "pgbus_gave_up_at", 0.0)
@@ -146,13 +163,13 @@ def connect_patiently(scope: Scope, connection: Any, connect: Callable[[], Any])
 
     def note(shortage: Shortage) -> None:
         if job is not None:
-            job.waited_for = shortage
+            ConnectionWait.of(job).waited_for = shortage
         announce(shortage, is_first=is_first)
 
     while True:
         while _must_give_way(connection) and may_wait():
-            if job is not None:
-                job.waited_for = job.waited_for or Shortage.SERVER_LIMIT
+            if job is not None and ConnectionWait.of(job).waited_for is None:
+                ConnectionWait.of(job).waited_for = Shortage.SERVER_LIMIT
             time.sleep(RETRY_SECONDS)
         # A psycopg pool reports a refusal only after its timeout, which is too late to make room.
         if not is_first or connection.settings_dict["OPTIONS"].get("pool"):
@@ -233,9 +250,9 @@ def behind(error: BaseException | None, depth: int = MAX_CAUSES) -> Shortage | N
 
 def excuse(delivery: Delivery, error: BaseException) -> Shortage | None:
     """Return the shortage for which this run uses no attempt. A timeout counts if the run has waited for a connection."""
-    waited = Shortage(delivery.waited_for) if delivery.waited_for and isinstance(error, TaskTimeout) else None
+    waited = ConnectionWait.of(delivery).waited_for if isinstance(error, TaskTimeout) else None
     shortage = behind(error) or waited
-    return shortage if shortage and delivery.is_repeatable and excuses_used(delivery) < MAX_EXCUSES else None
+    return shortage if shortage and Excuses.of(delivery).are_allowed and excuses_used(delivery) < MAX_EXCUSES else None
 
 
 def excuses_used(delivery: Delivery) -> int:

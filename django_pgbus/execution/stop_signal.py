@@ -12,11 +12,15 @@ import signal
 import time
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor
+from dataclasses import field
 from subprocess import CalledProcessError
 from typing import Final
 
 from django_pgbus.exceptions import GiveUp, TaskTimeout
+from django_pgbus.execution.programs import Programs
+from django_pgbus.execution.shortages import Excuses
 from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.run_state import FLAG_TO_WORKER, RunState
 
 # How long a job whose program was terminated waits for the same signal to reach this process.
 ARRIVAL_SECONDS: Final = 0.5
@@ -34,17 +38,25 @@ class StopSignal:
     wakeups = 0  # Python runs pending signal handlers before the main thread counts one.
 
 
+class Grace(RunState):
+    """How long a stopping process waits for a run."""
+
+    # The job is running, and the process waits for its end unless a grace period was given.
+    is_extended: bool = field(default=False, metadata=FLAG_TO_WORKER)
+
+
 def is_to_blame(delivery: Delivery, error: BaseException) -> bool:
     """Return whether the run that raised `error` is to be requeued without using an attempt."""
-    if not delivery.is_repeatable or isinstance(error, GiveUp | TaskTimeout):
+    if not Excuses.of(delivery).are_allowed or isinstance(error, GiveUp | TaskTimeout):
         return False
+    programs = Programs.of(delivery)
     is_terminated = isinstance(error, BrokenExecutor) or (
         isinstance(error, CalledProcessError) and error.returncode in {-signal.SIGTERM, 128 + signal.SIGTERM}
     )
-    deadline = time.monotonic() + (ARRIVAL_SECONDS if is_terminated else HANDLER_SECONDS * delivery.has_programs)
+    deadline = time.monotonic() + (ARRIVAL_SECONDS if is_terminated else HANDLER_SECONDS * programs.were_started)
     while not StopSignal.received and time.monotonic() < deadline:
         time.sleep(0.01)
-    return (is_terminated or delivery.has_programs) and _has_received()
+    return (is_terminated or programs.were_started) and _has_received()
 
 
 def _has_received() -> bool:

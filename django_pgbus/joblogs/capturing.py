@@ -14,9 +14,10 @@ import threading
 import time
 import traceback
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
+from weakref import WeakKeyDictionary
 
 from django_pgbus.conf import get_settings
 from django_pgbus.execution import threads
@@ -52,6 +53,8 @@ class _Thread(threading.local):
 
 
 _thread: Final = _Thread()
+# The log of each run that has logged something. A child of the process pool sends excerpts of it; see `relay()`.
+buffers: Final[WeakKeyDictionary[Delivery, Buffer]] = WeakKeyDictionary()
 
 
 class _Process:
@@ -93,7 +96,8 @@ def _append(log: Buffer, key: object, pending: Pending) -> None:
 
 def _accepted(owner: logging.Filterer, record: logging.LogRecord) -> None:
     """Copy a record that has passed the filters of a handler or logger. Among several handlers, prefer a changed text."""
-    if (job := threads.running_task_or_handler()) is None or job.log is None:
+    job = threads.running_task_or_handler()
+    if job is None or (log := buffers.get(job)) is None:
         return
     call = next((call for call in tuple(_thread.calls) if call.identity == (record.created, record.lineno)), None)
     if call is None or owner not in call.owners:
@@ -103,18 +107,24 @@ def _accepted(owner: logging.Filterer, record: logging.LogRecord) -> None:
     with _Process.lock:
         if not call.is_accepted:
             call.is_accepted = True
-            _append(job.log, call, pending)
-        elif call in job.log.pending and hash(parts) != call.original:
-            job.log.pending[call] = pending
+            _append(log, call, pending)
+        elif call in log.pending and hash(parts) != call.original:
+            log.pending[call] = pending
 
 
 def _buffer_of(job: Delivery) -> Buffer:
-    if job.log is None:
-        runnable = known(job)
-        with _Process.lock:
-            job.log = job.log or Buffer((runnable.policy.keep_log if runnable else None) or get_settings().KEEP_LOG)
-    log: Buffer = job.log
-    return log
+    if (log := buffers.get(job)) is not None:
+        return log
+    runnable = known(job)
+    keep = (runnable.policy.keep_log if runnable else None) or get_settings().KEEP_LOG
+    return buffers.setdefault(job, Buffer(keep))  # This is atomic, so all of the job's threads get the same buffer.
+
+
+def forget(jobs: Iterable[Delivery]) -> None:
+    """Free the logs of runs that have ended. A record's traceback can refer to its job, which would keep both alive."""
+    if buffers:
+        for job in jobs:
+            buffers.pop(job, None)
 
 
 def _formatted(record: logging.LogRecord, owner: logging.Filterer | None = None) -> tuple[str, str, str]:
@@ -147,21 +157,23 @@ def _formatted(record: logging.LogRecord, owner: logging.Filterer | None = None)
 
 def latest(job: Delivery) -> Excerpt | None:
     """Return the log of a running job if it has new records."""
-    if job.log is None or not job.log.has_news or time.monotonic() < job.log.next_excerpt_at:
+    log = buffers.get(job)
+    if log is None or not log.has_news or time.monotonic() < log.next_excerpt_at:
         return None
     began = time.thread_time()
-    excerpt = _excerpt(job)
-    job.log.next_excerpt_at = time.monotonic() + (time.thread_time() - began) * _PAUSE_FACTOR
+    excerpt = _excerpt(job, log)
+    log.next_excerpt_at = time.monotonic() + (time.thread_time() - began) * _PAUSE_FACTOR
     return excerpt
 
 
 def final(outcome: Outcome) -> Excerpt | None:
     """Return the log of a run that has ended, or None if there is nothing to keep."""
     job = outcome.delivery
-    if job.log is None or not (job.log.head or job.log.pending or job.log.relayed):
+    log = buffers.get(job)
+    if log is None or not (log.head or log.pending or log.relayed):
         return None
     went_well = isinstance(outcome, (Success, Committed)) or (isinstance(outcome, Rescheduled) and not outcome.error)
-    return None if went_well and not _is_kept(job) else _excerpt(job, has_ended=True)
+    return None if went_well and not _is_kept(job, log) else _excerpt(job, log, has_ended=True)
 
 
 def relay(job: Delivery, excerpt: Excerpt) -> None:
@@ -170,15 +182,14 @@ def relay(job: Delivery, excerpt: Excerpt) -> None:
     log.relayed, log.has_news = excerpt, True
 
 
-def _is_kept(job: Delivery) -> bool:
-    if job.log.relayed:
-        return bool(job.log.relayed.is_kept)
+def _is_kept(job: Delivery, log: Buffer) -> bool:
+    if log.relayed:
+        return bool(log.relayed.is_kept)
     # A workflow snoozes to retry a failed step.
-    return job.log.keep == "always" or bool(job.workflow and job.workflow.has_failed_step)
+    return log.keep == "always" or bool(job.workflow and job.workflow.has_failed_step)
 
 
-def _excerpt(job: Delivery, *, has_ended: bool = False) -> Excerpt:
-    log: Buffer = job.log
+def _excerpt(job: Delivery, log: Buffer, *, has_ended: bool = False) -> Excerpt:
     with _Process.lock:
         log.settle(has_ended=has_ended)
         head, cut, tail, log.has_news = list(log.head), log.cut, list(log.tail), bool(log.pending)
@@ -189,5 +200,5 @@ def _excerpt(job: Delivery, *, has_ended: bool = False) -> Excerpt:
         return without_secrets(job, text)
 
     if not cut:
-        return Excerpt(text_of(head + tail, scrub, MAX_HEAD + MAX_TAIL), 0, "", _is_kept(job))
-    return Excerpt(text_of(head, scrub, MAX_HEAD), cut, text_of(tail, scrub, MAX_TAIL), _is_kept(job))
+        return Excerpt(text_of(head + tail, scrub, MAX_HEAD + MAX_TAIL), 0, "", _is_kept(job, log))
+    return Excerpt(text_of(head, scrub, MAX_HEAD), cut, text_of(tail, scrub, MAX_TAIL), _is_kept(job, log))

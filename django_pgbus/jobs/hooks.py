@@ -129,7 +129,7 @@ def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool) -> boo
 
     An excused job uses no attempt and is due again at once, so `acquire` must hold it back. If a failure is excused, its
     stored error has the member `"excused": true`. `may_retry` is False if the task rules out a retry after this error. The
-    hook runs in the job's thread, after a transactional job has been rolled back. It may set `delivery.error_details`.
+    hook runs in the job's thread, after a transactional job has been rolled back. It may add `ErrorDetails`.
     """
 
 

@@ -15,6 +15,7 @@ from django_pgbus.formats.payload import Payload
 from django_pgbus.jobs.constraints import NO_CONSTRAINTS, Constraints
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.run_state import FLAG_TO_WORKER, RunState
 
 if TYPE_CHECKING:
     from django_pgbus.releases.needs import Need
@@ -191,10 +192,17 @@ class EndedJob:
         )
 
 
+class ChildJobs(RunState):
+    """Whether a run has called a workflow function. `Delivery.workflow` shows that only in the job's own process."""
+
+    may_exist: bool = field(default=False, metadata=FLAG_TO_WORKER)
+
+
 def is_expired_parent(outcome: StoredOutcome) -> bool:
     """Return whether the job has expired and may have children. It can have them only if it has run."""
     run = outcome.delivery
-    return type(outcome) is DeadLettered and outcome.reason == EXPIRED and (run.delivery > 1 or run.is_workflow)
+    has_expired = type(outcome) is DeadLettered and outcome.reason == EXPIRED
+    return has_expired and (run.delivery > 1 or ChildJobs.of(run).may_exist)
 
 
 @dataclass(slots=True, kw_only=True)

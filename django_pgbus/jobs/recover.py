@@ -20,7 +20,7 @@ from django_pgbus.jobs.outcomes import (
 from django_pgbus.jobs.sql import FIND
 from django_pgbus.postgres import atomically, retrying
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
-from django_pgbus.queues import lease_sql, queue
+from django_pgbus.queues import lease_sql, queue, start_marks
 from django_pgbus.queues.message import Delivery, Level, Token
 
 
@@ -70,7 +70,7 @@ def requeue(
 
 def requeue_held(deliveries: Sequence[Delivery]) -> list[int]:
     """Requeue jobs of this process, as `requeue()` does."""
-    unstarted = {one.id for one in deliveries if one.is_marked and not one.started}
+    unstarted = {one.id for one in deliveries if start_marks.is_marked(one) and not one.started}
     return requeue([one.token for one in deliveries], unstarted=unstarted)
 
 

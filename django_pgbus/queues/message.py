@@ -12,6 +12,18 @@ from typing import Any, Final, NamedTuple, Protocol
 from uuid import UUID
 
 from django_pgbus.postgres.values import numbers
+from django_pgbus.queues.run_state import (
+    FLAG_TO_CHILD,
+    FLAG_TO_WORKER,
+    LOCAL,
+    OWN_MESSAGE,
+    TO_CHILD,
+    TO_WORKER,
+    WITH_JOB,
+    WITH_OUTCOME,
+    WITH_OUTCOME_IF_REPLACED,
+    register_directions,
+)
 
 # Identifies one claim of a job: the job's id, its delivery number (which rises with each claim), and the time of the
 # claim in microseconds since 1970. The id and the delivery number alone are not enough: after a failover to a standby
@@ -69,7 +81,7 @@ class ProgressReport:
     stored: bool = False
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(slots=True, eq=False, weakref_slot=True)
 class Delivery:
     """
     One claim of a job by this process.
@@ -77,70 +89,84 @@ class Delivery:
     The field `started` and the flags after it change while the job is held, and any thread of the worker may set them.
     The repr omits the job's arguments and errors, because error trackers send the repr of local variables along with a
     traceback.
+
+    Add no field here. `run_state.py` says where new state goes, and explains the directions in `metadata`.
     """
 
-    position: int
-    id: int
-    level: Level
-    delivery: int
-    attempts: int
-    task: str
-    backend: str
-    payload: str = field(repr=False)
-    errors: str | None = field(repr=False)
-    enqueued_at: datetime
-    confirmed_at: float  # monotonic time just before the last successful claim or lease renewal was sent
-    claimed_at: int = 0  # by the database's clock, in microseconds since 1970
-    lease: float = float("inf")  # the lease's length in seconds, counted from `confirmed_at`
-    constraints: str | None = None  # JSON with the job's uniqueness key and limit; see jobs/constraints.py
-    batch: int | None = None  # id of the batch that the job belongs to, if any
-    event: UUID | None = None  # the event's id if this job runs an event handler; None for a task, as is `topic`
-    topic: str | None = None
-    server: str | None = None  # identifies the database server that an event's job was claimed from; None for a task
-    ready_at: float | None = None  # monotonic time at which the job became ready, if known
-    started: bool = False
-    superseded: bool = False  # the lease is lost, so this run can no longer store an outcome
-    discard: bool = False  # the job was cancelled, or an operator has asked to discard it
-    interrupt: bool = False  # the job was cancelled with `force=True`
-    cancel_seen: bool = False  # the job's code was told of the cancellation, so returning no longer counts as success
-    thread: int = 0  # the id of the thread that is inside the job's sync function, or 0
-    hand_back: bool = False  # the process is stopping, so the job is to be requeued
-    ended: bool = False
+    position: int = field(metadata=WITH_JOB)
+    id: int = field(metadata=WITH_JOB)
+    level: Level = field(metadata=WITH_JOB)
+    delivery: int = field(metadata=WITH_JOB)
+    attempts: int = field(metadata=TO_WORKER)
+    task: str = field(metadata=WITH_JOB)
+    backend: str = field(metadata=WITH_JOB)
+    payload: str = field(repr=False, metadata=WITH_OUTCOME_IF_REPLACED)
+    errors: str | None = field(repr=False, metadata=WITH_JOB)
+    enqueued_at: datetime = field(metadata=WITH_JOB)
+    # Monotonic time just before the last successful claim or lease renewal was sent.
+    confirmed_at: float = field(metadata=TO_CHILD)
+    # By the database's clock, in microseconds since 1970.
+    claimed_at: int = field(default=0, metadata=WITH_JOB)
+    # The lease's length in seconds, counted from `confirmed_at`.
+    lease: float = field(default=float("inf"), metadata=WITH_JOB)
+    # JSON with the job's uniqueness key and limit; see jobs/constraints.py.
+    constraints: str | None = field(default=None, metadata=WITH_OUTCOME)
+    # The id of the batch that the job belongs to, if any.
+    batch: int | None = field(default=None, metadata=WITH_OUTCOME)
+    # The event's id if this job runs an event handler; None for a task, as is `topic`.
+    event: UUID | None = field(default=None, metadata=WITH_JOB)
+    topic: str | None = field(default=None, metadata=WITH_JOB)
+    # Identifies the database server that an event's job was claimed from; None for a task.
+    server: str | None = field(default=None, metadata=WITH_JOB)
+    # Monotonic time at which the job became ready, if known.
+    ready_at: float | None = field(default=None, metadata=WITH_JOB)
+    started: bool = field(default=False, metadata=WITH_OUTCOME)
+    # The lease is lost, so this run can no longer store an outcome.
+    superseded: bool = field(default=False, metadata=FLAG_TO_CHILD)
+    # The job was cancelled, or an operator has asked to discard it.
+    discard: bool = field(default=False, metadata=FLAG_TO_CHILD | FLAG_TO_WORKER)
+    # The job was cancelled with `force=True`.
+    interrupt: bool = field(default=False, metadata=FLAG_TO_CHILD)
+    # The job's code was told of the cancellation, so returning no longer counts as success.
+    cancel_seen: bool = field(default=False, metadata=FLAG_TO_WORKER)
+    # The id of the thread that is inside the job's sync function, or 0.
+    thread: int = field(default=0, metadata=LOCAL)
+    # The process is stopping, so the job is to be requeued.
+    hand_back: bool = field(default=False, metadata=FLAG_TO_CHILD)
+    ended: bool = field(default=False, metadata=TO_WORKER)
     # The error raised while acquiring the job's concurrency slot or uniqueness key. The job then fails without running.
-    not_picked_up: Exception | None = None
-    started_at: float = 0.0
-    rate_token: Any = None  # the token that was taken with a rate-limited job, until `start` takes it over
-    start: StartGate | None = None  # set for a rate-limited job that a worker is about to run
-    too_late: bool = False  # the job would expire before its limits let it start, so it must not run
-    claim_sent_at: float = float("inf")  # the original `confirmed_at`, which the first lease renewal saves here
-    progress: ProgressReport | None = None  # what this run last passed to report_progress()
-    log: Any = field(default=None, repr=False)  # the `joblogs.buffer.Buffer`, once this run has logged something
-    draining: bool = False  # the process is stopping, so a workflow is to be requeued before its next step
-    has_programs: bool = False  # this run has started a subprocess
-    at_most_once: bool = (
-        False  # the job is running and would not be run again, so neither a stop nor a lost lease ends it
-    )
-    is_checked: bool = False  # the claim has made a feature's check before the start; see `hooks.start_marks`
-    is_marked: bool = False  # the claim has also recorded the start, which a requeue undoes unless the job has started
-    is_repeatable: bool = True  # a failure of this run may be excused, which runs the job again
-    connection_wait: float | None = None  # replaces `shortages.WAIT_SECONDS` in all threads of this run
-    waited_for: str = ""  # the limit that has made this run wait for a connection; see execution/shortages.py
-    reported: bool = False  # the run has reported its own end to another system, so `on_end` hooks need not
-    reports_success: bool = False  # an `on_end` hook has to report this run's success to another system
-    workflow: Any = field(default=None, repr=False)  # the `WorkflowRun`, once the job has called a workflow function
-    is_workflow: bool = False  # the same fact for the worker process, which lacks `workflow` if a child runs the job
-    halt: BaseException | None = field(default=None, repr=False)  # why a workflow function has ended this run
-    waits_after_work: bool = False  # the job has constraints, and this run did its work and then asked to wait
-    error_details: dict[str, Any] | None = None  # what a feature adds to the stored error of this run
-    has_compensations: bool = False  # this run has reached a call of on_cancel()
-    next_link: Any = field(
-        default=None, repr=False
-    )  # the `NewJob` that follows this job, in a chain or after restart()
-    info: Any = field(default=None, repr=False)  # the `JobInfo`, once middleware or current_job() has needed it
-    outlasts_grace: bool = (
-        False  # the job is running, and a stopping process waits for it unless a grace period was given
-    )
-    release_seen_at: datetime | None = None  # tells a child of the process pool about its worker; see releases/known.py
+    not_picked_up: Exception | None = field(default=None, metadata=LOCAL)
+    started_at: float = field(default=0.0, metadata=WITH_OUTCOME)
+    # The token that was taken with a rate-limited job, until `start` takes it over.
+    rate_token: Any = field(default=None, metadata=LOCAL)
+    # Set for a rate-limited job that a worker is about to run.
+    start: StartGate | None = field(default=None, metadata=OWN_MESSAGE)
+    # The job would expire before its limits let it start, so it must not run.
+    too_late: bool = field(default=False, metadata=WITH_JOB)
+    # The original `confirmed_at`, which the first lease renewal saves here.
+    claim_sent_at: float = field(default=float("inf"), metadata=TO_CHILD)
+    # What this run last passed to report_progress().
+    progress: ProgressReport | None = field(default=None, metadata=OWN_MESSAGE)
+    # The process is stopping, so a workflow is to be requeued before its next step.
+    draining: bool = field(default=False, metadata=FLAG_TO_CHILD)
+    # The job is running and would not be run again, so neither a stop nor a lost lease ends it.
+    at_most_once: bool = field(default=False, metadata=FLAG_TO_WORKER)
+    # The run has reported its own end to another system, so `on_end` hooks need not.
+    reported: bool = field(default=False, metadata=TO_WORKER)
+    # An `on_end` hook has to report this run's success to another system.
+    reports_success: bool = field(default=False, metadata=TO_WORKER)
+    # The `WorkflowRun`, once the job has called a workflow function.
+    workflow: Any = field(default=None, repr=False, metadata=LOCAL)
+    # Why a workflow function has ended this run.
+    halt: BaseException | None = field(default=None, repr=False, metadata=LOCAL)
+    # The job has constraints, and this run did its work and then asked to wait.
+    waits_after_work: bool = field(default=False, metadata=WITH_OUTCOME)
+    # This run has reached a call of on_cancel().
+    has_compensations: bool = field(default=False, metadata=FLAG_TO_WORKER)
+    # The `NewJob` that follows this job, in a chain or after restart().
+    next_link: Any = field(default=None, repr=False, metadata=WITH_OUTCOME)
+    # The `JobInfo`, once middleware or current_job() has needed it.
+    info: Any = field(default=None, repr=False, metadata=LOCAL)
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle the fields by position, which is faster. The process pool sends every job to a child."""
@@ -180,6 +206,7 @@ class Delivery:
         return self.superseded or now - self.confirmed_at > self.lease
 
 
+register_directions(Delivery)
 _fields_of_delivery: Final = attrgetter(*(one.name for one in fields(Delivery)))
 
 # The job whose task is running in this context, or None.

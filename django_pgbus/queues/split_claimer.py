@@ -16,7 +16,7 @@ from uuid import UUID
 
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.values import texts
-from django_pgbus.queues import claim_sql
+from django_pgbus.queues import claim_sql, start_marks
 from django_pgbus.queues.claimer import Claimed, Claimer, Floor, LastServer, PollResult, Pool, Wanted
 from django_pgbus.queues.message import Level, Token
 
@@ -124,8 +124,7 @@ class SplitClaimer:
         for pool, (levels, limit) in wanted.items():
             deliveries = claimers[pool].read_claim(found[pool], levels, limit, began, lease)
             for one in deliveries:
-                one.is_checked = jobs[one.id].is_marked is not None
-                one.is_marked = bool(jobs[one.id].is_marked)
+                start_marks.note(one, is_marked=jobs[one.id].is_marked)
             ends = {level: end for level, end in zip(levels, last_ready[pool], strict=True) if end is not None}
             has_more = len(deliveries) >= limit and not {one.position for one in deliveries}.issuperset(ends.values())
             read_to_end = levels[: levels.index(deliveries[-1].level)] if has_more else levels

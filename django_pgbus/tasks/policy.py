@@ -50,7 +50,7 @@ class Policy:
     soft_timeout: tuple[float, type[Exception]] | None = None  # seconds and an exception that the job may survive
     aborts: bool = False  # whether a timeout, a forced cancellation or a lost lease raises `timeouts.Aborted`
     at_most_once: bool = False  # see `Delivery.at_most_once`
-    outlasts_grace: bool = False  # see `Delivery.outlasts_grace`
+    outlasts_grace: bool = False  # see `execution.stop_signal.Grace`
     repeats_crashes: bool = True  # whether a job is retried after its child has died, whatever `retry_on` says
 
     def retries(self, error: BaseException) -> bool:

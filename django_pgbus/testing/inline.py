@@ -252,6 +252,7 @@ class _InlineExecutor(Executor):
             operations.cancel([delivery.id])
         store_reports([delivery])
         LogWriter().write_ended([outcome])
+        capturing.forget([delivery])
         if isinstance(outcome, Requeued):
             recover.requeue([delivery.token])
         elif isinstance(outcome, outcomes.StoredOutcome):

@@ -25,8 +25,8 @@ from django_pgbus.conf import PROCESS, get_settings
 from django_pgbus.events import names as event_names
 from django_pgbus.events import subscriptions
 from django_pgbus.execution.executor import Executor, Outcome
-from django_pgbus.execution.shortages import Shortage
-from django_pgbus.execution.stop_signal import StopSignal
+from django_pgbus.execution.shortages import ConnectionWait, Shortage
+from django_pgbus.execution.stop_signal import Grace, StopSignal
 from django_pgbus.execution.timeouts import LeasedWork as Leased
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.isolation import kept_sessions
@@ -419,7 +419,7 @@ class WorkerProcess:
 
     def _extends_grace(self, jobs: list[Delivery]) -> bool:
         """Return whether a stop waits for any of these jobs without a limit, and if so tell the supervisor to do so too."""
-        if not any(one.at_most_once or (one.outlasts_grace and not self._plan.is_grace_given) for one in jobs):
+        if not any(one.at_most_once or (Grace.of(one).is_extended and not self._plan.is_grace_given) for one in jobs):
             return False
         if self._vitals is not None:
             self._vitals.extend_grace()
@@ -491,7 +491,7 @@ class WorkerProcess:
             if outcome.shortage:
                 shortage = Shortage(outcome.shortage)
                 # A refused connection has already lowered the limit, when the job began to wait.
-                self._throttle.on_shortage(shortage, not outcome.delivery.waited_for)
+                self._throttle.on_shortage(shortage, not ConnectionWait.of(outcome.delivery).waited_for)
         self._completer.put(outcome)
 
     def _on_settled(self) -> None:

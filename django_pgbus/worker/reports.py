@@ -39,6 +39,7 @@ from typing import Any, Final, NamedTuple
 
 from django_pgbus.execution.runnable import known
 from django_pgbus.plugins.loops import Loop
+from django_pgbus.queues import start_marks
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.worker.shared_memory import Scoreboard, Vitals
@@ -185,7 +186,7 @@ class Reporter(Loop):
         if self._reports is None:
             return
         # The supervisor undoes the start that a claim has marked, unless it knows that the job has really started.
-        if delivery.level.suspect or delivery.is_marked:
+        if delivery.level.suspect or start_marks.is_marked(delivery):
             self._send("started", [delivery.id])
             return
         self._has_new_starts = True
@@ -242,7 +243,7 @@ class Reporter(Loop):
 
 
 def _constraint(delivery: Delivery) -> str:
-    if delivery.is_marked:
+    if start_marks.is_marked(delivery):
         return "mark"
     return "slot" if delivery.event is None else "event"
 

@@ -36,7 +36,7 @@ from django_pgbus.execution.outcomes import StepPending, Suspension, WorkerStopp
 from django_pgbus.execution.runnable import load
 from django_pgbus.execution.timeouts import INTERRUPTS
 from django_pgbus.formats import payload
-from django_pgbus.jobs.outcomes import AwaitedStep
+from django_pgbus.jobs.outcomes import AwaitedStep, ChildJobs
 from django_pgbus.postgres.values import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery, Stop
 from django_pgbus.reprs import short_repr
@@ -534,7 +534,8 @@ def current_run(function: str) -> WorkflowRun:
     if delivery.workflow is None:
         with _creating:
             if delivery.workflow is None:
-                delivery.workflow, delivery.is_workflow = WorkflowRun(delivery), True
+                delivery.workflow = WorkflowRun(delivery)
+                ChildJobs.of(delivery).may_exist = True
                 delivery.workflow.take_read_errors()
     run: WorkflowRun = delivery.workflow
     return run

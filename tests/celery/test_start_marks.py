@@ -13,6 +13,7 @@ from django.db import OperationalError, connections
 from django_pgbus.contrib.celery import sql
 from django_pgbus.jobs import recover
 from django_pgbus.postgres import Statement
+from django_pgbus.queues import start_marks
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Level
 from django_pgbus.queues.requirements import UNBOUND_RULES, UNREGISTERED_WORKER
@@ -43,7 +44,7 @@ def w(pools, celery_app):  # noqa: F811
 
 def flags(w):
     w.settle()
-    return [(job.is_checked, job.is_marked) for job in w.child.buffer]
+    return [(start_marks.is_checked(job), start_marks.is_marked(job)) for job in w.child.buffer]
 
 
 def claim_as_a_thread():

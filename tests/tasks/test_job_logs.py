@@ -24,6 +24,7 @@ from django_pgbus.exceptions import TaskTimeout
 from django_pgbus.joblogs import buffer, capturing, storing, sweeps
 from django_pgbus.joblogs.reading import logs_of
 from django_pgbus.models import StoredLog
+from django_pgbus.queues.message import current_job
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.testing import run_enqueued
 from tests.queueing import COMMITTED, claim_one, complete, dead_letter, fail, put
@@ -92,8 +93,8 @@ def run(action):
 
 
 def store(job):
-    job.log = buffer.Buffer("always")
-    job.log.add("text")
+    capturing.buffers[job] = buffer.Buffer("always")
+    capturing.buffers[job].add("text")
     storing.write({job: capturing.latest(job)})
 
 
@@ -345,3 +346,19 @@ class TestInAWorker:
         job.refresh()
         assert (job.status, job.attempts) == ("SUCCESSFUL", 1)
         assert [call.kwargs["part"] for call in reported.call_args_list] == [storing.PART]
+
+
+@COMMITTED
+@pytest.mark.parametrize("run_jobs", [run_enqueued, run_burst])
+def test_the_log_of_an_ended_run_is_freed(run_jobs):
+    jobs = []
+
+    def log_something():
+        jobs.append(current_job.get())  # A record's traceback can keep the job alive in the same way.
+        logger.info("hello")
+
+    actions.append(log_something)
+    acts.enqueue(SECRET)
+    run_jobs()
+    assert StoredLog.objects.exists()
+    assert jobs[0] not in capturing.buffers

@@ -13,6 +13,7 @@ from django_pgbus.worker.reports import Reporter
 from django_pgbus.worker.shared_memory import Vitals
 from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob, TimedOut
 from django_pgbus.worker.supervisor.lease_renewal import Prober
+from tests.factories import DeliveryFactory
 
 from .test_supervisor import _light_children, eventually, running  # noqa: F401
 
@@ -87,9 +88,7 @@ def test_the_supervisor_learns_the_token_and_constraint_of_each_claim():
     level, ledger = SimpleNamespace(suspect=False), ChildState()
     claims = [(1000, None, None), (1000, "{}", None), (1000, None, None), (2000, "{}", "an event"), (2000, None, None)]
     Reporter(SimpleNamespace(send=ledger.enter), None).claimed(
-        SimpleNamespace(
-            id=id, delivery=1, level=level, claimed_at=at, constraints=constraints, event=event, is_marked=False
-        )
+        DeliveryFactory(id=id, delivery=1, level=level, claimed_at=at, constraints=constraints, event=event)
         for id, (at, constraints, event) in enumerate(claims)
     )
     assert [held.claimed_at for held in ledger.held()] == [1000, 1000, 1000, 2000, 2000]

@@ -4,14 +4,15 @@ import signal
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from types import SimpleNamespace
 
 import pytest
 
 from django_pgbus.execution import stop_signal
+from django_pgbus.execution.programs import Programs
 from django_pgbus.isolation.cleanup import adopt_thread, reset_thread
 from django_pgbus.queues.message import current_job, handler_job
 from django_pgbus.worker.shutdown import ShutdownRequests
+from tests.factories import DeliveryFactory
 
 
 @pytest.mark.parametrize("is_signalled", [True, False])
@@ -22,13 +23,15 @@ def test_a_failed_job_wakes_the_main_thread_to_handle_a_signal(is_signalled, mon
     monkeypatch.setattr(stop_signal, "HANDLER_SECONDS", 0.2)
     requests, is_done = ShutdownRequests(), threading.Event()
     requests.install(supervised=True)
+    delivery = DeliveryFactory()
+    Programs.of(delivery).were_started = True
 
     def fail():
         try:
             is_done.wait(0.1)  # The main thread goes to sleep.
             if is_signalled:
                 signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
-            return stop_signal.is_to_blame(SimpleNamespace(is_repeatable=True, has_programs=True), ValueError())
+            return stop_signal.is_to_blame(delivery, ValueError())
         finally:
             is_done.set()
             requests.poke()
@@ -46,7 +49,7 @@ def test_a_failed_job_wakes_the_main_thread_to_handle_a_signal(is_signalled, mon
 @pytest.mark.parametrize("running", [current_job, handler_job], ids=["task", "event handler"])
 def test_a_failure_is_blamed_on_the_signal_once_the_job_has_started_a_program(running, monkeypatch):
     monkeypatch.setattr(stop_signal.StopSignal, "received", True)
-    delivery = SimpleNamespace(is_repeatable=True, has_programs=False)
+    delivery = DeliveryFactory()
 
     def start_program():
         adopt_thread()

@@ -53,10 +53,12 @@ from django_pgbus.execution import shortages
 from django_pgbus.execution.executor import START_RETRY_SECONDS
 from django_pgbus.execution.outcomes import RetryAs, expires_within
 from django_pgbus.execution.runnable import Call, Runnable, RunnableTask
+from django_pgbus.execution.stop_signal import Grace
 from django_pgbus.execution.timeouts import Aborted, paused
 from django_pgbus.formats.document import Document, JobOptions, slot_in, with_job_options
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.outcomes import NewJob
+from django_pgbus.queues import start_marks
 from django_pgbus.queues.message import current_job
 from django_pgbus.releases.needs import Need
 from django_pgbus.signals import report_error
@@ -150,14 +152,16 @@ class Run:
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         """Run the task. Return its value, or raise the exception that gives the job the same outcome."""
         request, delivery = self.request, self.delivery
-        delivery.at_most_once, delivery.outlasts_grace = not request.task.acks_late, True
+        delivery.at_most_once = not request.task.acks_late
+        Grace.of(delivery).is_extended = True
         self.ending = ending.Ending(self.call, request)
         try:
             with shortages.waiting_at_most(0.0), paused():  # Nothing has run yet, so the job can wait in its queue.
                 if not self._start():
                     return None
-            delivery.is_repeatable = False  # From here on, Celery decides about retries.
-            delivery.connection_wait = CONNECTION_WAIT_SECONDS  # The task's threads do not inherit its context.
+            shortages.Excuses.of(delivery).are_allowed = False  # From here on, Celery decides about retries.
+            # The task's threads do not inherit its context.
+            shortages.ConnectionWait.of(delivery).seconds = CONNECTION_WAIT_SECONDS
             sending.intercept.set(self._take)
             payloads.passes_on.set(self._passes_on)
             ending.current.set(self.ending)
@@ -203,7 +207,9 @@ class Run:
         """Record the start. Raise if the task must not run, and return False if an interrupted run had succeeded."""
         request, delivery = self.request, self.delivery
         statement, is_done = (
-            (sql.START, delivery.is_marked) if delivery.at_most_once else (sql.IS_REVOKED, delivery.is_checked)
+            (sql.START, start_marks.is_marked(delivery))
+            if delivery.at_most_once
+            else (sql.IS_REVOKED, start_marks.is_checked(delivery))
         )
         try:
             connections[database()].ensure_connection()  # A refusal can be excused only before the task has begun.

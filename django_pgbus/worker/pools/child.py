@@ -3,12 +3,13 @@ A child of the process pool, which runs one job at a time in its main thread, wi
 
 The worker process keeps the job's lease and stores its outcome. They talk over two channels:
 
-    jobs     worker: first the child's index and its predecessor's pid; then a `Delivery`, the answer to a "start", or
-                     None to make the child exit
+    jobs     worker: first the child's index and its predecessor's pid; then an `Assignment`, the answer to a "start",
+                     or None to make the child exit
              child:  ("ready", None), ("state", State), ("checked", State or None), ("start", method), ("ended", End)
     checks   worker: a `Check`, which a second thread of the child answers with "checked"
 
-The messages hold only plain values. An error travels as the text that is stored.
+The messages hold only plain values. An error travels as the text that is stored. Which fields of a job they carry
+follows from the direction that each field declares; see `queues/run_state.py`.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ import signal
 import threading
 import time
 from collections import deque
+from datetime import datetime
 from functools import partial
 from multiprocessing.connection import Connection
 from pathlib import Path
@@ -41,6 +43,7 @@ from django_pgbus.joblogs.buffer import Excerpt
 from django_pgbus.jobs.outcomes import DeadLettered
 from django_pgbus.progress.reporting import storable_report
 from django_pgbus.queues.message import Delivery, ProgressReport, StartGate, Token
+from django_pgbus.queues.run_state import Directions, RunState, directions, states_of
 from django_pgbus.releases import known
 from django_pgbus.signals import call_safely
 from django_pgbus.worker import inheritance, stages
@@ -54,27 +57,30 @@ INTERRUPT_SIGNAL: Final = signal.SIGUSR1
 IDLE_CHECK_MILLISECONDS: Final = 1000
 OOM_SCORE_INCREASE: Final = 500
 
-# The fields of `Delivery` that the worker process changes during a run. Either side may set a flag, and neither clears it.
-WORKER_FLAGS: Final = ("superseded", "discard", "interrupt", "draining", "hand_back")
-WORKER_FIELDS: Final = ("confirmed_at", "claim_sent_at")
-# The fields that a run changes and that the worker process reads.
-CHILD_FLAGS: Final = ("discard", "cancel_seen", "at_most_once", "outlasts_grace", "has_compensations", "is_workflow")
-CHILD_FIELDS: Final = ("attempts", "ended", "is_repeatable", "waited_for", "reported", "reports_success")
-END_FIELDS: Final = ("started", "started_at", "waits_after_work", "next_link", "constraints", "batch")
+# The values of fields by their names, under the class that has them: `Delivery` or a `RunState`.
+Fields = dict[type, dict[str, Any]]
+
+
+class Assignment(NamedTuple):
+    """A job that the worker process gives to a child."""
+
+    job: Delivery
+    states: list[RunState]
+    release_seen_at: datetime | None  # when the worker's release was first seen; see releases/known.py
 
 
 class Check(NamedTuple):
     """What the worker process tells a child about its running job, several times a second."""
 
     token: Token
-    fields: dict[str, Any]
+    fields: Fields
     demand: tuple[float, float]  # see `shortages.Demand`
 
 
 class State(NamedTuple):
     """What a child tells the worker process about its running job. The times are monotonic, and so shared."""
 
-    fields: dict[str, Any]
+    fields: Fields
     progress: ProgressReport | None  # a new report
     refusals: list[tuple[shortages.Shortage, bool]]
     check_at: float  # when the job is next to be interrupted
@@ -91,15 +97,63 @@ class End(NamedTuple):
     is_stopped: bool  # the run was interrupted, so its threads and programs must end before the outcome is stored
 
 
-def fields_of(job: Delivery, flags: tuple[str, ...], others: tuple[str, ...]) -> dict[str, Any]:
-    """Return the `flags` of a job that are set, and the values of its `others`."""
-    return {name: True for name in flags if getattr(job, name)} | {name: getattr(job, name) for name in others}
+def assignment_of(job: Delivery) -> Assignment:
+    """Return the message that gives `job` to a child. Of a `StartGate`, the child learns only that it exists."""
+    sent = job if job.start is None else dataclasses.replace(job, start=True)  # type: ignore[arg-type]
+    return Assignment(sent, states_of(job), known.own_first_seen_at())
 
 
-def update(job: Delivery, fields: dict[str, Any]) -> None:
-    """Apply the result of the other process's `fields_of()`."""
-    for name, value in fields.items():
-        setattr(job, name, value)
+def accept(assignment: Assignment) -> Delivery:
+    """Take over what the worker process has sent with a job, and return the job."""
+    for state in assignment.states:
+        state.attach_to(assignment.job)
+    if not known.has_own_release():
+        known.note_own(assignment.release_seen_at)
+    return assignment.job
+
+
+def fields_for_child(job: Delivery) -> Fields:
+    """Return what the worker process sends during a run."""
+    return {type(owner): _values(owner, ways.flag_to_child, ways.to_child) for owner, ways in _owners(job)}
+
+
+def fields_for_worker(job: Delivery) -> Fields:
+    """Return what a child sends during a run."""
+    return {type(owner): _values(owner, ways.flag_to_worker, ways.to_worker) for owner, ways in _owners(job)}
+
+
+def replaceable_fields(job: Delivery) -> Fields:
+    """Return the values that `fields_with_outcome()` compares with. Call this before the run."""
+    return {type(owner): _values(owner, (), ways.with_outcome_if_replaced) for owner, ways in _owners(job)}
+
+
+def fields_with_outcome(job: Delivery, originals: Fields) -> Fields:
+    """Return what a child sends at the end of a run."""
+    fields: Fields = {}
+    for owner, ways in _owners(job):
+        values = _values(owner, ways.flag_to_worker, ways.to_worker + ways.with_outcome + ways.with_outcome_if_replaced)
+        for name, original in originals.get(type(owner), {}).items():
+            if values[name] is original:
+                del values[name]
+        fields[type(owner)] = values
+    return fields
+
+
+def update(job: Delivery, fields: Fields) -> None:
+    """Apply the fields that the other process has sent."""
+    for kind, values in fields.items():
+        owner = kind.of(job) if issubclass(kind, RunState) else job
+        for name, value in values.items():
+            setattr(owner, name, value)
+
+
+def _owners(job: Delivery) -> list[tuple[object, Directions]]:
+    return [(owner, directions[type(owner)]) for owner in (job, *states_of(job))]
+
+
+def _values(owner: object, flags: tuple[str, ...], others: tuple[str, ...]) -> dict[str, Any]:
+    """Return the `flags` that are set, and the values of the `others`."""
+    return {name: True for name in flags if getattr(owner, name)} | {name: getattr(owner, name) for name in others}
 
 
 def main(setup: Setup, jobs: Connection, checks: Connection) -> None:
@@ -155,7 +209,8 @@ class _Server:
         self._send("ready", None)
         done = 0
         while (job := self._next_job(context)) is not None:
-            payload, done = job.payload, done + 1
+            done += 1
+            originals = replaceable_fields(job)
             with reporting.separate_sentry_scopes(context.context):
                 outcome = self._run(job)
             is_stopped = self._watch.has_stopped_a_run
@@ -164,8 +219,9 @@ class _Server:
             is_last = bool(reason or is_stopped or StopSignal.received)
             with self._sending:
                 self._job = scope.OnlyJob.running = scope.OnlyJob.task_or_handler = None
-                state = self._state(job, END_FIELDS if job.payload is payload else (*END_FIELDS, "payload"), outcome)
+                state = self._state(job, fields_with_outcome(job, originals), outcome)
                 self._jobs.send(("ended", End(state, with_delivery(outcome, None), is_last, is_stopped)))
+            capturing.forget([job])
             if is_stopped:  # Do not wait for the job's threads.
                 stages.enter("child_stopped", self._name)
                 exit_now(0)
@@ -187,16 +243,14 @@ class _Server:
             if time.monotonic() >= close_caches_at:
                 context.close_caches()
                 close_caches_at = float("inf")
-        job: Delivery | None = self._jobs.recv()
-        return job
+        assignment: Assignment | None = self._jobs.recv()
+        return None if assignment is None else accept(assignment)
 
     def _run(self, job: Delivery) -> Outcome:
         call_safely("tidying of connections", lambda: reset_thread(idle=False))
         if job.start is not None:
             gate = SimpleNamespace(reserve=partial(self._ask_gate, "reserve"), spend=partial(self._ask_gate, "spend"))
             job.start = cast(StartGate, gate)
-        if not known.has_own_release():
-            known.note_own(job.release_seen_at)
         self._job = scope.OnlyJob.task_or_handler = job
         prepared = self._executor.prepare(job)
         if not isinstance(prepared, JobRun):
@@ -212,7 +266,7 @@ class _Server:
                 shortages.Demand.worker = check.demand[1]
                 if (job := self._job) is not None and job.token == check.token:
                     if job.ended:  # A transactional job has archived itself, which looks like a lost lease.
-                        check.fields.pop("superseded", None)
+                        check.fields[Delivery].pop("superseded", None)
                     update(job, check.fields)
                     if job.interrupt:
                         self._watch.force(job)
@@ -222,16 +276,15 @@ class _Server:
 
     def _report(self, kind: str) -> None:
         with self._sending:
-            self._jobs.send((kind, self._job and self._state(self._job)))
+            self._jobs.send((kind, self._job and self._state(self._job, fields_for_worker(self._job))))
 
-    def _state(self, job: Delivery, more: tuple[str, ...] = (), outcome: Outcome | None = None) -> State:
+    def _state(self, job: Delivery, fields: Fields, outcome: Outcome | None = None) -> State:
         progress = None
         if (report := job.progress) is not None and not report.stored:
             # Mask it here, because only this process knows the values of a workflow's sensitive steps.
             progress, report.stored = storable_report(job, report), True
         refusals = [self._refusals.popleft() for _ in range(len(self._refusals))]
-        fields = fields_of(job, CHILD_FLAGS, CHILD_FIELDS + more)
-        log = job.log and (capturing.latest(job) if outcome is None else capturing.final(outcome))
+        log = capturing.latest(job) if outcome is None else capturing.final(outcome)
         return State(fields, progress, refusals, self._watch.next_deadline(), self._watch.times_out_at(), log)
 
     def _send(self, kind: str, content: object) -> None:

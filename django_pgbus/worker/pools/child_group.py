@@ -10,8 +10,8 @@ from django_pgbus.execution import scope
 from django_pgbus.execution.executor import JobRun, Outcome, Requeued
 from django_pgbus.execution.outcomes import outcome_if_skipped
 from django_pgbus.execution.runnable import Runnable, known
+from django_pgbus.execution.stop_signal import Grace
 from django_pgbus.queues.message import Delivery
-from django_pgbus.releases.known import own_first_seen_at
 from django_pgbus.worker.pools.processes import NotStarted, ProcessPool
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.pools.template import Starter
@@ -59,17 +59,16 @@ class ChildGroup(QueueGroup):
         return self._ended(outcome)
 
     def _run_in_child(self, delivery: Delivery, runnable: Runnable) -> Outcome:
-        delivery.release_seen_at = own_first_seen_at()
         try:
             ended = self.children.run(delivery, runnable.policy, partial(self._begin, delivery, runnable))
         except NotStarted as error:
-            delivery.started = delivery.at_most_once = delivery.outlasts_grace = False
+            self._undo_begin(delivery)
             if not self._starter.is_lost:
                 self.cannot_start = True
                 return self._back_off(JobRun.unprepared(self._executor, delivery), "start of a child", error)
             self._backoff_until, ended = float("inf"), None  # This process is about to be replaced.
         if ended is None:  # An idle child may have died before it read the job.
-            delivery.started = delivery.at_most_once = delivery.outlasts_grace = False
+            self._undo_begin(delivery)
         if isinstance(ended, WorkerLost | TaskTimeout):
             return scope.fresh_context().run(self._executor.outcome_after_child_ended, delivery, ended)
         return ended or outcome_if_skipped(delivery) or Requeued(delivery=delivery, ran_for=0.0)
@@ -77,5 +76,12 @@ class ChildGroup(QueueGroup):
     def _begin(self, delivery: Delivery, runnable: Runnable) -> None:
         self.cannot_start = False
         delivery.started, delivery.started_at = True, time.monotonic()
-        delivery.at_most_once, delivery.outlasts_grace = runnable.policy.at_most_once, runnable.policy.outlasts_grace
+        delivery.at_most_once = runnable.policy.at_most_once
+        if runnable.policy.outlasts_grace:
+            Grace.of(delivery).is_extended = True
         self._on_started(delivery)
+
+    def _undo_begin(self, delivery: Delivery) -> None:
+        delivery.started = False
+        delivery.at_most_once = False
+        Grace.of(delivery).is_extended = False

@@ -8,7 +8,6 @@ delays no other job. That thread also enforces the job's hard limit.
 from __future__ import annotations
 
 import contextlib
-import dataclasses
 import itertools
 import math
 import multiprocessing
@@ -83,7 +82,7 @@ class Child:
     def run(self, job: Delivery, policy: Policy) -> Outcome | WorkerLost | TaskTimeout:
         """Return the job's outcome, or the error that says how the child has ended instead. Raises NotStarted."""
         try:
-            self._jobs.send(job if job.start is None else dataclasses.replace(job, start=True))  # type: ignore[arg-type]
+            self._jobs.send(protocol.assignment_of(job))
             end = self._follow(job, ABORT_MARGIN_SECONDS if policy.aborts else timeouts.HARD_MARGIN_SECONDS)
         except ConnectionError:  # A socket reports this instead of its end if the peer has left data unread.
             raise NotStarted(f"A child of the process pool ended before its first job: it {self.kill()}.") from None
@@ -129,7 +128,7 @@ class Child:
     def _check(self, job: Delivery, *, is_overdue: bool) -> None:
         self._memory = resident_memory_of(self.pid) or self._memory
         if not self._is_checking:
-            fields = protocol.fields_of(job, protocol.WORKER_FLAGS, protocol.WORKER_FIELDS)
+            fields = protocol.fields_for_child(job)
             with contextlib.suppress(BrokenPipeError):  # The other channel shows how the child has ended.
                 self._checks.send(protocol.Check(job.token, fields, (shortages.Demand.anyone, shortages.Demand.worker)))
             self._is_checking = True

@@ -1,0 +1,109 @@
+"""
+State that a module keeps about a claimed job, and how it crosses to and from a child of the process pool.
+
+`Delivery` is public, and gets no new fields. If only the executor and the `Runnable` need a value, put it on `Call`.
+Otherwise declare it in the module that uses it:
+
+    class Uploads(RunState):
+        count: int = field(default=0, metadata=TO_WORKER)
+
+    Uploads.of(job).count += 1
+
+A child starts with a copy of the job's `Delivery` and of each `RunState`, so their values must be picklable. A field's
+*direction* says which later changes reach the other process. `worker/pools/child.py` needs no edit for a new field. A
+field without a direction is an error, because it would work in a thread and silently fail in a child.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from dataclasses import dataclass, field, fields
+from typing import Any, ClassVar, Final, NamedTuple, Self, dataclass_transform
+from weakref import WeakKeyDictionary
+
+# The worker process sets the field before it sends the job, and the child only reads it.
+WITH_JOB: Final = {"with_job": True}
+# The worker process changes the field during the run, and sends it several times a second.
+TO_CHILD: Final = {"to_child": True}
+# The run changes the field. The child sends it several times a second, so the worker process has it after a crash too.
+TO_WORKER: Final = {"to_worker": True}
+# The same two for a flag. Only True is sent, so neither process clears what the other has set. Combine them with `|`.
+FLAG_TO_CHILD: Final = {"flag_to_child": True}
+FLAG_TO_WORKER: Final = {"flag_to_worker": True}
+# The child sends the field once, with the outcome.
+WITH_OUTCOME: Final = {"with_outcome": True}
+# The same for a large value, which is sent only if the run has replaced it.
+WITH_OUTCOME_IF_REPLACED: Final = {"with_outcome_if_replaced": True}
+# The field cannot just be copied, so `worker/pools/child.py` has code for it.
+OWN_MESSAGE: Final = {"own_message": True}
+# Only the process that writes the field reads it.
+LOCAL: Final = {"local": True}
+
+
+class Directions(NamedTuple):
+    """The names of a class's fields, by their direction."""
+
+    with_job: tuple[str, ...]
+    to_child: tuple[str, ...]
+    to_worker: tuple[str, ...]
+    flag_to_child: tuple[str, ...]
+    flag_to_worker: tuple[str, ...]
+    with_outcome: tuple[str, ...]
+    with_outcome_if_replaced: tuple[str, ...]
+    own_message: tuple[str, ...]
+    local: tuple[str, ...]
+
+
+# For `Delivery` and each subclass of `RunState`.
+directions: Final[dict[type, Directions]] = {}
+
+
+def register_directions(cls: type) -> None:
+    """Add a dataclass to `directions`. Raise TypeError if one of its fields has no direction."""
+    for one in fields(cls):
+        if one.metadata.keys().isdisjoint(Directions._fields):
+            raise TypeError(
+                f"{cls.__name__}.{one.name} must declare how it crosses to or from a child of the process pool, but has no "
+                f"direction. Use field(metadata=...) with a direction from {__name__}, such as TO_WORKER or LOCAL."
+            )
+    names = (tuple(one.name for one in fields(cls) if way in one.metadata) for way in Directions._fields)
+    directions[cls] = Directions(*names)
+
+
+@dataclass_transform(field_specifiers=(field,))
+class RunState:
+    """
+    The base of dataclasses that have at most one instance for each `Delivery`. Each field needs a default.
+
+    An instance is freed with its `Delivery`, so it must not refer to it, not even through an exception's traceback.
+    """
+
+    _by_job: ClassVar[WeakKeyDictionary[Hashable, Any]]
+
+    def __init_subclass__(cls) -> None:
+        register_directions(dataclass(cls))
+        cls._by_job = WeakKeyDictionary()
+        _kinds.append(cls)
+
+    @classmethod
+    def of(cls, job: Hashable) -> Self:
+        """Return the job's instance, which is created on first use. Thread-safe."""
+        state: Self = cls._by_job.get(job) or cls._by_job.setdefault(job, cls())
+        return state
+
+    @classmethod
+    def find(cls, job: Hashable) -> Self | None:
+        """Return the job's instance if it has one. Use this in code that runs for every job."""
+        return cls._by_job.get(job)
+
+    def attach_to(self, job: Hashable) -> None:
+        """Make this the job's instance."""
+        self._by_job[job] = self
+
+
+_kinds: Final[list[type[RunState]]] = []
+
+
+def states_of(job: Hashable) -> list[RunState]:
+    """Return what all modules keep about this job."""
+    return [state for kind in _kinds if (state := kind.find(job)) is not None]

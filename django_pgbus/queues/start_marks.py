@@ -1,0 +1,31 @@
+"""What a claim has done ahead of a job's start, to save the run a statement. See `jobs.hooks.start_marks`."""
+
+from __future__ import annotations
+
+from dataclasses import field
+
+from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.run_state import WITH_JOB, RunState
+
+
+class StartMark(RunState):
+    """Exists for a job whose claim has made a feature's check."""
+
+    is_stored: bool = field(default=False, metadata=WITH_JOB)
+
+
+def note(job: Delivery, *, is_marked: bool | None) -> None:
+    """Record what the claim has returned for this job. None means that it has made no check."""
+    if is_marked is not None:
+        StartMark(is_stored=is_marked).attach_to(job)
+
+
+def is_checked(job: Delivery) -> bool:
+    """Return whether the claim has made a feature's check before the start."""
+    return StartMark.find(job) is not None
+
+
+def is_marked(job: Delivery) -> bool:
+    """Return whether the claim has also recorded the start, which a requeue undoes unless the job has started."""
+    mark = StartMark.find(job)
+    return mark is not None and mark.is_stored
