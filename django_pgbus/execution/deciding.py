@@ -22,13 +22,7 @@ from typing import Any, Final, Literal
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout
-from django_pgbus.execution import (
-    backoff,
-    endings,
-    outcomes,
-    shortages,
-    stop_signal,
-)
+from django_pgbus.execution import backoff, endings, outcomes, shortages, stop_signal
 from django_pgbus.execution.failures import FailureDescription, describe, path_of, while_handling
 from django_pgbus.execution.job_run import JobRun
 from django_pgbus.execution.outcomes import (
@@ -83,13 +77,17 @@ def next_step(attempts: int, limit: int, *, is_forbidden: bool = False, has_retu
 
 def after_exception(run: JobRun, error: BaseException) -> Outcome:
     """Return the outcome of a run that raised. Not every exception is a failure: some stop the job, or make it wait."""
+    # Find the real cause: a workflow's code may have replaced the exception, and `Aborted` stands for several.
     if run.delivery.halt is not None:
         error = run.delivery.halt
     if isinstance(error, Aborted):
         error = error.reason(run.delivery)
+
     if isinstance(error, outcomes.RetryAs):
         run.retry = error
         return _fail(run, error.error)
+
+    # The job has lost its lease, or was cancelled.
     if isinstance(error, TaskSuperseded):
         return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.call.began)
     # Once the job has been told of its cancellation, treat any exception as that rather than as a failure, because a
@@ -97,11 +95,15 @@ def after_exception(run: JobRun, error: BaseException) -> Outcome:
     is_told = run.delivery.cancel_seen or isinstance(error, JobCancelled)
     if is_told and run.delivery.stop is not Stop.SHUTDOWN and (stopped := outcome_if_cancelled(run.call)):
         return stopped
+
+    # The job has raised Snooze or TryLater. Only TryLater says that a service is down.
     if (seconds := backoff.snooze_seconds(error, run.delivery.delivery)) is not None:
         if isinstance(error, Snooze) and not isinstance(error, outcomes.NotCalled):
             run.note_work_done()
         is_excused = not isinstance(error, Snooze) and _ask_for_excuse(run, error)
         return snoozed(run.sender, run.call, 0.0 if is_excused else seconds)
+
+    # A workflow has ended its run between two steps.
     if isinstance(error, outcomes.StepExcused):
         run.is_excused = True
         error = error.error
@@ -111,10 +113,14 @@ def after_exception(run: JobRun, error: BaseException) -> Outcome:
         return snoozed(run.sender, run.call, error.seconds, error.wait)
     if isinstance(error, outcomes.Restarting):
         return outcome_if_cancelled(run.call) or outcomes.restarted(run.call, error.successor)
+
+    # The worker's shutdown has ended the run.
     if isinstance(error, WorkerStopping) or (not run.returned and stop_signal.is_to_blame(run.delivery, error)):
         return outcome_if_cancelled(run.call) or Requeued(
             delivery=run.delivery, ran_for=time.monotonic() - run.call.began
         )
+
+    # Anything else fails the attempt.
     if isinstance(error, TaskTimeout):
         endings.timed_out(run.sender, run.delivery, hard=False)
     return _fail(run, error)

@@ -28,17 +28,7 @@ from django.db import Error, OperationalError, connections, transaction
 
 from django_pgbus.conf import database
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout, WorkerLost
-from django_pgbus.execution import (
-    awaiting,
-    deciding,
-    endings,
-    outcomes,
-    scope,
-    shortages,
-    threads,
-    waiting,
-    wrapping,
-)
+from django_pgbus.execution import awaiting, deciding, endings, outcomes, scope, shortages, threads, waiting, wrapping
 from django_pgbus.execution.awaiting import (
     await_uncancelled,
     await_while_leased,

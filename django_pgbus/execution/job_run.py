@@ -9,13 +9,8 @@ from typing import Any, Protocol
 from django.db import DatabaseError
 
 from django_pgbus.conf import get_settings
-from django_pgbus.execution import (
-    outcomes,
-    scope,
-)
-from django_pgbus.execution.outcomes import (
-    Outcome,
-)
+from django_pgbus.execution import outcomes, scope
+from django_pgbus.execution.outcomes import Outcome
 from django_pgbus.execution.runnable import Call, Runnable
 from django_pgbus.formats.document import has_chain, options_in
 from django_pgbus.jobs import end, hooks

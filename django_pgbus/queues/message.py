@@ -105,7 +105,7 @@ class Delivery:
     enqueued_at: datetime = field(metadata=WITH_JOB)
     # Monotonic time just before the last successful claim or lease renewal was sent.
     confirmed_at: float = field(metadata=TO_CHILD)
-    # By the database's clock, in microseconds since 1970.
+    # The time of the claim by the database's clock, in microseconds since 1970.
     claimed_at: int = field(default=0, metadata=WITH_JOB)
     # The lease's length in seconds, counted from `confirmed_at`.
     lease: float = field(default=float("inf"), metadata=WITH_JOB)
