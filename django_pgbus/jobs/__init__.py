@@ -1,5 +1,5 @@
 """
-The core: every change of a job's state, from its creation to its end. Features take part through `hooks.py`.
+The core: every change of a job's state, from its insert to its end. Features take part through `hooks.py`.
 
 A transition is one transaction unless its docstring states otherwise. Inside the caller's `atomic()` block it joins that
 transaction. The `Locks:` line of a docstring lists the tables in which the function locks rows, in the order that

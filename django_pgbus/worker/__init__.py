@@ -8,12 +8,13 @@ The worker: the long-running processes that `manage.py runworker` starts.
 - `loops/` holds the background threads that claim jobs, store outcomes, send heartbeats and do maintenance. Streams,
   schedules and inboxes have a `loop.py` in their own folders.
 - `claiming/` holds the steps of the consumer, the loop that claims jobs.
-- `pools/` holds the threads and the event loop in which jobs run.
-- `isolation/` keeps one job's connections, threads and subprocesses from affecting the next job.
+- `pools/` holds the three places in which jobs run: threads, an event loop, and the children of the process pool.
 - `reports.py` and `shared_memory.py` are the pipe and shared memory between a worker process and the supervisor.
 - `config.py` parses the configuration, and `shutdown.py` handles stop signals.
 - `inventory.py` reports the tasks, handlers and schedules at the start, and the queues that nothing uses.
 - `models.py`, `sql.py` and `stats.py` cover the tables of running workers and of leader election.
+
+`django_pgbus.isolation` keeps one job's connections, threads and subprocesses from affecting the next job.
 
 A job that a shutdown interrupts is requeued once its process has exited, and no attempt is counted. After a crash, a
 job that had started counts as an attempt. If the supervisor dies, its worker processes drain and exit. If they die too,
