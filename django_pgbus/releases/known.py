@@ -200,7 +200,10 @@ def _precedence(release: Release) -> tuple[Any, ...]:
 def _parse(contents: str) -> tuple[tuple[str, ...], dict[str, dict[str, Declaration]]]:
     apps, kinds = json.loads(contents)
     return tuple(apps), {
-        kind: {name: Declaration(one[0], one[1], one[2], tuple(one[3])) for name, one in named.items()}
+        kind: {
+            name: Declaration(module, terms, first_name, tuple(aliases))
+            for name, (module, terms, first_name, aliases, *_) in named.items()
+        }
         for kind, named in kinds.items()
     }
 

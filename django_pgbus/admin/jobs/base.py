@@ -208,8 +208,9 @@ class BaseJobAdmin(EventCopiesAdmin):
         if not found:
             deleted = format_html('{} <span class="pgbus-quiet">{}</span>', id, _("finished and since deleted"))
             return deleted, step_stats.parent_of(id)
-        described = formatting.shortened(found[0][0], MAX_DESCRIPTION_CHARACTERS)
-        return format_html('<a href="{}">{}</a> <span class="pgbus-quiet">{}</span>', url, id, described), found[0][1]
+        [(description, parent_id)] = found
+        described = formatting.shortened(description, MAX_DESCRIPTION_CHARACTERS)
+        return format_html('<a href="{}">{}</a> <span class="pgbus-quiet">{}</span>', url, id, described), parent_id
 
     # --- jobs in other tables -----------------------------------------------------------------------------
 
