@@ -4,6 +4,16 @@ Decide what follows a failure: a retry, a wait that uses no attempt, or a dead l
 Whoever notices the failure calls one of the `after_...()` functions, and gets the outcome to store. They all count attempts
 with `next_step()`, and leave the signals to `endings.py`.
 
+    What has happened                         Who notices                               What decides
+    the function raised                       Executor.run(), in a thread or a child    after_exception()
+    the job could not be loaded               Executor.prepare()                        after_error_outside_call()
+    a child crashed, or had a hard timeout    Executor.outcome_after_child_ended()      after_error_outside_call()
+    a hard timeout ended a worker process     the supervisor, in killed.py              after_worker_killed()
+    a worker process crashed                  jobs/recover.py, which only requeues      after_earlier_attempts(), later
+    the worker's own code raised              the executor or a pool                    after_internal_error()
+
+The supervisor stores its outcome itself. The completer stores the others.
+
 Handling a failure runs the project's code, and so can fail too. There are three levels, and each relies on less:
 
 1. `_fail_by_policy()` applies all of the job's options, and asks the features for an excuse.
@@ -162,7 +172,8 @@ def after_earlier_attempts(run: JobRun) -> DeadLettered | None:
     Recovery requeues the jobs of a lost worker without knowing their limits, so the next worker ends them here.
     """
     delivery = run.delivery
-    if next_step(delivery.attempts - 1, run.max_attempts) == "retry":
+    earlier_attempts = delivery.attempts - 1  # `attempts` includes the one that is about to start.
+    if next_step(earlier_attempts, run.max_attempts) == "retry":
         return None
     if run.call.runnable is not None and _was_never_loaded(delivery):
         return None

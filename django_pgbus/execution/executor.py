@@ -441,7 +441,8 @@ class Executor:
             call.is_logged = False  # The child could not log its own end.
             if runnable.has_middleware:
                 wrapping.attach(call, runnable)
-            # A crash is not an error of the function, so neither `retry_on` nor a breaker is asked about it.
+            # `retry_on` and the breakers are asked only if `started` is set. A timeout counts as an error of the function.
+            # A crash does not, unless the task has turned off `repeats_crashes`, as most Celery tasks do.
             call.started = isinstance(error, TaskTimeout) or not runnable.policy.repeats_crashes
             if isinstance(error, TaskTimeout) and delivery.stop is None:
                 endings.timed_out(run.sender, delivery, hard=True)

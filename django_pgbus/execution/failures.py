@@ -1,4 +1,8 @@
-"""Describe a failure so that it can always be stored and logged: masked, bounded, and in the database's encoding."""
+"""
+Describe a failure so that it can always be stored and logged: masked, bounded, and in the database's encoding.
+
+`deciding.py` decides what follows the failure.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""End a run on behalf of a worker process that was killed at the job's hard time limit."""
+"""
+End a run on behalf of a worker process that was killed at the job's hard time limit.
+
+A thread cannot be killed, so a job that ignores its timeout ends its whole process. Normally the process gives its other
+jobs the grace period and then exits by itself (`worker/process.py`). The supervisor kills one that cannot
+(`worker/supervisor/hard_timeouts.py`). In both cases the supervisor then calls `fail_timed_out()`.
+"""
 
 from __future__ import annotations
 
@@ -32,8 +38,10 @@ def fail_timed_out(
     endings.timed_out(None, held, hard=True)
     error = timeout_error(ran_for)
     outcome = deciding.after_worker_killed(held, error, max_attempts=max_attempts, ran_for=ran_for, worker=worker)
-    was_discarded = end.transition_for(outcome)([outcome], outcome.ended)
-    if id not in was_discarded or was_discarded[id]:
+    store = end.transition_for(outcome)
+    discarded_by_id = store([outcome], outcome.ended)
+    was_stored = id in discarded_by_id
+    if not was_stored or discarded_by_id[id]:
         return None
     if isinstance(outcome, DeadLettered):
         endings.dead_lettered_outside_run(held, error, outcome.reason)

@@ -35,6 +35,7 @@ from django_pgbus.queues import outcome_sql
 from django_pgbus.queues.message import Delivery, token_arrays
 
 Outcome = TypeVar("Outcome", bound=StoredOutcome)
+# Stores outcomes. The result has the id of each job whose outcome was stored, with whether the job was discarded.
 Transition = Callable[[Sequence[Any], float], dict[int, bool]]
 
 

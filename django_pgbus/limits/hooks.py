@@ -30,8 +30,12 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
     """
     Release the slots and uniqueness keys of jobs, and give them to waiting jobs after the commit.
 
-    A job that will run again keeps its `until_executed` key. Unless it has snoozed, it also keeps its slot, without a lease.
-    An ordered job keeps its slot even then, and as a dead letter that halts its key.
+    There are three exceptions:
+
+    - A job that will run again keeps its `until_executed` key.
+    - Such a job also keeps its slot, without a lease, unless it has snoozed.
+    - An ordered job keeps its slot while it snoozes, and while it is a dead letter that halts its key. A trigger keeps
+      `slots.free()` from deleting that slot.
     """
     jobs = [job for job in jobs if job.constrained and job.event is None]
     if not jobs:

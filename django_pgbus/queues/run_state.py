@@ -12,6 +12,9 @@ Otherwise declare it in the module that uses it:
 A child starts with a copy of the job's `Delivery` and of each `RunState`, so their values must be picklable. A field's
 *direction* says which later changes reach the other process. `worker/pools/child.py` needs no edit for a new field. A
 field without a direction is an error, because it would work in a thread and silently fail in a child.
+
+To give a child a value, declare it as `WITH_JOB` and set it before the job is sent, at the latest in `ChildGroup._begin()`.
+`Executor.prepare()` already runs in the child.
 """
 
 from __future__ import annotations
@@ -36,7 +39,7 @@ WITH_OUTCOME: Final = {"with_outcome": True}
 WITH_OUTCOME_IF_REPLACED: Final = {"with_outcome_if_replaced": True}
 # The field cannot just be copied, so `worker/pools/child.py` has code for it.
 OWN_MESSAGE: Final = {"own_message": True}
-# Only the process that writes the field reads it.
+# Changes are never sent. A value that is set before the job is sent is still in the child's first copy.
 LOCAL: Final = {"local": True}
 
 

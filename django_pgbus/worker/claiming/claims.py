@@ -106,7 +106,7 @@ class Claims:
         if limit and self.demand.parked_keys.get(group):
             self._has_more = True
             if self._is_turn_of_parked:
-                self._claim_parked(group, limit)
+                self._claim_parked_by_older_worker(group, limit)
                 return None
         return Wanted(levels, limit)
 
@@ -129,7 +129,7 @@ class Claims:
         self.pacer.on_claimed(group, chosen, len(deliveries))
         return len(deliveries)
 
-    def _claim_parked(self, group: QueueGroup, limit: int) -> None:
+    def _claim_parked_by_older_worker(self, group: QueueGroup, limit: int) -> None:
         """Claim jobs that an older worker could not run. They skip their queue, where that worker would find them again."""
         key = self.demand.parked_keys[group].pop(0)
         queue, _ = requirements.parse_key(key)
@@ -189,7 +189,7 @@ class Claims:
         return {group: claimed[group.pool] for group in groups}
 
     def _pass_on(self, claimed: dict[QueueGroup, list[Delivery]]) -> None:
-        """Pass the jobs of one statement to the intake."""
+        """Pass the jobs of one statement to the intake. After an error, the jobs of the remaining group are requeued."""
         for group in list(claimed):
             deliveries = claimed.pop(group)
             if not deliveries:

@@ -80,7 +80,12 @@ class Notifications:
             self._on_limits_changed(changed_limits)
 
     def _on_ready(self, level: Level, position: int, *, is_calm: bool) -> None:
-        """Plan one claim in this process's turn for a calm notification, or start a fast poll for a busy one."""
+        """
+        Plan the claim of a job that has become ready.
+
+        The sender of a *calm* notification will announce its next job too, so one claim in this process's turn is enough.
+        Any other sender may skip its next notifications, so a fast poll claims repeatedly for a while.
+        """
         self.demand.notified.remember(level)
         if level not in self.levels.known:
             if not self.levels.serves(level.queue):
@@ -88,7 +93,7 @@ class Notifications:
             self.levels.add([level])
         if is_calm and self.claimer.has_claimed(level, position):
             return
-        self.claimer.lower(level, position)
+        self.claimer.lower(level, position)  # The job may lie below the position at which claims start to scan.
         if is_calm and not level.suspect:
             self.demand.turns.add(level, position)
         else:

@@ -85,9 +85,8 @@ class Poller:
 
     def _poll(self) -> None:
         began = time.monotonic()
-        held_jobs = bool(
-            self.held
-        )  # Read this first: a running job could enqueue another after the poll, and then end.
+        # Read this first: a running job could enqueue another after the poll, and then end.
+        held_jobs = bool(self.held)
         served = [level for level in self.levels.known if self.levels.serves(level.queue)]
         polled = self.claimer.poll(served, self.levels.served_queues(), self.plan.lease)
         self._is_new_server |= polled.new_server

@@ -173,12 +173,18 @@ class Consumer(ConnectedLoop):
 
     def _round(self) -> float:
         """Find out where jobs are ready, and claim them. Return the seconds until there is more to do."""
-        self._requeuer.requeue_leftovers()
+        self._requeuer.requeue_leftovers()  # the jobs that earlier rounds have claimed and that will not start here
+
+        # Learn of new work. These steps add reasons to claim to `_demand`.
         self._notifications.read()
         self._waits_for_completer = self._completer_is_behind()
         self._take_turn()
+
+        # Look after the claimed jobs that are stuck behind a slow job (stale) or a row lock (contended).
         self._intake.requeue_stale()
         retry_in = self._intake.retry_contended()
+
+        # Read the state of the queues and the rate limits, and claim if there is a reason to.
         self._demand.fast_poll.start_round(self._groups)
         if not self._poller.has_failed:
             self._poller.poll_if_due()  # before the claim, to learn which queues are paused
@@ -187,6 +193,7 @@ class Consumer(ConnectedLoop):
             has_more = self._claims.claim()
             if has_more:
                 return 0.0
+
         # A poll that keeps failing, for example on a locked table, comes last so that it cannot prevent claims.
         if self._poller.has_failed and self._poller.poll_if_due():
             return 0.0

@@ -66,7 +66,8 @@ class ChildGroup(QueueGroup):
             if not self._starter.is_lost:
                 self.cannot_start = True
                 return self._back_off(JobRun.unprepared(self._executor, delivery), "start of a child", error)
-            self._backoff_until, ended = float("inf"), None  # This process is about to be replaced.
+            self._backoff_until = float("inf")  # This process is about to be replaced.
+            ended = None
         if ended is None:  # An idle child may have died before it read the job.
             self._undo_begin(delivery)
         if isinstance(ended, WorkerLost | TaskTimeout):

@@ -102,24 +102,30 @@ class Child:
     def _follow(self, job: Delivery, margin: float) -> protocol.End | None:
         """Serve the child until the run ends. Return None if it is still running `margin` seconds after it had to stop."""
         next_check = time.monotonic() + CHECK_SECONDS
-        due_at = times_out_at = forced_at = math.inf
+        due_at = math.inf  # when the job is next to be interrupted
+        times_out_at = math.inf
+        forced_at = math.inf  # when this thread first saw a cancellation with `force=True`
         while True:
             match self._receive(next_check - time.monotonic()):
                 case ("ended", end):
                     _apply(end.state, job)
                     return protocol.End(*end)
-                case ("start", method):
+                case ("start", method):  # The child asks for the job's rate token.
                     self._jobs.send(getattr(job.start, method)())
                 case (kind, state):
-                    self._is_checking &= kind != "checked"
+                    if kind == "checked":
+                        self._is_checking = False
                     if state is not None:
                         _apply(state, job)
-                        due_at, times_out_at = state.check_at, state.times_out_at
-                        next_check = min(next_check, due_at if due_at > time.monotonic() else math.inf)
-                case None:
+                        due_at = state.check_at
+                        times_out_at = state.times_out_at
+                        if due_at > time.monotonic():
+                            next_check = min(next_check, due_at)
+                case None:  # No message has arrived, and the next check is due.
                     now = time.monotonic()
                     if job.interrupt:
-                        forced_at, job.cancel_seen = min(forced_at, now), True
+                        forced_at = min(forced_at, now)
+                        job.cancel_seen = True
                     if now >= min(times_out_at, forced_at) + margin:
                         return None
                     self._check(job, is_overdue=now >= min(due_at, forced_at))
@@ -258,7 +264,8 @@ class ProcessPool:
         if child.is_leaving:
             self._stop(child)
             # Replace only a child that has worked, or one that cannot start would be replaced in a tight loop.
-            self.add_children(child.has_worked and not self._is_draining)
+            if child.has_worked and not self._is_draining:
+                self.add_children(1)
             return
         self._idle.append(child)
         if self._is_draining:

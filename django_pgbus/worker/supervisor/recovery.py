@@ -30,7 +30,7 @@ from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.queues import queue
 from django_pgbus.streams.consuming import leases
 from django_pgbus.worker import sql
-from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
+from django_pgbus.worker.supervisor.child_state import STREAM_HANDLER_ID, HeldJob, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 
 # How many times the supervisor tries to requeue the jobs of a worker process that has exited. Connection losses and
@@ -91,7 +91,7 @@ class Repair:
             if self.held:
                 repairer.hand_back(self.held)
         repairer.hand_back_unreported(self.worker, self.last_claimed_at)
-        handler_timed_out = self.timed_out is not None and not self.timed_out.id
+        handler_timed_out = self.timed_out is not None and self.timed_out.id == STREAM_HANDLER_ID
         repairer.release_ranges(self.worker, stopped=self.ending is not ExitReason.DIED and not handler_timed_out)
         repairer.unregister_and_promote(self.worker)
 
