@@ -137,7 +137,7 @@ def find_claim(id: int, delivery: int, claimed_at: int | None) -> Delivery | Non
     row: FoundJobRow | None = FIND.row(id=id)
     if row is None or row.state != "running" or row.delivery != delivery:
         return None
-    current = [at for _, _, at, _ in lease_sql.LEASES.tuples(ids=[id]) if claimed_at in {None, at}]
+    current = [one.claimed_at for one in lease_sql.LEASES.rows(ids=[id]) if claimed_at in {None, one.claimed_at}]
     state = lease_sql.LEASE_STATES.row(ids=[id], lease="0 seconds")
     if not current or state is None:
         return None

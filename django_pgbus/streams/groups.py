@@ -68,9 +68,9 @@ def _declare(consumer: Consumer, *, migrates: bool = False) -> None:
     with transaction.atomic(using=database()):
         log = logs.find(consumer.stream)
         stream = log.id
-        group, is_new = group_sql.DECLARE_GROUP.tuples(stream=stream, name=consumer.group, migrates=migrates, **terms)[
-            0
-        ]
+        [(group, is_new)] = group_sql.DECLARE_GROUP.tuples(
+            stream=stream, name=consumer.group, migrates=migrates, **terms
+        )
         if is_new:
             partitions.keep_entries(stream)
             start = _start(stream, log.partition_size, consumer.start)
@@ -236,7 +236,7 @@ def rewind(stream: str, group: str, position: int, *, by: str = "", force: bool 
     def transition() -> int:
         with transaction.atomic(using=database()):
             partitions.keep_entries(found.stream)
-            ((claimed, _, _),) = group_sql.LOCK_CURSOR.tuples(group=found.id)
+            claimed = group_sql.LOCK_CURSOR.row(group=found.id).claimed
             if position > claimed:
                 raise ValueError(
                     f"The group {group!r} of {stream!r} has claimed up to {claimed:,}, so it cannot be rewound to "

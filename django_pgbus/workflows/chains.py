@@ -66,7 +66,7 @@ class Chain:
         trace = tracing.Sending(operation="send", destination=first.task.queue_name, task=first.path)
         # One transaction, because a standby that is promoted between the two statements could issue the ids again.
         with tracing.sending(trace), transaction.atomic(using=database()):
-            ids = tuple(id for id, _, _ in ALLOCATE_IDS.tuples(count=len(self._links)))
+            ids = tuple(row.id for row in ALLOCATE_IDS.rows(count=len(self._links)))
             around = Document(
                 chain=links.encoded(links.StoredChain(ids, remaining)), context=context, trace=trace.headers
             )

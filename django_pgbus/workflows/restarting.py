@@ -93,7 +93,7 @@ def _successor(job: Delivery, call: payload.Payload) -> NewJob:
         holder = keys.holders([key.key]).get(key.key, job.id)
         if holder != job.id:
             raise KeyConflict(key=key.label, secret_key=key.key, holder=holder).error(f"The successor of {job.task}")
-    [(id, _, _)] = ALLOCATE_IDS.tuples(count=1)
+    id = ALLOCATE_IDS.row(count=1).id
     slot = document.slot_in(job.payload)
     around = advancing.document_after(job, options, task=job.task, queue=job.queue, id=id)
     return NewJob(

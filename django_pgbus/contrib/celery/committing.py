@@ -154,7 +154,7 @@ class Commit:
         self.sends_at_once = True
 
     def _send(self, job: NewJob, task_id: str, *, may_exist: bool) -> None:
-        if may_exist and any(id > self.delivery.id for _, id in sql.JOBS.tuples(task_ids=[task_id], limit=1)):
+        if may_exist and any(row.job_id > self.delivery.id for row in sql.JOBS.rows(task_ids=[task_id], limit=1)):
             return
         if not isinstance(refusal := sending.store(job, task_id), Enqueued):
             refusal.report(job.task)

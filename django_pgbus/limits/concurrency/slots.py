@@ -369,7 +369,7 @@ def delete_unused_semaphores(after: str) -> tuple[str, int, list[str]]:
     count, locked = 0, []
     if keys:
         with transaction.atomic(using=database()):
-            locked = [key for key, _ in sql.LOCK_FREE.tuples(keys=keys)]
+            locked = [row.key for row in sql.LOCK_FREE.rows(keys=keys)]
             count = sql.DELETE_UNUSED.count(keys=locked) if locked else 0
     return scanned[-1].key if len(scanned) == MAX_ROWS else "", count, locked
 
