@@ -14,6 +14,9 @@ with `next_step()`, and leave the signals to `endings.py`.
 
 The supervisor stores its outcome itself. The completer stores the others.
 
+Two endings have no retry to decide. Celery's tracer has already made a task's failure final (`contrib/celery/ending.py`),
+and a job whose result the database refuses must not run again (`outcomes.substitute()`).
+
 Handling a failure runs the project's code, and so can fail too. There are three levels, and each relies on less:
 
 1. `_fail_by_policy()` applies all of the job's options, and asks the features for an excuse.

@@ -18,9 +18,9 @@ from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Level
 from django_pgbus.queues.requirements import UNBOUND_RULES, UNREGISTERED_WORKER
 from django_pgbus.worker.reports import Reporter
-from django_pgbus.worker.supervisor.child_state import ChildState
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair
+from django_pgbus.worker.supervisor.reported_state import ReportedState
 from tests.celery import run_tasks as tasks
 from tests.celery.tasks import add
 from tests.celery.test_running import job_of
@@ -160,7 +160,7 @@ def test_the_jobs_of_a_claim_whose_reply_was_lost_have_not_started(w, monkeypatc
 def test_the_supervisor_undoes_the_mark_unless_a_start_was_reported(w, reports, ending, is_unstarted):
     result = add.delay(1, 1)
     assert flags(w) == [(True, True)]
-    [job], state = w.child.buffer, ChildState()
+    [job], state = w.child.buffer, ReportedState()
     reporter = Reporter(SimpleNamespace(send=state.enter), HeldDeliveries())
     for kind in reports:
         getattr(reporter, kind)(job if kind == "started" else [job])

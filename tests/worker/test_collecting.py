@@ -15,8 +15,8 @@ from django_pgbus.queues.message import Level
 from django_pgbus.worker.loops import completer as module
 from django_pgbus.worker.reports import Reporter, ReportReader, Reports
 from django_pgbus.worker.supervisor import worker_process as read_pacing
-from django_pgbus.worker.supervisor.child_state import ChildState
-from django_pgbus.worker.supervisor.worker_process import Child, ReadPacing
+from django_pgbus.worker.supervisor.reported_state import ReportedState
+from django_pgbus.worker.supervisor.worker_process import ReadPacing, SupervisedProcess
 from tests.factories import TimedDeliveryFactory
 
 
@@ -154,8 +154,8 @@ def test_the_supervisor_pauses_longer_the_fewer_reports_arrive(beat, size, has_j
 def test_during_a_pause_reports_do_not_wake_the_supervisor_but_are_read_when_it_wakes():
     reader, writer = multiprocessing.Pipe(duplex=False)
     with reader, writer:
-        child = Child.__new__(Child)
-        child.reader, child.reported, child.pacing = ReportReader(reader), ChildState(), ReadPacing(10.0, 0.0)
+        child = SupervisedProcess.__new__(SupervisedProcess)
+        child.reader, child.reported, child.pacing = ReportReader(reader), ReportedState(), ReadPacing(10.0, 0.0)
         child.process, child._stacks, child.sentinel_fired = mock.Mock(), mock.Mock(closed=True), True
         child.pacing.paused_until = 2.0
         assert (child.watched(1.0), child.watched(2.0)) == ([], [reader.fileno()])

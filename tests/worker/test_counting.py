@@ -17,9 +17,9 @@ from django_pgbus.insights.stats import Window, by_queue, by_task, overall
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import RunCount
 from django_pgbus.worker.loops.completer import Completer
-from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
+from django_pgbus.worker.supervisor.reported_state import HeldJob, TimedOut
 from tests import jobs
 from tests.events import sample_handlers
 from tests.factories import TimedDeliveryFactory

@@ -12,8 +12,8 @@ import pytest
 
 from django_pgbus.worker.shutdown import ShutdownStage
 from django_pgbus.worker.supervisor import http_health
-from django_pgbus.worker.supervisor.child_state import ChildState
 from django_pgbus.worker.supervisor.http_health import MAX_ITERATION_SECONDS, HealthServer, SupervisorStatus
+from django_pgbus.worker.supervisor.reported_state import ReportedState
 
 FINE = SupervisorStatus(not_live=[], not_ready=[], processes=[])
 NOW = 1000.0
@@ -54,12 +54,16 @@ def ask(server, path, method="GET"):
 def slot(state=None, *, stalled=False, failures=0, heard=0.0, is_replaced=False):
     child = None
     if state is not None:
-        ledger = ChildState()
+        ledger = ReportedState()
         if state:
             ledger.enter(("state", state))
         child = SimpleNamespace(reported=ledger, pid=7, reported_at=NOW - heard)
     return SimpleNamespace(
-        name="w", child=child, failures=failures, watchdog=SimpleNamespace(stalled=stalled), is_replaced=is_replaced
+        name="w",
+        supervised=child,
+        failures=failures,
+        watchdog=SimpleNamespace(stalled=stalled),
+        is_replaced=is_replaced,
     )
 
 

@@ -11,8 +11,8 @@ from django_pgbus.execution.timeouts import HARD_MARGIN_SECONDS, TimeoutWatch
 from django_pgbus.queues import leases
 from django_pgbus.worker.reports import Reporter
 from django_pgbus.worker.shared_memory import Vitals
-from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob, TimedOut
 from django_pgbus.worker.supervisor.lease_renewal import Prober
+from django_pgbus.worker.supervisor.reported_state import HeldJob, ReportedState, TimedOut
 from tests.factories import DeliveryFactory
 
 from .test_supervisor import _light_children, eventually, running  # noqa: F401
@@ -35,7 +35,7 @@ def vitals():
     ids=["busy", "cut off", "frozen", "heartbeat on time"],
 )
 def test_only_a_busy_process_gets_renewals(beaten, echoes, answers, is_renewed):
-    ledger = ChildState()
+    ledger = ReportedState()
     ledger.enter(("claimed", {None: [(1, 1, False, None)]}))
     child = SimpleNamespace(
         id=None,
@@ -85,7 +85,7 @@ def test_a_run_gets_its_margin_once_more_after_the_process_stood_still(vitals):
 
 
 def test_the_supervisor_learns_the_token_and_constraint_of_each_claim():
-    level, ledger = SimpleNamespace(suspect=False), ChildState()
+    level, ledger = SimpleNamespace(suspect=False), ReportedState()
     claims = [(1000, None, None), (1000, "{}", None), (1000, None, None), (2000, "{}", "an event"), (2000, None, None)]
     Reporter(SimpleNamespace(send=ledger.enter), None).claimed(
         DeliveryFactory(id=id, delivery=1, level=level, claimed_at=at, constraints=constraints, event=event)

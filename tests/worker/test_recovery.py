@@ -11,9 +11,9 @@ from django.db import connection
 from django_pgbus.queues import sweeps
 from django_pgbus.queues.models import Delayed, Message
 from django_pgbus.worker import sql as worker_sql
-from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
+from django_pgbus.worker.supervisor.reported_state import HeldJob, TimedOut
 from tests.factories import RunningMessageFactory, from_now
 from tests.jobs import noop
 from tests.limits.constrained import enqueue, one, parked

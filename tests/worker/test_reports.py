@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from django_pgbus.worker.reports import HEADER, Reporter, ReportReader, Reports
-from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob, TimedOut
+from django_pgbus.worker.supervisor.reported_state import HeldJob, ReportedState, TimedOut
 
 
 @pytest.fixture
@@ -24,7 +24,7 @@ def pipe():
 
 
 def entered(*messages):
-    ledger = ChildState()
+    ledger = ReportedState()
     for message in messages:
         ledger.enter(message)
     return ledger
@@ -115,13 +115,13 @@ def test_a_hard_timeout_is_reported_with_or_without_its_limit():
 
 
 def test_the_timeout_of_a_stream_handler_names_no_job():
-    state = ChildState()
+    state = ReportedState()
     Reporter(SimpleNamespace(send=state.enter), None).timed_out(object())
     assert state.timed_out == TimedOut(0, None, 0.0, None)
 
 
 def test_bookkeeping_is_cheap():
-    ledger = ChildState()
+    ledger = ReportedState()
     began = time.thread_time()
     for first in range(0, 20_000, 100):
         ids = list(range(first, first + 100))

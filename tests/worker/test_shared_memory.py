@@ -16,7 +16,7 @@ from django_pgbus.models import Message
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Level
 from django_pgbus.worker.shared_memory import Scoreboard, cells_for
-from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob
+from django_pgbus.worker.supervisor.reported_state import HeldJob, ReportedState
 from tests import jobs
 from tests.worker.shared_memory_child import write_and_wait
 
@@ -57,7 +57,7 @@ def test_an_incomplete_table_of_running_jobs_is_not_trusted():
 
 
 def test_a_start_whose_report_was_not_sent_is_known_from_shared_memory():
-    ledger = ChildState()
+    ledger = ReportedState()
     ledger.enter(("claimed", {None: [(1, 1, False, None), (2, 1, False, None), (3, 1, False, None)]}))
     ledger.enter(("started", [1]))
     ledger.ran = frozenset({2})

@@ -22,8 +22,8 @@ from django_pgbus.postgres.listen import Listener
 from django_pgbus.worker import django_setup, migration_wait, run, under_test
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 from django_pgbus.worker.supervisor import exit_codes
-from django_pgbus.worker.supervisor.child_state import ChildState
 from django_pgbus.worker.supervisor.http_health import HealthServer, SupervisorStatus
+from django_pgbus.worker.supervisor.reported_state import ReportedState
 from tests.queueing import COMMITTED
 from tests.sessions import execute
 from tests.worker.test_http_health import FINE, slot
@@ -108,7 +108,7 @@ def test_a_role_without_privileges_is_refused(monkeypatch, wishes):
 
 
 def ledger(*, started=False, error=None, away=False):
-    books = ChildState()
+    books = ReportedState()
     books.enter(("state", {"state": "running" if started else "starting"}))
     books.start_error = error and (error, away)
     return books

@@ -23,8 +23,8 @@ from django_pgbus.worker.config import QueueGroupSpec, WorkerPlan
 from django_pgbus.worker.shutdown import SAME_REQUEST_SECONDS, ShutdownRequests, ShutdownStage
 from django_pgbus.worker.supervisor import supervisor as supervisor_module
 from django_pgbus.worker.supervisor import watchdog
-from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import StartFailures
+from django_pgbus.worker.supervisor.reported_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.supervisor import Supervisor
 from tests.processes.harness import alive
 
@@ -115,7 +115,7 @@ class Running:
 
     @property
     def children(self):
-        return [child for slot in self.supervisor.slots if (child := slot.child) is not None]
+        return [child for slot in self.supervisor.slots if (child := slot.supervised) is not None]
 
     def child(self, phase="running"):
         """Return the first child, once it works."""
@@ -274,14 +274,14 @@ def test_a_recycled_process_is_replaced_without_delay():
 def test_processes_drain_beside_their_replacements_up_to_a_limit_and_stay_supervised():
     with running("drains") as run:
         (slot,) = run.supervisor.slots
-        eventually(lambda: len(run.starts) == 3 and slot.child.reported.is_recycling)
+        eventually(lambda: len(run.starts) == 3 and slot.supervised.reported.is_recycling)
         for _ in range(2):  # Let the supervisor act on that report.
             last = run.supervisor._last_iteration_at
             eventually(lambda: run.wishes.poke() or run.supervisor._last_iteration_at > last)  # noqa: B023
         assert (len(run.starts), run.ends, len(run.supervisor.status().not_ready)) == (3, [], 1)
 
         os.kill(run.starts[0]["pid"], signal.SIGKILL)
-        eventually(lambda: len(run.starts) == 4 and slot.child.reported.is_recycling)
+        eventually(lambda: len(run.starts) == 4 and slot.supervised.reported.is_recycling)
         assert run.stop() == 0
 
     assert [end["ending"] for end in run.ends] == ["died", "stopped", "stopped", "stopped"]

@@ -19,7 +19,7 @@ from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.retrying import is_login_failure
 from django_pgbus.worker.reports import Reports
 from django_pgbus.worker.shutdown import ShutdownStage
-from django_pgbus.worker.supervisor.child_state import ChildState
+from django_pgbus.worker.supervisor.reported_state import ReportedState
 
 DONE: Final = 0  # all running jobs finished before a shutdown, or a --burst worker found its queues empty
 SOME_FAILED: Final = 1  # a --burst worker found its queues empty, but some jobs had failed
@@ -117,7 +117,7 @@ class StartFailures:
         self._failed: Counter[str] = Counter()
         self._one_started = False
 
-    def ended(self, name: str, reported: ChildState, code: int, others: list[ChildState]) -> None:
+    def ended(self, name: str, reported: ReportedState, code: int, others: list[ReportedState]) -> None:
         """Record that a process exited without being asked to. `others` are the states of the processes still running."""
         self._one_started |= any(map(_has_started, [reported, *others]))
         error = reported.start_error and StartError(*reported.start_error)
@@ -128,7 +128,7 @@ class StartFailures:
             cause = error.cause if error else f"it ended with exit code {code} before its first heartbeat."
             self._count(name, cause, at_once=bool(error) and not self._one_started)
 
-    def not_created(self, name: str, error: OSError, others: list[ChildState]) -> None:
+    def not_created(self, name: str, error: OSError, others: list[ReportedState]) -> None:
         """Record that the system could not create a process."""
         self._one_started |= any(map(_has_started, others))
         if not (self._one_started and error.errno in _SHORTAGES):
@@ -141,6 +141,6 @@ class StartFailures:
             self._give_up()
 
 
-def _has_started(reported: ChildState) -> bool:
+def _has_started(reported: ReportedState) -> bool:
     has_worked = bool(reported.done or len(reported) or reported.ranges)
     return reported.phase != "starting" or reported.leaving is not None or has_worked

@@ -15,8 +15,8 @@ from typing import Final, NamedTuple
 
 from django_pgbus import signals
 from django_pgbus.worker.shared_memory import HardLimit
-from django_pgbus.worker.supervisor.child_state import TimedOut
-from django_pgbus.worker.supervisor.worker_process import Child
+from django_pgbus.worker.supervisor.reported_state import TimedOut
+from django_pgbus.worker.supervisor.worker_process import SupervisedProcess
 
 # The time between checks for jobs past their hard timeout. A job must be overdue in two consecutive checks, which gives
 # its worker process time to enforce the timeout first.
@@ -50,8 +50,8 @@ class ThreadUsage(NamedTuple):
 class HardTimeoutMonitor:
     """Watches one worker process for jobs and stream handlers that keep running after their timeout."""
 
-    def __init__(self, child: Child) -> None:
-        self._child = child
+    def __init__(self, supervised: SupervisedProcess) -> None:
+        self._supervised = supervised
         self._next = 0.0
         self._seen: dict[HardLimit, ThreadUsage] = {}
         self._stuck: HardLimit | None = None
@@ -62,25 +62,25 @@ class HardTimeoutMonitor:
             return self._next
         self._next = now + CHECK_INTERVAL_SECONDS
         stuck, self._stuck = self._stuck, None
-        if stuck is not None and stuck in self._child.vitals.overdue(now):
+        if stuck is not None and stuck in self._supervised.vitals.overdue(now):
             self._kill(stuck, now)
         elif (stuck := self._find_stuck(now)) is not None:
             self._stuck, self._next = stuck, now + STACK_DUMP_SECONDS
-            self._child.stacks.clear()
-            self._child.force_stack_dump()
+            self._supervised.stacks.clear()
+            self._supervised.force_stack_dump()
         return self._next
 
     def _find_stuck(self, now: float) -> HardLimit | None:
-        child = self._child
-        overdue = child.vitals.overdue(now)
+        supervised = self._supervised
+        overdue = supervised.vitals.overdue(now)
         before, self._seen = self._seen, {}
         # Do not kill a suspended process: it may be in a debugger, and its leases expire anyway.
-        if not overdue or child.is_suspended:
+        if not overdue or supervised.is_suspended:
             return None
-        self._seen = {limit: usage_of(child.pid, limit.thread) for limit in overdue}
+        self._seen = {limit: usage_of(supervised.pid, limit.thread) for limit in overdue}
         used = {limit: usage.since(before[limit]) for limit, usage in self._seen.items() if limit in before}
-        others = {job.id for job in child.held() if job.running} - {limit.id for limit in overdue}
-        has_other_work = bool(others or child.reported.ranges)
+        others = {job.id for job in supervised.held() if job.running} - {limit.id for limit in overdue}
+        has_other_work = bool(others or supervised.reported.ranges)
         stuck = [
             limit
             for limit, usage in used.items()
@@ -89,17 +89,19 @@ class HardTimeoutMonitor:
         return max(stuck, key=lambda limit: (not used[limit].waits_for_gil, used[limit].cpu), default=None)
 
     def _kill(self, stuck: HardLimit, now: float) -> None:
-        child = self._child
-        child.reported.timed_out = TimedOut(stuck.id, stuck.max_attempts or None, now - stuck.began, stuck.claimed_at)
-        child.kill_for_timeout()
+        supervised = self._supervised
+        supervised.reported.timed_out = TimedOut(
+            stuck.id, stuck.max_attempts or None, now - stuck.began, stuck.claimed_at
+        )
+        supervised.kill_for_timeout()
         signals.process_timed_out.send_robust(
             type(self),
-            name=child.name,
-            worker=child.id,
-            pid=child.pid,
+            name=supervised.name,
+            worker=supervised.id,
+            pid=supervised.pid,
             job=stuck.id or None,
             seconds=now - stuck.began,
-            stacks=child.stacks.decode(errors="replace"),
+            stacks=supervised.stacks.decode(errors="replace"),
         )
 
 

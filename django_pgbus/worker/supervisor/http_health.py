@@ -37,7 +37,7 @@ class _Slot(Protocol):
     is_replaced: bool
 
     @property
-    def child(self) -> Any: ...
+    def supervised(self) -> Any: ...
 
     @property
     def watchdog(self) -> Any: ...
@@ -71,14 +71,14 @@ class SupervisorStatus:
 
 def _process(slot: _Slot, now: float) -> dict[str, Any]:
     """Return one worker process's entry in the health response. `reason` says why it is not ready, or is empty."""
-    child, watchdog = slot.child, slot.watchdog
-    if child is None:
+    supervised, watchdog = slot.supervised, slot.watchdog
+    if supervised is None:
         reason = f"exited {slot.failures} times in a row, restarting" if slot.failures else "not running"
         return {"name": slot.name, "pid": None, "state": "down", "reason": reason}
-    reported = child.reported.state
-    state = child.reported.phase
+    reported = supervised.reported.state
+    state = supervised.reported.phase
     if watchdog is not None and watchdog.stalled:
-        reason = f"no heartbeat for {now - child.reported_at:.0f} s"
+        reason = f"no heartbeat for {now - supervised.reported_at:.0f} s"
     elif reported.get("database") is False:
         reason = "database away"
     elif state == "running" and reported.get("troubles"):
@@ -87,13 +87,13 @@ def _process(slot: _Slot, now: float) -> dict[str, Any]:
         reason = "" if state == "running" or slot.is_replaced else state
     return {
         "name": slot.name,
-        "pid": child.pid,
+        "pid": supervised.pid,
         "state": state,
         "reason": reason,
         "running": reported.get("running", 0),
-        "done": child.reported.done,
+        "done": supervised.reported.done,
         "listening": reported.get("listening"),
-        "beat_age": round(now - child.reported_at, 1),
+        "beat_age": round(now - supervised.reported_at, 1),
     }
 
 

@@ -26,8 +26,8 @@ from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.streams.consuming import leases as range_leases
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.shared_memory import Vitals
-from django_pgbus.worker.supervisor.child_state import HeldJob
-from django_pgbus.worker.supervisor.worker_process import Child
+from django_pgbus.worker.supervisor.reported_state import HeldJob
+from django_pgbus.worker.supervisor.worker_process import SupervisedProcess
 
 LATE_AFTER_INTERVALS: Final = 1.25  # A heartbeat counts as late after this many heartbeat intervals.
 MIN_PROBE_SECONDS: Final = 0.1
@@ -51,8 +51,8 @@ class Prober:
     If a C call holds the GIL, the process cannot renew its leases, so this asks `LeaseRenewer` to renew them.
     """
 
-    def __init__(self, child: Child, beat: float, renew: Callable[[Renewal], None]) -> None:
-        self._child = child
+    def __init__(self, supervised: SupervisedProcess, beat: float, renew: Callable[[Renewal], None]) -> None:
+        self._supervised = supervised
         self._beat = beat
         self._renew = renew
         self._probe_seconds = max(MIN_PROBE_SECONDS, beat / 20)
@@ -61,24 +61,30 @@ class Prober:
 
     def check(self, now: float) -> float:
         """Signal the process if its heartbeat is late, or evaluate its response. Return the time of the next check."""
-        child = self._child
-        if now < (late_at := child.heartbeat_at + LATE_AFTER_INTERVALS * self._beat):
+        supervised = self._supervised
+        if now < (late_at := supervised.heartbeat_at + LATE_AFTER_INTERVALS * self._beat):
             self._probed_at = None
             return late_at
         if now < self._next:
             return self._next
         self._next = now + self._beat / 4
         if self._probed_at is None:
-            if len(child.reported) or child.reported.ranges:
+            if len(supervised.reported) or supervised.reported.ranges:
                 self._probed_at, self._next = now, now + self._probe_seconds
-                child.probe()
-        elif not child.has_echoed():
+                supervised.probe()
+        elif not supervised.has_echoed():
             self._next = now + self._probe_seconds
         else:
-            if child.vitals.answered_at < self._probed_at and not child.is_suspended:
-                ranges = [held for group in child.reported.ranges.values() for held in group]
+            if supervised.vitals.answered_at < self._probed_at and not supervised.is_suspended:
+                ranges = [held for group in supervised.reported.ranges.values() for held in group]
                 self._renew(
-                    Renewal(worker=child.id, jobs=child.held(), ranges=ranges, vitals=child.vitals, asked_at=now)
+                    Renewal(
+                        worker=supervised.id,
+                        jobs=supervised.held(),
+                        ranges=ranges,
+                        vitals=supervised.vitals,
+                        asked_at=now,
+                    )
                 )
             self._probed_at = None
         return self._next

@@ -30,8 +30,8 @@ from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.queues import queue
 from django_pgbus.streams.consuming import leases
 from django_pgbus.worker import sql
-from django_pgbus.worker.supervisor.child_state import STREAM_HANDLER_ID, HeldJob, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
+from django_pgbus.worker.supervisor.reported_state import STREAM_HANDLER_ID, HeldJob, TimedOut
 
 # How many times the supervisor tries to requeue the jobs of a worker process that has exited. Connection losses and
 # transaction conflicts are retried beyond this limit.

@@ -29,7 +29,7 @@ from django_pgbus.worker.supervisor.preloading import Preloader
 from django_pgbus.worker.supervisor.process_group import inherits_orphans, reap_orphans
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Repairer, RepairLoop
 from django_pgbus.worker.supervisor.watchdog import Watchdog
-from django_pgbus.worker.supervisor.worker_process import MAIN, Child
+from django_pgbus.worker.supervisor.worker_process import MAIN, SupervisedProcess
 
 MAX_WAIT_SECONDS: Final = 1.0
 # How long a process has after its grace period to cancel its jobs and exit, before it is killed. With the default grace
@@ -56,7 +56,7 @@ class ProcessSlot:
 
     def __init__(self, name: str) -> None:
         self.name = name
-        self.child: Child | None = None
+        self.supervised: SupervisedProcess | None = None
         self.watchdog: Watchdog | None = None
         self.monitors: tuple[Watchdog | Prober | HardTimeoutMonitor, ...] = ()
         self.failures = 0
@@ -68,20 +68,20 @@ class ProcessSlot:
 
     def make_room(self, now: float) -> None:
         """If the current process has asked to be replaced, let it drain in a copy of this slot, and plan the next start."""
-        child = self.child
-        if child is None or not child.reported.is_recycling or len(self.replaced) >= MAX_REPLACED_PROCESSES:
+        supervised = self.supervised
+        if supervised is None or not supervised.reported.is_recycling or len(self.replaced) >= MAX_REPLACED_PROCESSES:
             return
         # A process that gives up at once and without any job is replaced after its exit, with a backoff.
-        if child.reported.done or len(child.reported) or now > child.began + QUICK_EXIT_SECONDS:
+        if supervised.reported.done or len(supervised.reported) or now > supervised.began + QUICK_EXIT_SECONDS:
             old = copy.copy(self)
             old.is_replaced, old.replaced = True, ()
             self.replaced += (old,)
-            self.child, self.watchdog, self.monitors, self.failures, self.start_at = None, None, (), 0, now
+            self.supervised, self.watchdog, self.monitors, self.failures, self.start_at = None, None, (), 0, now
 
     @property
     def due_at(self) -> float | None:
         """Return when to start a new process, or None if one is running or no replacement is planned."""
-        if self.child is not None or self.start_at is None:
+        if self.supervised is not None or self.start_at is None:
             return None
         if self.repair is None or self.repair.tried:
             return self.start_at
@@ -107,7 +107,7 @@ class Supervisor:
         renew: Callable[[Renewal], None] | None = None,
         preloader: Preloader | None = None,
     ) -> None:
-        """The caller installs the signal handlers of `wishes`. `main` is the dotted path of the function each child runs."""
+        """The caller installs the signal handlers of `wishes`. `main` is the path of the function each process runs."""
         self.id = uuid.uuid4()
         self.plan = plan
         self.level = ShutdownStage.RUN
@@ -142,8 +142,8 @@ class Supervisor:
             while not self._is_finished():
                 self._iterate()
         except BaseException:
-            for child in self._children():
-                child.ask(ShutdownStage.DRAIN)
+            for supervised in self._all_supervised():
+                supervised.ask(ShutdownStage.DRAIN)
             raise
         finally:
             left = self._repairs.outstanding
@@ -160,7 +160,7 @@ class Supervisor:
         )
 
     def _is_finished(self) -> bool:
-        if self._children() or (
+        if self._all_supervised() or (
             self.level == ShutdownStage.RUN and any(slot.start_at is not None for slot in self.slots)
         ):
             return False
@@ -178,19 +178,19 @@ class Supervisor:
         self._wait()
         now = time.monotonic()
         if now > self._last_iteration_at + SUSPENDED_AFTER_SECONDS:
-            for child in self._children():
-                child.reported_at = now
+            for supervised in self._all_supervised():
+                supervised.reported_at = now
         self._last_iteration_at = now
         if (asked := self._shutdown.settle()) > self.level:
             self._enter_stage(asked, now)
         for slot in self.slots:
             for holder in (*slot.replaced, slot):
-                if holder.child is not None and (code := holder.child.ended()) is not None:
-                    self._handle_exit(slot, holder.child, code, now)
+                if holder.supervised is not None and (code := holder.supervised.ended()) is not None:
+                    self._handle_exit(slot, holder.supervised, code, now)
             if self.level == ShutdownStage.RUN:
                 slot.make_room(now)
         if self._inherits_orphans:
-            reap_orphans({child.pid for child in self._children()})
+            reap_orphans({supervised.pid for supervised in self._all_supervised()})
         if self._preloader is not None:
             self._preloader.check()
         self._kill_overdue(now)
@@ -203,31 +203,31 @@ class Supervisor:
     def _wait(self) -> None:
         """Wait for a report, a process exit, a signal or the next deadline, and read the reports that arrived."""
         now = time.monotonic()
-        watched = [fd for child in self._children() for fd in child.watched(now)]
+        watched = [fd for supervised in self._all_supervised() for fd in supervised.watched(now)]
         ready = wait([self._shutdown.fileno(), *watched], self._seconds_to_wait(now))
-        for child in self._children():
-            child.read_reports({fd for fd in ready if isinstance(fd, int)})
+        for supervised in self._all_supervised():
+            supervised.read_reports({fd for fd in ready if isinstance(fd, int)})
 
     def _seconds_to_wait(self, now: float) -> float:
         times = [now + MAX_WAIT_SECONDS, self._next_check_at]
-        times += [until for child in self._children() if (until := child.pacing.paused_until) > now]
-        times += [self._kill_at(child) for child in self._children() if not child.killed]
+        times += [until for supervised in self._all_supervised() if (until := supervised.pacing.paused_until) > now]
+        times += [self._kill_at(supervised) for supervised in self._all_supervised() if not supervised.killed]
         if self.level == ShutdownStage.RUN:
             times += [at for slot in self.slots if (at := slot.due_at) is not None]
         return max(0.0, min(times) - now)
 
-    def _children(self) -> list[Child]:
-        return [slot.child for slot in self._all_slots() if slot.child is not None]
+    def _all_supervised(self) -> list[SupervisedProcess]:
+        return [slot.supervised for slot in self._all_slots() if slot.supervised is not None]
 
     def _all_slots(self) -> list[ProcessSlot]:
         return [one for slot in self.slots for one in (slot, *slot.replaced)]
 
     def _start(self, slot: ProcessSlot, now: float) -> None:
         try:
-            child = Child(self._main, self._process_plan(slot), self.id, slot.name, self._preloader)
+            supervised = SupervisedProcess(self._main, self._process_plan(slot), self.id, slot.name, self._preloader)
         except OSError as error:
             if self._starts is not None:
-                self._starts.not_created(slot.name, error, [other.reported for other in self._children()])
+                self._starts.not_created(slot.name, error, [other.reported for other in self._all_supervised()])
                 if self._starts.failure:
                     slot.start_at = None
                     return
@@ -235,15 +235,21 @@ class Supervisor:
             slot.start_at = now + delay
             signals.process_not_started.send_robust(type(self), name=slot.name, exception=error, restart=delay)
             return
-        slot.child, slot.watchdog, slot.repair = child, Watchdog(child, self.plan.process.lease), None
-        slot.monitors = (slot.watchdog, Prober(child, self.plan.process.beat, self._renew), HardTimeoutMonitor(child))
-        signals.process_started.send_robust(type(self), name=slot.name, worker=child.id, pid=child.pid)
+        slot.supervised, slot.watchdog, slot.repair = supervised, Watchdog(supervised, self.plan.process.lease), None
+        slot.monitors = (
+            slot.watchdog,
+            Prober(supervised, self.plan.process.beat, self._renew),
+            HardTimeoutMonitor(supervised),
+        )
+        signals.process_started.send_robust(type(self), name=slot.name, worker=supervised.id, pid=supervised.pid)
 
     def _process_plan(self, slot: ProcessSlot) -> ProcessPlan:
         """Return the configuration for a slot's next worker process."""
         # An operator's unbind lasts until the next `runworker`, so a replacement process must not undo it.
-        self._declared |= any(child.reported.declared for child in self._children())
-        self._process_tasks = self._process_tasks.union(*(child.reported.process_tasks for child in self._children()))
+        self._declared |= any(supervised.reported.declared for supervised in self._all_supervised())
+        self._process_tasks = self._process_tasks.union(
+            *(supervised.reported.process_tasks for supervised in self._all_supervised())
+        )
         plan = dataclasses.replace(self.plan.of_process(self.slots.index(slot)), process_tasks=self._process_tasks)
         return dataclasses.replace(plan, declares=False) if self._declared else plan
 
@@ -253,28 +259,28 @@ class Supervisor:
         grace = self.plan.process.grace if level == ShutdownStage.DRAIN else 0.0
         self._grace_ends_at = now + grace
         signals.stop_demanded.send_robust(type(self), level=level, grace=grace)
-        for child in self._children():
-            child.ask(level)
+        for supervised in self._all_supervised():
+            supervised.ask(level)
 
-    def _kill_at(self, child: Child) -> float:
+    def _kill_at(self, supervised: SupervisedProcess) -> float:
         """Return when to kill a process that has not exited. One that waits for a job delays only its own end."""
-        return max(self._grace_ends_at, child.vitals.grace_extended_at) + SHUTDOWN_MARGIN_SECONDS
+        return max(self._grace_ends_at, supervised.vitals.grace_extended_at) + SHUTDOWN_MARGIN_SECONDS
 
     def _kill_overdue(self, now: float) -> None:
-        overdue = [child for child in self._children() if now >= self._kill_at(child)]
-        if overdue and overdue == self._children() and self.level < ShutdownStage.KILL:
+        overdue = [supervised for supervised in self._all_supervised() if now >= self._kill_at(supervised)]
+        if overdue and overdue == self._all_supervised() and self.level < ShutdownStage.KILL:
             self._enter_stage(ShutdownStage.KILL, now)
-        for child in overdue:
-            child.ask(ShutdownStage.KILL)
+        for supervised in overdue:
+            supervised.ask(ShutdownStage.KILL)
 
-    def _handle_exit(self, slot: ProcessSlot, child: Child, code: int, now: float) -> None:
+    def _handle_exit(self, slot: ProcessSlot, supervised: SupervisedProcess, code: int, now: float) -> None:
         """Clean up after an exited worker process, have its jobs requeued, and schedule its replacement."""
-        child.collect()
-        state = child.reported
+        supervised.collect()
+        state = supervised.reported
         why = exit_reason(
             code,
-            asked=child.asked,
-            killed=child.killed,
+            asked=supervised.asked,
+            killed=supervised.killed,
             leaving=state.leaving,
             holds=len(state) > 0,
             timed_out=state.timed_out is not None,
@@ -283,12 +289,16 @@ class Supervisor:
         self._process_tasks |= state.process_tasks
         held = state.held()
         orderly = not held and why in {ExitReason.DONE, ExitReason.RECYCLED}
-        child.end_programs(orderly=orderly)  # Do this first, so that no subprocess overlaps the retry of its job.
+        supervised.end_programs(orderly=orderly)  # Do this first, so that no subprocess overlaps the retry of its job.
         # After an unclean exit, clean up in the database even if the process had no known jobs. It may have leased
         # stream entries, or claimed jobs that it had not yet reported.
         if not orderly:
             slot.repair = Repair(
-                ending=why, worker=child.id, held=held, timed_out=state.timed_out, last_claimed_at=state.last_claimed_at
+                ending=why,
+                worker=supervised.id,
+                held=held,
+                timed_out=state.timed_out,
+                last_claimed_at=state.last_claimed_at,
             )
             self._repairs.submit(slot.repair)
         if self.plan.process.burst:
@@ -297,43 +307,52 @@ class Supervisor:
             )
             self._some_failed |= bool(failed)
         delay = None
-        if child is slot.child:
-            delay = self._plan_restart(slot, child, code, why, now)
+        if supervised is slot.supervised:
+            delay = self._plan_restart(slot, supervised, code, why, now)
         else:
-            slot.replaced, slot.drained_at = tuple(old for old in slot.replaced if old.child is not child), now
+            slot.replaced, slot.drained_at = (
+                tuple(old for old in slot.replaced if old.supervised is not supervised),
+                now,
+            )
             if slot.start_at is None:  # The burst seemed to be over, but this process may have left more work.
                 slot.start_at = now
         signals.process_ended.send_robust(
             type(self),
             name=slot.name,
-            worker=child.id,
-            pid=child.pid,
+            worker=supervised.id,
+            pid=supervised.pid,
             code=code,
             ending=str(why),
             held=len(held),
             restart=delay,
         )
 
-    def _plan_restart(self, slot: ProcessSlot, child: Child, code: int, why: ExitReason, now: float) -> float | None:
+    def _plan_restart(
+        self, slot: ProcessSlot, supervised: SupervisedProcess, code: int, why: ExitReason, now: float
+    ) -> float | None:
         """Empty the slot whose current process has exited, and return the seconds until its next start, or None."""
-        slot.child, slot.watchdog, slot.monitors = None, None, ()
-        delay = self._restart_delay(slot, child, why, now)
+        slot.supervised, slot.watchdog, slot.monitors = None, None, ()
+        delay = self._restart_delay(slot, supervised, why, now)
         if self._starts is not None and self.level == ShutdownStage.RUN:
-            self._starts.ended(slot.name, child.reported, code, [other.reported for other in self._children()])
+            self._starts.ended(
+                slot.name, supervised.reported, code, [other.reported for other in self._all_supervised()]
+            )
             delay = None if self._starts.failure else delay
         slot.start_at = None if delay is None else now + delay
         return delay
 
-    def _restart_delay(self, slot: ProcessSlot, child: Child, why: ExitReason, now: float) -> float | None:
+    def _restart_delay(
+        self, slot: ProcessSlot, supervised: SupervisedProcess, why: ExitReason, now: float
+    ) -> float | None:
         """Return the seconds until an exited worker process is replaced, or None if it will not be replaced."""
         burst = self.plan.process.burst
         if self.level > ShutdownStage.RUN:
             return None
         if burst and why is ExitReason.DONE:
             # The last jobs of a process that drained beside this one may have enqueued jobs too late for this one.
-            return 0.0 if child.began < slot.drained_at else None
-        lived = now - child.began
-        worked = child.reported.done > 0 or lived > HEALTHY_AFTER_SECONDS
+            return 0.0 if supervised.began < slot.drained_at else None
+        lived = now - supervised.began
+        worked = supervised.reported.done > 0 or lived > HEALTHY_AFTER_SECONDS
         if why is not ExitReason.DIED and (worked or lived > QUICK_EXIT_SECONDS):
             slot.failures = 0
             return 0.0

@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus import signals
-from django_pgbus.worker.supervisor.worker_process import Child
+from django_pgbus.worker.supervisor.worker_process import SupervisedProcess
 
 STARTUP_SECONDS: Final = 60.0  # time allowed for imports before the first heartbeat
 STACK_DUMP_SECONDS: Final = 0.5
@@ -23,8 +23,8 @@ STACK_DUMP_SECONDS: Final = 0.5
 class Watchdog:
     """Watches one worker process for missing heartbeats."""
 
-    def __init__(self, child: Child, lease: float) -> None:
-        self._child = child
+    def __init__(self, supervised: SupervisedProcess, lease: float) -> None:
+        self._supervised = supervised
         self._lease = lease
         self._asked_at: float | None = None
         self._dump_forced = False
@@ -36,38 +36,38 @@ class Watchdog:
 
         Return the time of the next check, or None while the process is stalled.
         """
-        child = self._child
-        limit = max(self._lease, STARTUP_SECONDS) if child.reported.phase == "starting" else self._lease
-        elapsed = now - child.reported_at
+        supervised = self._supervised
+        limit = max(self._lease, STARTUP_SECONDS) if supervised.reported.phase == "starting" else self._lease
+        elapsed = now - supervised.reported_at
         if elapsed <= limit:
             if self.stalled:
                 self.stalled = False
                 signals.worker_resumed.send_robust(
-                    type(self), name=child.name, worker=child.id, pid=child.pid, seconds=elapsed
+                    type(self), name=supervised.name, worker=supervised.id, pid=supervised.pid, seconds=elapsed
                 )
             self._asked_at = None
             self._dump_forced = False
-            return child.reported_at + limit
+            return supervised.reported_at + limit
         if self.stalled:
             return None
         if self._asked_at is None:
             self._asked_at = now
-            child.ask_for_stacks()
+            supervised.ask_for_stacks()
         if now < self._asked_at + STACK_DUMP_SECONDS:
             return self._asked_at + STACK_DUMP_SECONDS
-        if not child.stacks and not self._dump_forced and child.reported.states:
+        if not supervised.stacks and not self._dump_forced and supervised.reported.states:
             self._dump_forced = True
-            child.force_stack_dump()
+            supervised.force_stack_dump()
             self._asked_at = now
             return now + STACK_DUMP_SECONDS
         self.stalled = True
         signals.worker_stalled.send_robust(
             type(self),
-            name=child.name,
-            worker=child.id,
-            pid=child.pid,
+            name=supervised.name,
+            worker=supervised.id,
+            pid=supervised.pid,
             seconds=elapsed,
-            running=child.running(),
-            stacks=child.stacks.decode(errors="replace"),
+            running=supervised.running(),
+            stacks=supervised.stacks.decode(errors="replace"),
         )
         return None

@@ -1,4 +1,4 @@
-"""The supervisor's handle on a worker process (`Child`), and the entry point that runs inside that process (`run`)."""
+"""The supervisor's handle on a worker process (`SupervisedProcess`), and the entry point of that process (`run`)."""
 
 from __future__ import annotations
 
@@ -30,8 +30,8 @@ from django_pgbus.worker.reports import ReportReader, Reports
 from django_pgbus.worker.shared_memory import Scoreboard, Vitals, cells_for
 from django_pgbus.worker.shutdown import STOP_SIGNALS, ShutdownStage
 from django_pgbus.worker.supervisor import process_group
-from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob
 from django_pgbus.worker.supervisor.exit_codes import reporting_errors
+from django_pgbus.worker.supervisor.reported_state import HeldJob, ReportedState
 
 if TYPE_CHECKING:  # A spawned process imports this module before Django is set up.
     from django_pgbus.worker.supervisor.preloading import Preloader
@@ -45,12 +45,12 @@ ASK_FOR_STACKS: Final = b"?"
 EXIT_TIMEOUT_SECONDS: Final = 10.0  # time allowed for atexit hooks and leftover threads
 MAX_STACKS_BYTES: Final = 1 << 16
 
-# Never fork the running supervisor: the child would inherit the locks and connections of its threads.
+# Never fork the running supervisor: the new process would inherit the locks and connections of its threads.
 _spawn = multiprocessing.get_context("spawn")
 
 
-class Child:
-    """The supervisor's handle on one worker process. A replacement process gets a new `Child`."""
+class SupervisedProcess:
+    """The supervisor's handle on one worker process. A replacement process gets a new `SupervisedProcess`."""
 
     def __init__(
         self, main: str, plan: ProcessPlan, supervisor: uuid.UUID, name: str, preloader: Preloader | None = None
@@ -58,7 +58,7 @@ class Child:
         """Start the process. Raise OSError if the system cannot create it."""
         self.id = uuid.uuid4()
         self.name = name
-        self.reported = ChildState()
+        self.reported = ReportedState()
         self.asked = ShutdownStage.RUN
         self.killed = False
         self.began = time.monotonic()
@@ -67,18 +67,18 @@ class Child:
         self.stacks = bytearray()
         self.sentinel_fired = False
         reader, writer = _spawn.Pipe(duplex=False)
-        stacks, stacks_of_child = _spawn.Pipe(duplex=True)
+        stacks, stacks_of_process = _spawn.Pipe(duplex=True)
         self._stacks = stacks
         os.set_blocking(stacks.fileno(), False)
-        self._echoes, echoes_of_child = _spawn.Pipe(duplex=False)
+        self._echoes, echoes_of_process = _spawn.Pipe(duplex=False)
         os.set_blocking(self._echoes.fileno(), False)
         self.reader = ReportReader(reader)
         self.pacing = ReadPacing(plan.beat, self.began)
         self._scoreboard = Scoreboard.shared(plan.pool_sizes)
         self.vitals = Vitals(sum(map(cells_for, plan.pool_sizes)))
         start_method = inheritance.chosen_start_method()
-        arguments = (main, plan, self.id, supervisor, writer, stacks_of_child, name, self._scoreboard)
-        target = partial(run, *arguments, start_method=start_method, vitals=self.vitals, echoes=echoes_of_child)
+        arguments = (main, plan, self.id, supervisor, writer, stacks_of_process, name, self._scoreboard)
+        target = partial(run, *arguments, start_method=start_method, vitals=self.vitals, echoes=echoes_of_process)
         try:
             self.process = (preloader.start(target, name) if preloader else None) or _spawned(target, name)
             self.pid = self.process.pid or 0
@@ -88,10 +88,10 @@ class Child:
             self._echoes.close()
             raise
         finally:
-            # Close the supervisor's copies of the child's pipe ends, so that the pipes close when the child exits.
+            # Close the supervisor's copies of the process's pipe ends, so that the pipes close when it exits.
             writer.close()
-            stacks_of_child.close()
-            echoes_of_child.close()
+            stacks_of_process.close()
+            echoes_of_process.close()
 
     def watched(self, now: float) -> list[int]:
         """Return the file descriptors to watch for the process's exit, its stack dumps and, outside a pause, its reports."""

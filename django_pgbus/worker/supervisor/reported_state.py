@@ -48,7 +48,7 @@ class TimedOut(NamedTuple):
         return held.id == self.id and held.claimed_at == self.claimed_at
 
 
-class ChildState:
+class ReportedState:
     """The jobs, stream leases and status that one worker process has reported."""
 
     def __init__(self) -> None:
