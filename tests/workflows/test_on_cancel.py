@@ -15,12 +15,12 @@ from django.utils import timezone, translation
 from django_pgbus import GiveUp, InvalidPayload, Limit, Snooze, TryLater, Unique, cancel, task, workflows
 from django_pgbus.execution import scope
 from django_pgbus.formats.document import context_in
-from django_pgbus.jobs import inserting, operations, recover
+from django_pgbus.jobs import operations, recover
 from django_pgbus.models import Compensation, Message
 from django_pgbus.queues import operation_sql
 from django_pgbus.queues.sweeps import purge_archive, purge_dead_letters
 from django_pgbus.reporting.job import read_job
-from django_pgbus.tasks import redriving
+from django_pgbus.tasks import create, redriving
 from django_pgbus.testing import run_workflow
 from django_pgbus.workflows import WorkflowError, compensations
 from tests import queueing
@@ -224,7 +224,7 @@ def test_the_sweep_tells_a_deleted_dead_letter_from_a_deleted_success():
 
 def test_a_failure_to_enqueue_rolls_the_cancel_back():
     id = dead_order()
-    with mock.patch.object(inserting, "insert", side_effect=KeyboardInterrupt), pytest.raises(KeyboardInterrupt):
+    with mock.patch.object(create, "insert", side_effect=KeyboardInterrupt), pytest.raises(KeyboardInterrupt):
         operations.discard_dead([id])
     assert operations.discard_dead([id]) == [id]
     assert refunds() == [7]
