@@ -1,7 +1,7 @@
 """
 The lines that jobs write through `logging`.
 
-    logging's record factory -> capturing.buffers (memory) -> the worker's completer thread -> pgbus_job_logs
+    logging's record factory -> capturing.RunLog (memory) -> the worker's completer thread -> pgbus_job_logs
 
 Each run of a job has at most one row. A row cannot be read once its job is gone, and a sweep then deletes it.
 """

@@ -14,10 +14,9 @@ import threading
 import time
 import traceback
 from collections import deque
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, field
 from typing import Any, Final
-from weakref import WeakKeyDictionary
 
 from django_pgbus.conf import get_settings
 from django_pgbus.execution import threads
@@ -27,6 +26,7 @@ from django_pgbus.joblogs import redaction
 from django_pgbus.joblogs.buffer import MAX_HEAD, MAX_TAIL, Buffer, Excerpt, Pending, text_of
 from django_pgbus.jobs.outcomes import Rescheduled, Success
 from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.run_state import OWN_MESSAGE, RunState
 
 # These report a job's start and end, which its page already shows.
 _IGNORED_LOGGERS: Final = frozenset({"django_pgbus", "django.tasks", "django_tasks", "celery.app.trace"})
@@ -53,8 +53,18 @@ class _Thread(threading.local):
 
 
 _thread: Final = _Thread()
-# The log of each run that has logged something. A child of the process pool sends excerpts of it; see `relay()`.
-buffers: Final[WeakKeyDictionary[Delivery, Buffer]] = WeakKeyDictionary()
+
+
+class RunLog(RunState):
+    """The log of a run that has logged something. A child of the process pool sends excerpts of it; see `relay()`."""
+
+    buffer: Buffer = field(repr=False, metadata=OWN_MESSAGE)
+
+
+def log_of(job: Delivery) -> Buffer | None:
+    """Return the log of a run, or None if it has logged nothing."""
+    state = RunLog.find(job)
+    return state.buffer if state else None
 
 
 class _Process:
@@ -75,7 +85,7 @@ def install() -> None:
         record = create(*args, **kwargs)
         # makeLogRecord() creates a record without a name. An earlier factory of ours may be inside `create`.
         is_wanted = record.name and record.name not in _IGNORED_LOGGERS and factory is _Process.factory
-        if is_wanted and (job := threads.running_task_or_handler()) and (log := _buffer_of(job)).keep != "never":
+        if is_wanted and (job := threads.running_task_or_handler()) and (log := buffer_of(job)).keep != "never":
             parts = _formatted(record)
             if owners := redaction.observe(record.name, _accepted):
                 _thread.calls.appendleft(_Call((record.created, record.lineno), hash(parts), owners))
@@ -97,7 +107,7 @@ def _append(log: Buffer, key: object, pending: Pending) -> None:
 def _accepted(owner: logging.Filterer, record: logging.LogRecord) -> None:
     """Copy a record that has passed the filters of a handler or logger. Among several handlers, prefer a changed text."""
     job = threads.running_task_or_handler()
-    if job is None or (log := buffers.get(job)) is None:
+    if job is None or (log := log_of(job)) is None:
         return
     call = next((call for call in tuple(_thread.calls) if call.identity == (record.created, record.lineno)), None)
     if call is None or owner not in call.owners:
@@ -112,19 +122,13 @@ def _accepted(owner: logging.Filterer, record: logging.LogRecord) -> None:
             log.pending[call] = pending
 
 
-def _buffer_of(job: Delivery) -> Buffer:
-    if (log := buffers.get(job)) is not None:
+def buffer_of(job: Delivery) -> Buffer:
+    """Return the log of a run, which is created on first use."""
+    if (log := log_of(job)) is not None:
         return log
     runnable = known(job)
     keep = (runnable.policy.keep_log if runnable else None) or get_settings().KEEP_LOG
-    return buffers.setdefault(job, Buffer(keep))  # This is atomic, so all of the job's threads get the same buffer.
-
-
-def forget(jobs: Iterable[Delivery]) -> None:
-    """Free the logs of runs that have ended. A record's traceback can refer to its job, which would keep both alive."""
-    if buffers:
-        for job in jobs:
-            buffers.pop(job, None)
+    return RunLog.of(job, buffer=Buffer(keep)).buffer  # All of the job's threads get the same buffer.
 
 
 def _formatted(record: logging.LogRecord, owner: logging.Filterer | None = None) -> tuple[str, str, str]:
@@ -157,7 +161,7 @@ def _formatted(record: logging.LogRecord, owner: logging.Filterer | None = None)
 
 def latest(job: Delivery) -> Excerpt | None:
     """Return the log of a running job if it has new records."""
-    log = buffers.get(job)
+    log = log_of(job)
     if log is None or not log.has_news or time.monotonic() < log.next_excerpt_at:
         return None
     began = time.thread_time()
@@ -169,7 +173,7 @@ def latest(job: Delivery) -> Excerpt | None:
 def final(outcome: Outcome) -> Excerpt | None:
     """Return the log of a run that has ended, or None if there is nothing to keep."""
     job = outcome.delivery
-    log = buffers.get(job)
+    log = log_of(job)
     if log is None or not (log.head or log.pending or log.relayed):
         return None
     went_well = isinstance(outcome, (Success, Committed)) or (isinstance(outcome, Rescheduled) and not outcome.error)
@@ -178,7 +182,7 @@ def final(outcome: Outcome) -> Excerpt | None:
 
 def relay(job: Delivery, excerpt: Excerpt) -> None:
     """Take over the log that a child of the process pool has sent."""
-    log = _buffer_of(job)
+    log = buffer_of(job)
     log.relayed, log.has_news = excerpt, True
 
 

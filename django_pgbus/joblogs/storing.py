@@ -13,7 +13,7 @@ from django_pgbus.conf import database
 from django_pgbus.execution.outcomes import Outcome
 from django_pgbus.joblogs import capturing, sql
 from django_pgbus.joblogs.buffer import Excerpt
-from django_pgbus.joblogs.capturing import buffers
+from django_pgbus.joblogs.capturing import buffer_of, log_of
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, set_lock_timeout
 from django_pgbus.postgres.values import numbers, texts
@@ -40,26 +40,27 @@ class LogWriter:
         if now >= self._due:
             self._due, long_ago = now + INTERVAL_SECONDS, now - LIVE_AFTER_SECONDS
             jobs = [
-                job for job in held.all() if job in buffers and buffers[job].has_news and job.started_at <= long_ago
+                job
+                for job in held.all()
+                if log_of(job) is not None and buffer_of(job).has_news and job.started_at <= long_ago
             ]
-            jobs.sort(key=lambda job: buffers[job].next_excerpt_at)
+            jobs.sort(key=lambda job: buffer_of(job).next_excerpt_at)
             self._write((job, log) for job in jobs[:MAX_LIVE_LOGS] if (log := capturing.latest(job)))
         return self._due - now
 
     def write_ended(self, outcomes: Iterable[Outcome]) -> None:
         """Store the logs that these runs keep, and delete those that were stored only while they ran."""
-        if buffers:
-            self._write((one.delivery, capturing.final(one)) for one in outcomes if one.delivery in buffers)
+        self._write((one.delivery, capturing.final(one)) for one in outcomes if log_of(one.delivery) is not None)
 
     def _write(self, logs: Iterable[tuple[Delivery, Excerpt | None]]) -> None:
         """Re-raise a lost connection, and only report any other error."""
         changes = {}
         try:
-            if changes := {job: log for job, log in logs if log or buffers[job].is_stored}:
+            if changes := {job: log for job, log in logs if log or buffer_of(job).is_stored}:
                 write(changes)
         except Exception as error:
             for job in changes:  # A job that hangs logs nothing more that would cause another try.
-                buffers[job].has_news = True
+                buffer_of(job).has_news = True
             if is_connection_loss(error):
                 raise
             if (now := time.monotonic()) >= self._quiet_until:
@@ -89,4 +90,4 @@ def write(logs: Mapping[Delivery, Excerpt | None]) -> None:
                 tails=texts([log.tail for log in kept.values()]),
             )
         for job in kept:  # Before the commit, whose reply may be lost.
-            buffers[job].is_stored = True
+            buffer_of(job).is_stored = True

@@ -81,7 +81,7 @@ class ProgressReport:
     stored: bool = False
 
 
-@dataclass(slots=True, eq=False, weakref_slot=True)
+@dataclass(slots=True, eq=False)
 class Delivery:
     """
     One claim of a job by this process.
@@ -167,6 +167,8 @@ class Delivery:
     next_link: Any = field(default=None, repr=False, metadata=WITH_OUTCOME)
     # The `JobInfo`, once middleware or current_job() has needed it.
     info: Any = field(default=None, repr=False, metadata=LOCAL)
+    # The instances of `RunState` by their classes. Their fields have their own directions.
+    states: dict[type, Any] = field(default_factory=dict, repr=False, metadata=WITH_JOB)
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle the fields by position, which is faster. The process pool sends every job to a child."""

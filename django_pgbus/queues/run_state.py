@@ -19,10 +19,8 @@ To give a child a value, declare it as `WITH_JOB` and set it before the job is s
 
 from __future__ import annotations
 
-from collections.abc import Hashable
 from dataclasses import dataclass, field, fields
-from typing import Any, ClassVar, Final, NamedTuple, Self, dataclass_transform
-from weakref import WeakKeyDictionary
+from typing import Any, Final, NamedTuple, Protocol, Self, dataclass_transform
 
 # The worker process sets the field before it sends the job, and the child only reads it.
 WITH_JOB: Final = {"with_job": True}
@@ -73,40 +71,35 @@ def register_directions(cls: type) -> None:
     directions[cls] = Directions(*names)
 
 
+class HasStates(Protocol):
+    """A `Delivery`, as far as this module needs it."""
+
+    states: dict[type, Any]
+
+
 @dataclass_transform(field_specifiers=(field,))
 class RunState:
     """
-    The base of dataclasses that have at most one instance for each `Delivery`. Each field needs a default.
+    The base of dataclasses that have at most one instance for each `Delivery`. A field that is sent needs a default.
 
-    An instance is freed with its `Delivery`, so it must not refer to it, not even through an exception's traceback.
+    The `Delivery` holds the instances. A weak dictionary would not do: its callbacks can run in a later job's thread, where
+    Python would discard a timeout that is raised inside one.
     """
-
-    _by_job: ClassVar[WeakKeyDictionary[Hashable, Any]]
 
     def __init_subclass__(cls) -> None:
         register_directions(dataclass(cls))
-        cls._by_job = WeakKeyDictionary()
-        _kinds.append(cls)
 
     @classmethod
-    def of(cls, job: Hashable) -> Self:
-        """Return the job's instance, which is created on first use. Thread-safe."""
-        state: Self = cls._by_job.get(job) or cls._by_job.setdefault(job, cls())
+    def of(cls, job: HasStates, **initial: Any) -> Self:
+        """Return the job's instance, which is created from `initial` on first use. Thread-safe."""
+        state: Self = job.states.get(cls) or job.states.setdefault(cls, cls(**initial))
         return state
 
     @classmethod
-    def find(cls, job: Hashable) -> Self | None:
+    def find(cls, job: HasStates) -> Self | None:
         """Return the job's instance if it has one. Use this in code that runs for every job."""
-        return cls._by_job.get(job)
+        return job.states.get(cls)
 
-    def attach_to(self, job: Hashable) -> None:
+    def attach_to(self, job: HasStates) -> None:
         """Make this the job's instance."""
-        self._by_job[job] = self
-
-
-_kinds: Final[list[type[RunState]]] = []
-
-
-def states_of(job: Hashable) -> list[RunState]:
-    """Return what all modules keep about this job."""
-    return [state for kind in _kinds if (state := kind.find(job)) is not None]
+        job.states[type(self)] = self

@@ -252,7 +252,6 @@ class _InlineExecutor(Executor):
             operations.cancel([delivery.id])
         store_reports([delivery])
         LogWriter().write_ended([outcome])
-        capturing.forget([delivery])
         if isinstance(outcome, Requeued):
             recover.requeue([delivery.token])
         elif isinstance(outcome, outcomes.StoredOutcome):

@@ -8,6 +8,7 @@ from dataclasses import field
 
 import pytest
 
+from django_pgbus.joblogs import capturing
 from django_pgbus.queues import run_state
 from django_pgbus.queues.run_state import RunState
 from django_pgbus.worker.pools import child
@@ -80,3 +81,10 @@ def test_state_is_freed_with_its_job():
     assert state() is not None
     del job
     assert state() is None
+
+
+def test_freeing_a_job_runs_no_code_that_could_swallow_another_jobs_timeout():
+    job = DeliveryFactory()
+    Example.of(job).local = 1
+    capturing.buffer_of(job)
+    assert weakref.getweakrefs(job) == []

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import copy
+import gc
 import io
 import json
 import logging
 import re
 import sys
 import threading
+import weakref
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
@@ -93,8 +95,8 @@ def run(action):
 
 
 def store(job):
-    capturing.buffers[job] = buffer.Buffer("always")
-    capturing.buffers[job].add("text")
+    capturing.RunLog(buffer.Buffer("always")).attach_to(job)
+    capturing.log_of(job).add("text")
     storing.write({job: capturing.latest(job)})
 
 
@@ -361,4 +363,6 @@ def test_the_log_of_an_ended_run_is_freed(run_jobs):
     acts.enqueue(SECRET)
     run_jobs()
     assert StoredLog.objects.exists()
-    assert jobs[0] not in capturing.buffers
+    log = weakref.ref(capturing.RunLog.find(jobs.pop()))
+    gc.collect()
+    assert log() is None

@@ -14,7 +14,6 @@ from django_pgbus.execution import outcomes as unstorable
 from django_pgbus.execution.executor import Committed, Outcome, Requeued, Superseded
 from django_pgbus.insights.counting import Counter
 from django_pgbus.insights.recording import RunOutcome
-from django_pgbus.joblogs import capturing
 from django_pgbus.joblogs.storing import LogWriter
 from django_pgbus.jobs import end, recover
 from django_pgbus.jobs.outcomes import EXPIRED, Cancelled, DeadLettered, Rescheduled, StoredOutcome, Success
@@ -138,7 +137,6 @@ class Completer(ConnectedLoop):
             raise
         finally:
             self._busy = False
-        capturing.forget(outcome.delivery for outcome in batch)
         self._written_at, self._tries = time.monotonic(), 0
         # At shutdown, write the remaining outcomes before the statistics, because flush() waits for only one write of the
         # statistics.

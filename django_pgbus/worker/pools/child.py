@@ -43,7 +43,7 @@ from django_pgbus.joblogs.buffer import Excerpt
 from django_pgbus.jobs.outcomes import DeadLettered
 from django_pgbus.progress.reporting import storable_report
 from django_pgbus.queues.message import Delivery, ProgressReport, StartGate, Token
-from django_pgbus.queues.run_state import Directions, RunState, directions, states_of
+from django_pgbus.queues.run_state import Directions, RunState, directions
 from django_pgbus.releases import known
 from django_pgbus.signals import call_safely
 from django_pgbus.worker import inheritance, stages
@@ -65,7 +65,6 @@ class Assignment(NamedTuple):
     """A job that the worker process gives to a child."""
 
     job: Delivery
-    states: list[RunState]
     release_seen_at: datetime | None  # when the worker's release was first seen; see releases/known.py
 
 
@@ -100,13 +99,11 @@ class End(NamedTuple):
 def assignment_of(job: Delivery) -> Assignment:
     """Return the message that gives `job` to a child. Of a `StartGate`, the child learns only that it exists."""
     sent = job if job.start is None else dataclasses.replace(job, start=True)  # type: ignore[arg-type]
-    return Assignment(sent, states_of(job), known.own_first_seen_at())
+    return Assignment(sent, known.own_first_seen_at())
 
 
 def accept(assignment: Assignment) -> Delivery:
     """Take over what the worker process has sent with a job, and return the job."""
-    for state in assignment.states:
-        state.attach_to(assignment.job)
     if not known.has_own_release():
         known.note_own(assignment.release_seen_at)
     return assignment.job
@@ -124,7 +121,11 @@ def fields_for_worker(job: Delivery) -> Fields:
 
 def replaceable_fields(job: Delivery) -> Fields:
     """Return the values that `fields_with_outcome()` compares with. Call this before the run."""
-    return {type(owner): _values(owner, (), ways.with_outcome_if_replaced) for owner, ways in _owners(job)}
+    return {
+        type(owner): _values(owner, (), ways.with_outcome_if_replaced)
+        for owner, ways in _owners(job)
+        if ways.with_outcome_if_replaced
+    }
 
 
 def fields_with_outcome(job: Delivery, originals: Fields) -> Fields:
@@ -135,20 +136,23 @@ def fields_with_outcome(job: Delivery, originals: Fields) -> Fields:
         for name, original in originals.get(type(owner), {}).items():
             if values[name] is original:
                 del values[name]
-        fields[type(owner)] = values
+        if values:
+            fields[type(owner)] = values
     return fields
 
 
 def update(job: Delivery, fields: Fields) -> None:
     """Apply the fields that the other process has sent."""
     for kind, values in fields.items():
+        if not values:
+            continue
         owner = kind.of(job) if issubclass(kind, RunState) else job
         for name, value in values.items():
             setattr(owner, name, value)
 
 
 def _owners(job: Delivery) -> list[tuple[object, Directions]]:
-    return [(owner, directions[type(owner)]) for owner in (job, *states_of(job))]
+    return [(owner, directions[type(owner)]) for owner in (job, *job.states.copy().values())]
 
 
 def _values(owner: object, flags: tuple[str, ...], others: tuple[str, ...]) -> dict[str, Any]:
@@ -221,7 +225,6 @@ class _Server:
                 self._job = scope.OnlyJob.running = scope.OnlyJob.task_or_handler = None
                 state = self._state(job, fields_with_outcome(job, originals), outcome)
                 self._jobs.send(("ended", End(state, with_delivery(outcome, None), is_last, is_stopped)))
-            capturing.forget([job])
             if is_stopped:  # Do not wait for the job's threads.
                 stages.enter("child_stopped", self._name)
                 exit_now(0)
