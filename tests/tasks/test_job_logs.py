@@ -351,18 +351,20 @@ class TestInAWorker:
 
 
 @COMMITTED
-@pytest.mark.parametrize("run_jobs", [run_enqueued, run_burst])
+@pytest.mark.parametrize("run_jobs", [run_enqueued, lambda: run_burst(threads=1)], ids=["inline", "worker"])
 def test_the_log_of_an_ended_run_is_freed(run_jobs):
     jobs = []
 
     def log_something():
-        jobs.append(current_job.get())  # A record's traceback can keep the job alive in the same way.
+        jobs.append(current_job.get())
         logger.info("hello")
 
-    actions.append(log_something)
+    actions.extend([log_something, log_something])
     acts.enqueue(SECRET)
+    acts.enqueue(SECRET)  # An idle thread still refers to its last job.
     run_jobs()
     assert StoredLog.objects.exists()
-    log = weakref.ref(capturing.RunLog.find(jobs.pop()))
+    log = weakref.ref(capturing.RunLog.find(jobs[0]))
+    jobs.clear()
     gc.collect()
     assert log() is None
