@@ -11,7 +11,7 @@ from tests.compatibility.servers import POSTGRES_15, server
 from tests.compatibility.test_mixed_workers import released  # noqa: F401
 from tests.processes.harness import until
 
-pytestmark = [pytest.mark.processes, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.release, pytest.mark.processes, pytest.mark.timeout(300)]
 
 INDEXES = """
     SELECT count(indexrelid) FILTER (WHERE indisunique AND indisvalid AND indisreplident) = 1 AND count(indexrelid) = 1
@@ -115,7 +115,6 @@ Stream("late").ensure()
     assert drain(old) == [1, 2, 3, 4, 5, 6]
 
 
-@pytest.mark.release
 def test_one_schema_is_restored_elsewhere_and_renamed(old, new):
     old.sql("CREATE SCHEMA shop; ALTER DATABASE postgres SET search_path = shop")
     fill(old)
@@ -137,7 +136,6 @@ def test_one_schema_is_restored_elsewhere_and_renamed(old, new):
     assert drain(new) == [1, 2, 3, 4]
 
 
-@pytest.mark.release
 def test_a_logical_cut_over(old, new):
     fill(old)
     old.run("pg_dump", "-Fc", "--schema-only", "-f", "schema")
@@ -160,7 +158,6 @@ def test_a_logical_cut_over(old, new):
     assert drain(new) == [1, 2, 3, 4]
 
 
-@pytest.mark.release
 def test_point_in_time_recovery(old, new):
     old.sql("ALTER SYSTEM SET wal_keep_size = '1GB'")
     old.sql("SELECT pg_reload_conf()")

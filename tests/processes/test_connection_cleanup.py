@@ -25,7 +25,11 @@ from tests.processes.harness import (
     until_equal,
 )
 
-pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+pytestmark = [
+    pytest.mark.release,
+    pytest.mark.processes,
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
+]
 
 BY_NAME = pytest.mark.needs_session("counts or ends sessions by their name, which those of a pooler keep afterwards")
 PERSISTENT = {"CONN_MAX_AGE": 600}
@@ -82,7 +86,6 @@ def test_state_left_by_an_async_job_does_not_reach_the_next(runworker, alone):
     assert worker.stop() == 0
 
 
-@pytest.mark.release
 @pytest.mark.parametrize(
     ("settings", "more"),
     [({}, {}), ({"DEBUG": True}, PERSISTENT)],
@@ -197,7 +200,6 @@ SESSION = {
 
 @pytest.mark.parametrize("options", SESSION.values(), ids=SESSION.keys())
 @pytest.mark.needs_session("sets up its sessions by `options`, which PgBouncer refuses")
-@pytest.mark.release
 def test_database_wide_session_settings_do_not_disturb_a_worker(runworker, options):
     worker = runworker("--processes=2", "--threads=4", database_more={"OPTIONS": {"options": options, "pool": False}})
     children = worker.ready(2)

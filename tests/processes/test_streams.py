@@ -283,6 +283,7 @@ def test_timeout_ends_an_entry(follow):
     assert worker.stop() == 0
 
 
+@pytest.mark.release
 @COMMITTED
 def test_an_entry_that_ignores_its_timeout_ends_its_process_and_becomes_a_dead_letter(follow):
     worker = follow("*/limited", processes=2, lease=15, hard_margin=0.5)
