@@ -176,7 +176,7 @@ def after_earlier_attempts(run: JobRun) -> DeadLettered | None:
     """
     delivery = run.delivery
     earlier_attempts = delivery.attempts - 1  # `attempts` includes the one that is about to start.
-    if next_step(earlier_attempts, run.max_attempts) == "retry":
+    if earlier_attempts == 0 or next_step(earlier_attempts, run.max_attempts) == "retry":
         return None
     if run.call.runnable is not None and _was_never_loaded(delivery):
         return None

@@ -13,7 +13,7 @@ from django_pgbus.conf import database
 from django_pgbus.execution.outcomes import Outcome
 from django_pgbus.joblogs import capturing, sql
 from django_pgbus.joblogs.buffer import Excerpt
-from django_pgbus.joblogs.capturing import buffer_of, log_of
+from django_pgbus.joblogs.capturing import RunLog, buffer_of, log_of
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, set_lock_timeout
 from django_pgbus.postgres.values import numbers, texts
@@ -50,7 +50,8 @@ class LogWriter:
 
     def write_ended(self, outcomes: Iterable[Outcome]) -> None:
         """Store the logs that these runs keep, and delete those that were stored only while they ran."""
-        self._write((one.delivery, capturing.final(one)) for one in outcomes if log_of(one.delivery) is not None)
+        logged = [one for one in outcomes if RunLog in one.delivery.states]
+        self._write((one.delivery, capturing.final(one)) for one in logged)
 
     def _write(self, logs: Iterable[tuple[Delivery, Excerpt | None]]) -> None:
         """Re-raise a lost connection, and only report any other error."""
