@@ -159,7 +159,7 @@ def test_a_process_starts_without_a_writable_folder(monkeypatch, tmp_path):
 
 
 def test_the_supervisor_gives_up_if_it_cannot_create_a_process(monkeypatch):
-    monkeypatch.setattr(supervisor_module, "Child", mock.Mock(side_effect=PermissionError("the reason")))
+    monkeypatch.setattr(supervisor_module, "SupervisedProcess", mock.Mock(side_effect=PermissionError("the reason")))
     monkeypatch.setattr(supervisor_module, "FIRST_BACKOFF_SECONDS", 0.001)
     starts, wishes = StartFailures(lambda: wishes.ask(ShutdownStage.DRAIN)), ShutdownRequests()
     plan = WorkerPlan(process=process_plan(), name="w", processes=2)
