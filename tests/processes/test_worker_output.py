@@ -132,11 +132,11 @@ def test_a_verbose_worker_lists_the_code_once_and_logs_each_job_once(project, se
 
 def test_by_default_a_worker_only_counts_and_warns_once(project):
     output(project, "shell", "-c", ENQUEUE)
-    queues = "default, mail, mial, calendar, cal*, @accounts, @entries; mial, accounts"
+    queues = "default, mail, maill, calendar, cal*, @accounts, @entries; maill, accounts"
     log = output(project, "runworker", "--burst", "--processes=2", "--queues", queues)
     assert counts(log) == [("6", "2", "1")]
     assert "site_app" not in log
-    assert warned_names(log) == [["mial", "mail"], ["accounts", "@accounts"]]
+    assert warned_names(log) == [["maill", "mail"], ["accounts", "@accounts"]]
 
 
 @pytest.mark.parametrize("pool", ["process", pytest.param("thread", marks=pytest.mark.release)])
