@@ -11,6 +11,7 @@ release tests match, it gets those.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import secrets
 import subprocess
@@ -136,19 +137,28 @@ def pytest_runtest_call(item: pytest.Item):
 
     used = set()
 
-    def watched(function, description):
+    @contextlib.contextmanager
+    def watching(owner, name, description):
+        function = getattr(owner, name)
+
         def call(*args, **kwargs):
             is_polling = sys._getframe(1).f_globals["__name__"] in POLLING_MODULES
             if not is_polling and threading.current_thread() is threading.main_thread():
                 used.add(description)
             return function(*args, **kwargs)
 
-        return call
+        setattr(owner, name, call)
+        try:
+            yield
+        finally:
+            if getattr(owner, name) is call:  # Otherwise pgbus has patched it meanwhile, which it does only once.
+                setattr(owner, name, function)
 
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(time, "sleep", watched(time.sleep, "sleeps"))
-        patch.setattr(WorkerProcess, "__init__", watched(WorkerProcess.__init__, "starts a worker"))
-        patch.setattr(subprocess.Popen, "__init__", watched(subprocess.Popen.__init__, "starts a process"))
+    with (
+        watching(time, "sleep", "sleeps"),
+        watching(WorkerProcess, "__init__", "starts a worker"),
+        watching(subprocess.Popen, "__init__", "starts a process"),
+    ):
         result = yield
     if used:
         pytest.fail(f"This test is in the quick tier, but it {' and '.join(sorted(used))}. Mark it `ci`.")

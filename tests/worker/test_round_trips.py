@@ -11,6 +11,7 @@ from django.db import connection
 from psycopg.pq import TransactionStatus
 
 from django_pgbus import enqueue_many, ensures_uniqueness, limits_concurrency, limits_rate, task, workflows
+from django_pgbus.isolation import interception
 from django_pgbus.models import Archived
 from tests.queueing import COMMITTED
 from tests.running import a_worker
@@ -78,6 +79,7 @@ def steps(atomic):
 @pytest.fixture(autouse=True)
 def count_trips(monkeypatch):
     """Record what other threads send, including the BEGIN and COMMIT that psycopg adds."""
+    interception.install()  # A worker patches execute() once per process, and monkeypatch would undo that afterwards.
     test_thread, run, commit = threading.current_thread(), psycopg.Cursor.execute, psycopg.Connection.commit
 
     def record(text):
