@@ -12,6 +12,7 @@ import pytest
 
 from django_pgbus.execution.executor import Executor
 from django_pgbus.execution.timeouts import TimeoutWatch
+from django_pgbus.isolation import interception
 from django_pgbus.jobs import operations
 from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkItem
 from django_pgbus.worker.pools import threads
@@ -26,6 +27,7 @@ pytestmark = COMMITTED
 
 @contextlib.contextmanager
 def refused(name):
+    interception.install()  # A worker patches start() once per process, and leaving this block would undo that.
     real = threading.Thread.start
 
     def start(thread):
