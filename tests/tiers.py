@@ -27,7 +27,6 @@ from hypothesis import settings
 ROOT = Path(__file__).parents[1]
 QUICK = [line for line in (ROOT / "tests" / "quick.txt").read_text().splitlines() if line.startswith("tests/")]
 QUICK_FILES = frozenset(ROOT / entry.partition("::")[0] for entry in QUICK)
-POLLING_MODULES = frozenset({"tests.waiting", "tests.sessions"})  # They sleep only until a condition is true.
 # Pages, metrics and searches give up after about a second, which a busy machine can exceed. Quick tests raise these limits.
 READ_LIMITS = (
     "admin.common.limits.STATEMENT_TIMEOUT_MS",
@@ -138,12 +137,12 @@ def pytest_runtest_call(item: pytest.Item):
     used = set()
 
     @contextlib.contextmanager
-    def watching(owner, name, description):
+    def watching(owner, name, description, *, only_from=None):
         function = getattr(owner, name)
 
         def call(*args, **kwargs):
-            is_polling = sys._getframe(1).f_globals["__name__"] in POLLING_MODULES
-            if not is_polling and threading.current_thread() is threading.main_thread():
+            caller = sys._getframe(1).f_globals["__name__"]
+            if only_from in (None, caller) and threading.current_thread() is threading.main_thread():
                 used.add(description)
             return function(*args, **kwargs)
 
@@ -155,7 +154,8 @@ def pytest_runtest_call(item: pytest.Item):
                 setattr(owner, name, function)
 
     with (
-        watching(time, "sleep", "sleeps"),
+        # Helpers and the package sleep between polls, so whether they sleep at all depends on the machine's speed.
+        watching(time, "sleep", "sleeps", only_from=item.module.__name__),
         watching(WorkerProcess, "__init__", "starts a worker"),
         watching(subprocess.Popen, "__init__", "starts a process"),
     ):

@@ -12,8 +12,12 @@ from tests.tiers import QUICK, ROOT
 SAMPLE = """
 import time
 import pytest
+from tests import helper
 
 def test_plain(): ...
+
+def test_polls():
+    helper.poll()
 
 def test_sleeps():
     time.sleep(0)
@@ -25,7 +29,7 @@ def test_ci():
 @pytest.mark.release
 def test_release(): ...
 """
-QUICK_RESULTS = {"test_plain": "PASSED", "test_sleeps": "FAILED"}
+QUICK_RESULTS = {"test_plain": "PASSED", "test_polls": "PASSED", "test_sleeps": "FAILED"}
 CI_RESULTS = {"test_ci": "PASSED", "test_unlisted": "PASSED"}
 RELEASE_RESULTS = {"test_release": "PASSED"}
 
@@ -67,6 +71,7 @@ def run_sample(tmp_path, arguments, unlisted="..."):
     (tests / "__init__.py").touch()
     (tests / "tiers.py").write_text((ROOT / "tests" / "tiers.py").read_text())
     (tests / "quick.txt").write_text("tests/test_listed.py\n")
+    (tests / "helper.py").write_text("import time\ndef poll(): time.sleep(0)")
     (tests / "test_listed.py").write_text(SAMPLE)
     (tests / "test_unlisted.py").write_text(f"def test_unlisted(): {unlisted}")
     (tests / "conftest.py").write_text("import django.conf\ndjango.conf.settings.configure()")
