@@ -60,6 +60,10 @@ class Signal(dispatch.Signal):
         """See send_robust()."""
         return await asend_to_each(self, sender, **named)
 
+    def has_project_receivers(self) -> bool:
+        """Return whether the signal has a receiver besides the one that writes its log line."""
+        return len(self.receivers) > 1
+
 
 def send_to_each(signal: Any, /, sender: Any, **named: Any) -> Responses:
     """
@@ -194,7 +198,7 @@ task_timed_out = Signal()  # delivery, hard
 # A job expired and will not run, or not run again. `exc_info` is None unless a failed attempt has just ended the job.
 job_expired = Signal()  # delivery, traceback, exc_info
 
-# A job was discarded.
+# A job was cancelled or discarded while a worker had claimed it.
 task_discarded = Signal()  # delivery
 
 # A task's backoff function raised an exception, so the default backoff was used.

@@ -56,6 +56,10 @@ class RunnableHandler(Runnable):
         super().enter(call)
         current.set(call.subject)
 
+    def has_success_receivers(self) -> bool:
+        """Return whether the project receives `event_processed`."""
+        return signals.event_processed.has_project_receivers()
+
     def send_succeeded(self, call: Call, value: Any) -> None:
         """Send the `event_processed` signal after the handler has returned without an error."""
         signals.event_processed.send_robust(

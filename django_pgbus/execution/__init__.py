@@ -5,6 +5,7 @@ Start with these, in this order:
 
     executor.py      the steps of a run: `Executor.prepare()`, then `Executor.run()`
     deciding.py      what follows a failure: a retry, a wait or a dead letter
+    concluding.py    whether, when and in which context an ending is reported
     endings.py       the signals, and through them the log lines, that report how a run has ended
     outcomes.py      the values that a run returns, which `jobs/end.py` stores
 

@@ -2,7 +2,7 @@
 Decide what follows a failure: a retry, a wait that uses no attempt, or a dead letter.
 
 Whoever notices the failure calls one of the `after_...()` functions, and gets the outcome to store. They all count attempts
-with `next_step()`, and leave the signals to `endings.py`.
+with `next_step()`, and leave the report in `Call.send_ending` for `concluding.py`.
 
     What has happened                         Who notices                               What decides
     the function raised                       Executor.run(), in a thread or a child    after_exception()
@@ -34,8 +34,8 @@ from typing import Any, Final, Literal
 
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
-from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout
-from django_pgbus.execution import backoff, endings, outcomes, shortages, stop_signal
+from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout, WorkerLost
+from django_pgbus.execution import backoff, concluding, endings, outcomes, shortages, stop_signal
 from django_pgbus.execution.failures import FailureDescription, describe, path_of, while_handling
 from django_pgbus.execution.job_run import JobRun
 from django_pgbus.execution.outcomes import (
@@ -50,6 +50,7 @@ from django_pgbus.execution.outcomes import (
     snoozed,
 )
 from django_pgbus.execution.reporting import masked
+from django_pgbus.execution.runnable import Call
 from django_pgbus.execution.timeouts import Aborted
 from django_pgbus.formats.document import for_error_entry, options_in
 from django_pgbus.jobs import hooks
@@ -135,7 +136,7 @@ def after_exception(run: JobRun, error: BaseException) -> Outcome:
 
     # Anything else fails the attempt.
     if isinstance(error, TaskTimeout):
-        endings.timed_out(run.sender, run.delivery, hard=False)
+        run.call.send_timeout = partial(endings.timed_out, run.sender, run.delivery, hard=False)
     return _fail(run, error)
 
 
@@ -144,7 +145,7 @@ def after_error_outside_call(run: JobRun, error: BaseException) -> Outcome:
     if not tracing.hooks:
         return _fail(run, error)
     with tracing.running_delivery(run.delivery) as trace:
-        return record_for_tracing(trace, run.decide(_fail(run, error)))
+        return record_for_tracing(trace, run.executor.conclude(run, _fail(run, error)))
 
 
 def after_internal_error(run: JobRun, error: BaseException) -> Outcome:
@@ -157,6 +158,9 @@ def after_internal_error(run: JobRun, error: BaseException) -> Outcome:
     report_error("end of a run", shown)
     if run.outcome is not None:
         return run.outcome
+    run.call.send_ending = None
+    if run.call.observers:
+        run.call.error = error
     try:
         if isinstance(error, TaskSuperseded):
             return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.call.began)
@@ -180,22 +184,28 @@ def after_earlier_attempts(run: JobRun) -> DeadLettered | None:
         return None
     if run.call.runnable is not None and _was_never_loaded(delivery):
         return None
-    endings.found_exhausted(run.sender, delivery)
+    error = WorkerLost(f"{delivery.task} has no attempts left, and no worker recorded its final failure.")
+    call = run.call = concluding.reopened(replace(delivery, attempts=earlier_attempts), run.executor.worker_id)
+    call.error = error
+    call.send_ending = partial(endings.found_exhausted, run.sender, delivery, call, error)
     return DeadLettered(
         delivery=delivery, reason="exhausted", error=None, ran_for=0.0, ended=time.monotonic(), not_run=True
     )
 
 
 def after_worker_killed(
-    delivery: Delivery, error: TaskTimeout, *, max_attempts: int, ran_for: float, worker: str
+    call: Call, error: TaskTimeout, *, max_attempts: int, ran_for: float, worker: str
 ) -> Rescheduled | DeadLettered:
     """
     Return the outcome of a job whose worker process was killed at the job's hard time limit. The caller reports it.
 
-    The supervisor does not load the task, so neither `retry_on` nor a backoff function applies.
+    The supervisor calls no backoff function, which could block it. The next worker applies a Celery task's options.
     """
+    delivery, runnable = call.delivery, call.runnable
     stored = json.dumps(outcomes.error_entry(delivery, error, str(error), worker))
-    step = next_step(delivery.attempts, options_in(delivery.payload).max_attempts or max_attempts)
+    is_forbidden = runnable is not None and not runnable.may_commit_outcome and not runnable.policy.retries(error)
+    limit = options_in(delivery.payload).max_attempts or max_attempts
+    step = next_step(delivery.attempts, limit, is_forbidden=is_forbidden)
     if step != "retry":
         return DeadLettered(delivery=delivery, reason=step, error=stored, ran_for=ran_for, ended=0.0)
     delay = backoff.default_delay(delivery.attempts)
@@ -212,7 +222,7 @@ def _fail(run: JobRun, error: BaseException) -> Outcome:
         run.call.error = error
     try:
         failure = describe(error, *_OWN_MODULES, scrub=run.call.scrub)
-        # Django logs sys.exc_info(), both for a failed task and for a receiver that raises.
+        # An error in a backoff function or a hook must not have the unmasked failure as its context.
         return while_handling(failure.exc_info, partial(_fail_by_policy, run, error, failure))
     except BaseException as second_error:
         # Formatting an exception or an argument runs the project's code, which may raise.
@@ -224,7 +234,7 @@ def _fail(run: JobRun, error: BaseException) -> Outcome:
 
 
 def _fail_by_policy(run: JobRun, error: BaseException, failure: FailureDescription) -> Outcome:
-    """Choose and report the outcome of a failed attempt. The first rule that applies decides."""
+    """Choose the outcome of a failed attempt. The first rule that applies decides."""
     ended = time.monotonic()
     call = run.call
     if call.runnable is not None:
@@ -232,7 +242,7 @@ def _fail_by_policy(run: JobRun, error: BaseException, failure: FailureDescripti
 
     # The task has asked for its own retry.
     if run.retry is not None:
-        endings.failed(run.sender, call, error, failure, run.retry.delay, "retry")
+        call.send_ending = partial(endings.failed, run.sender, call, error, failure, run.retry.delay, "retry")
         entry = _error_entry(run, error, failure) | for_error_entry(run.retry.replacement.payload)
         return outcome_of_failure(call, entry, run.retry.delay, "retry", ended, run.retry)
 
@@ -249,7 +259,7 @@ def _fail_by_policy(run: JobRun, error: BaseException, failure: FailureDescripti
 
     # A feature, such as an open circuit breaker, lets the job keep its attempt.
     if _ask_for_excuse(run, error, may_retry=not is_forbidden):
-        endings.failed(run.sender, call, error, failure, 0.0, "retry")
+        call.send_ending = partial(endings.failed, run.sender, call, error, failure, 0.0, "retry")
         entry = _error_entry(run, error, failure) | {"excused": True}
         return outcome_of_failure(call, entry, 0.0, "snoozed", ended)
 
@@ -260,27 +270,26 @@ def _fail_by_policy(run: JobRun, error: BaseException, failure: FailureDescripti
     entry = _error_entry(run, error, failure)
     if delay is not None and outcomes.expires_within(call, delay):
         return outcomes.expire(run.sender, call, failure, entry)
-    endings.failed(run.sender, call, error, failure, delay, step)
+    call.send_ending = partial(endings.failed, run.sender, call, error, failure, delay, step)
     return outcome_of_failure(call, entry, delay, step, ended)
 
 
 def _fail_with_defaults(run: JobRun, error: BaseException, failure: FailureDescription) -> Outcome:
-    """Choose between a retry and a dead letter using the default backoff. An error in the report does not change that."""
+    """Choose between a retry and a dead letter using the default backoff."""
     call = run.call
-    step = next_step(run.delivery.attempts, run.max_attempts, has_returned=run.returned)
+    is_forbidden = run.retry is None and _forbids_retry(run, error)
+    step = next_step(run.delivery.attempts, run.max_attempts, is_forbidden=is_forbidden, has_returned=run.returned)
     delay = None
     if run.retry is not None:
         step = "retry"
         delay = run.retry.delay
-    elif step == "retry" and _forbids_retry(run, error):
-        step = "gave_up"
     elif step == "retry":
         delay = backoff.default_delay(run.delivery.attempts)
     entry = _error_entry(run, error, failure)
     outcome = run.decide(outcome_of_failure(call, entry, delay, step, time.monotonic(), run.retry))
     if call.runnable is not None:
         send_safely(call.runnable.remember, call, failure.path, failure.traceback)
-    send_safely(endings.failed, run.sender, call, error, failure, delay, step)
+    call.send_ending = partial(endings.failed, run.sender, call, error, failure, delay, step)
     return outcome
 
 
@@ -296,7 +305,9 @@ def _last_resort(run: JobRun, error: BaseException, shown: BaseException) -> Out
     step = next_step(delivery.attempts, limit, has_returned=run.returned)
     if step == "retry":
         return Rescheduled(delay=settings.BACKOFF_BASE, reason=step, **ending)
-    send_safely(endings.dead_lettered_outside_run, delivery, shown, step, is_logged=run.call.is_logged)
+    run.call.send_ending = partial(
+        endings.dead_lettered_outside_run, delivery, shown, step, is_logged=run.call.is_logged
+    )
     return DeadLettered(reason=step, **ending)
 
 

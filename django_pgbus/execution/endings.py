@@ -1,15 +1,7 @@
 """
-Report how a run has ended. The log lines in `log/core.py` are receivers of the signals that are sent here.
+The signals that report each ending. The log lines in `log/core.py` are their receivers.
 
-    Who notices                      What it reports                                     When
-    the job's thread or child        succeeded, failed, timed_out, snoozed, expired      before the outcome is stored
-    the thread of a dead child       failed, timed_out, snoozed, expired                 before
-    the next worker after a crash    found_exhausted                                     before
-    the supervisor                   timed_out                                           before
-    the supervisor, the completer    dead_lettered_outside_run                           after
-    the completer                    discarded, superseded                               after
-
-A job that commits its own success reports it after that commit. A receiver that raises or exits never changes an outcome.
+`concluding.py` decides whether and when these functions are called.
 """
 
 from __future__ import annotations
@@ -17,6 +9,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 from contextvars import ContextVar
+from functools import partial
 from typing import Any, Final
 
 from django_pgbus import signals
@@ -24,7 +17,6 @@ from django_pgbus.exceptions import JobExpired, WorkerLost
 from django_pgbus.execution.failures import FailureDescription, describe, path_of, while_handling
 from django_pgbus.execution.reporting import asend_safely, reported_once
 from django_pgbus.execution.runnable import Call
-from django_pgbus.jobs.outcomes import EXPECTED, EXPIRED, DeadLettered, StoredOutcome
 from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import send_safely
 from django_pgbus.tasks.results import history
@@ -56,9 +48,16 @@ def timed_out(sender: type | None, delivery: Delivery, *, hard: bool) -> None:
 
 
 def failed(
-    sender: type, call: Call, error: BaseException, failure: FailureDescription, delay: float | None, reason: str
+    sender: type | None, call: Call, error: BaseException, failure: FailureDescription, delay: float | None, reason: str
 ) -> None:
     """Report a failed attempt. The final one, without a `delay`, is logged once and reaches Sentry once."""
+    # Django logs sys.exc_info(), both for a failed task and for a receiver that raises.
+    while_handling(failure.exc_info, partial(_send_failed, sender, call, error, failure, delay, reason))
+
+
+def _send_failed(
+    sender: type | None, call: Call, error: BaseException, failure: FailureDescription, delay: float | None, reason: str
+) -> None:
     delivery = call.delivery
     with _telling_the_log(delivery, is_logged=call.is_logged):
         if delay is not None:
@@ -95,11 +94,14 @@ def expired(sender: type, call: Call, failure: FailureDescription | None) -> Non
         while_handling(error, lambda: send_safely(runnable.send_final_failure, call))
 
 
-def found_exhausted(sender: type, delivery: Delivery) -> None:
-    """Report the dead letter of a job that had no attempt left when it was claimed."""
-    lost = WorkerLost(f"{delivery.task} has no attempts left, and no worker recorded its final failure.")
-    with reported_once(lost, _about(delivery)):
-        _send_dead_lettered(sender, delivery, "exhausted", _last_traceback(delivery))
+def found_exhausted(sender: type, delivery: Delivery, lost_call: Call, error: WorkerLost) -> None:
+    """Report the dead letter of a job that had no attempt left at this `delivery`. `lost_call` is its last attempt."""
+    failure = FailureDescription(path_of(error), _last_traceback(delivery), error)
+    with reported_once(error, _about(delivery)):
+        _send_attempt_failed(sender, lost_call, error, failure, None)
+        if lost_call.runnable is not None:
+            while_handling(error, partial(send_safely, lost_call.runnable.send_final_failure, lost_call))
+        _send_dead_lettered(sender, delivery, "exhausted", failure.traceback)
 
 
 def dead_lettered_outside_run(
@@ -110,11 +112,9 @@ def dead_lettered_outside_run(
         _send_dead_lettered(None, delivery, reason, describe(error).traceback, exception=error, exc_info=error)
 
 
-def discarded(sender: type, outcome: StoredOutcome) -> None:
-    """Report that storing `outcome` has archived the job as discarded."""
-    if isinstance(outcome, DeadLettered) and outcome.reason in {EXPIRED, EXPECTED}:
-        return  # Nobody has discarded the job, and its run has already reported its end.
-    signals.task_discarded.send_robust(sender=sender, delivery=outcome.delivery)
+def discarded(sender: type | None, delivery: Delivery) -> None:
+    """Report that a claimed job was archived because it was cancelled."""
+    signals.task_discarded.send_robust(sender=sender, delivery=delivery)
 
 
 def superseded(sender: type, delivery: Delivery) -> None:
@@ -138,7 +138,7 @@ def _telling_the_log(delivery: Delivery, *, is_logged: bool) -> Iterator[None]:
 
 
 def _send_attempt_failed(
-    sender: type, call: Call, error: BaseException, failure: FailureDescription, delay: float | None
+    sender: type | None, call: Call, error: BaseException, failure: FailureDescription, delay: float | None
 ) -> None:
     """Send `event_failed` for a handler, or `attempt_failed` for a task that will be retried after `delay` seconds."""
     arguments = {

@@ -28,7 +28,18 @@ from django.db import Error, OperationalError, connections, transaction
 
 from django_pgbus.conf import database
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout, WorkerLost
-from django_pgbus.execution import awaiting, deciding, endings, outcomes, scope, shortages, threads, waiting, wrapping
+from django_pgbus.execution import (
+    awaiting,
+    concluding,
+    deciding,
+    endings,
+    outcomes,
+    scope,
+    shortages,
+    threads,
+    waiting,
+    wrapping,
+)
 from django_pgbus.execution.awaiting import (
     await_uncancelled,
     await_while_leased,
@@ -46,8 +57,8 @@ from django_pgbus.execution.outcomes import (
     outcome_if_skipped,
     record_for_tracing,
 )
-from django_pgbus.execution.reporting import asend_safely
-from django_pgbus.execution.runnable import Call, Runnable, RunnableTask, load
+from django_pgbus.execution.reporting import asend_safely, masked
+from django_pgbus.execution.runnable import Call, Fate, Runnable, RunnableTask, load
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.formats.document import PLAIN_PREFIX
 from django_pgbus.jobs import end, hooks
@@ -84,13 +95,14 @@ class Executor:
         """Return a `JobRun` that is ready to be called, or the outcome of the first step that stops the job."""
         run = JobRun(self, delivery, Call(delivery, None, time.monotonic()))
         try:
-            return (
+            prepared = (
                 self._load_function(run)
                 or deciding.after_earlier_attempts(run)
                 or self._build_call(run)
                 or self._check_may_start(run)
                 or self._mark_started(run)
             )
+            return prepared if isinstance(prepared, JobRun) else self._conclude_outside_call(run, prepared)
         except BaseException as error:
             return self.outcome_after_internal_error(run, error)
 
@@ -108,8 +120,8 @@ class Executor:
                     outcome = run.decide(deciding.after_exception(run, error))
                 else:
                     outcome = self._succeed(run, returned)
-                if run.call.observers:
-                    self._tell_middleware(run, outcome)
+                if run.call.send_ending or run.call.observers:
+                    self.conclude(run, outcome)
                 return record_for_tracing(trace, outcome) if trace else outcome
         finally:
             threads.job_ended(run.delivery)
@@ -129,11 +141,37 @@ class Executor:
                     outcome = run.decide(await self._adecide(run, error))
                 else:
                     outcome = await self._asucceed(run, value, encoded)
-                if run.call.observers:
-                    await await_uncancelled(sync_to_async(self._tell_middleware)(run, outcome))
+                if run.call.send_ending or run.call.observers:
+                    await await_uncancelled(sync_to_async(self.conclude)(run, outcome))
                 return record_for_tracing(trace, outcome) if trace else outcome
         finally:
             threads.job_ended(run.delivery)
+
+    def conclude(self, run: JobRun, outcome: Outcome) -> Outcome:
+        """Record, report and return the run's outcome. This never raises, and reports a run only once."""
+        call = run.call
+        run.decide(outcome)
+        if call.send_ending or call.send_timeout or call.observers:
+            try:
+                with self._middleware_limit(run):
+                    concluding.conclude(call, outcome)
+            except BaseException as error:
+                report_error(concluding.PART, masked(error, run.delivery))
+        return outcome
+
+    def _conclude_outside_call(self, run: JobRun, outcome: Outcome) -> Outcome:
+        """Do the same in a fresh context, in which `current_job()` works as it does after a call."""
+        context = scope.fresh_context()
+        if run.call.runnable is not None:
+            with contextlib.suppress(BaseException):  # This step may be the one whose error is being reported.
+                context.run(run.call.runnable.enter, run.call)
+        return context.run(self.conclude, run, outcome)
+
+    def _middleware_limit(self, run: JobRun) -> contextlib.AbstractContextManager[None]:
+        """Apply the job's hard time limit to a report that calls middleware."""
+        runnable = run.call.runnable
+        timeout = runnable.policy.timeout if runnable is not None and runnable.has_middleware else None
+        return self._watch.awaiting(run.delivery, timeout, self._on_armed)
 
     # --- the steps of prepare(), which return None to go on ---------------------------------------------
 
@@ -175,8 +213,10 @@ class Executor:
         delivery = run.delivery
         call = run.call
         if not delivery.payload.startswith(PLAIN_PREFIX) and outcomes.expires_within(call, 0.0):
+            call.observers = ()  # `on_outcome()` follows only a run.
             return outcomes.expire(run.sender, call)
         if delivery.constraints is not None and not all(hooks.may_start(delivery)):
+            call.observers = ()
             return Requeued(delivery=delivery, ran_for=0.0)
         return None
 
@@ -252,11 +292,11 @@ class Executor:
             run.outcome = Committed(delivery=run.delivery, ran_for=now - run.call.began)
         else:
             run.outcome = Success(run.delivery, encoded, now - run.call.began, now)
-        endings.succeeded(run.call, value)
+        if run.call.observers or run.runnable.has_success_receivers():
+            run.call.send_ending = partial(endings.succeeded, run.call, value)
+        elif not run.delivery.may_be_taken_over(now):  # At most a log line follows, which is worth no statement.
+            endings.succeeded(run.call, value)
         return run.outcome
-
-    def _tell_middleware(self, run: JobRun, outcome: Outcome) -> None:
-        wrapping.send_outcome(run.call, outcome, self._watch, self._on_armed)
 
     async def _aattempt(self, run: JobRun) -> tuple[Any, str]:
         """Await an async function, which `wrapping.attach()` has put in its middleware. Return its value and the JSON."""
@@ -282,7 +322,13 @@ class Executor:
         now = time.monotonic()
         success = run.decide(Success(run.delivery, encoded, now - run.call.began, now))
         with contextlib.suppress(asyncio.CancelledError):
-            await endings.asucceeded(run.call, value)
+            if run.call.observers or run.runnable.has_success_receivers():
+                if await await_uncancelled(sync_to_async(concluding.fate_of)(run.call, success)) is Fate.STORED:
+                    with self._middleware_limit(run):
+                        async with wrapping.acontext_of(run.call):
+                            await endings.asucceeded(run.call, value)
+            elif not run.delivery.may_be_taken_over(now):
+                await endings.asucceeded(run.call, value)
         return success
 
     # --- calling --------------------------------------------------------------------------------------
@@ -427,7 +473,8 @@ class Executor:
         `part` names the step of the worker that failed.
         """
         report_error(part, error)
-        return deciding.after_exception(run, outcomes.NotCalled(START_RETRY_SECONDS))
+        run.call.observers = ()
+        return self._conclude_outside_call(run, deciding.after_exception(run, outcomes.NotCalled(START_RETRY_SECONDS)))
 
     def outcome_after_child_ended(self, delivery: Delivery, error: WorkerLost | TaskTimeout) -> Outcome:
         """Return the outcome of a job whose child of the process pool has died, or was killed, while it ran the job."""
@@ -445,17 +492,16 @@ class Executor:
             # A crash does not, unless the task has turned off `repeats_crashes`, as most Celery tasks do.
             call.started = isinstance(error, TaskTimeout) or not runnable.policy.repeats_crashes
             if isinstance(error, TaskTimeout) and delivery.stop is None:
-                endings.timed_out(run.sender, delivery, hard=True)
-            outcome = run.decide(outcome_if_cancelled(call) or deciding.after_error_outside_call(run, error))
-            if call.observers:
-                self._tell_middleware(run, outcome)
+                call.send_timeout = partial(endings.timed_out, run.sender, delivery, hard=True)
+            runnable.enter(call)
+            outcome = self.conclude(run, outcome_if_cancelled(call) or deciding.after_error_outside_call(run, error))
         except BaseException as second_error:
             return self.outcome_after_internal_error(run, second_error)
         return outcome
 
     def outcome_after_internal_error(self, run: JobRun, error: BaseException) -> Outcome:
         """Return the outcome of a run in which `error` escaped the normal error handling. This never raises."""
-        return deciding.after_internal_error(run, error)
+        return self._conclude_outside_call(run, deciding.after_internal_error(run, error))
 
     def note_failure(self, error: BaseException) -> None:
         """Receive the exception that fails an attempt. The test helpers override this, to raise it in the test."""

@@ -27,6 +27,9 @@ class Runner(Protocol):
     def run(self, run: JobRun) -> Outcome:
         """Call a sync function and return the outcome."""
 
+    def conclude(self, run: JobRun, outcome: Outcome) -> Outcome:
+        """Record, report and return the run's outcome."""
+
     def outcome_after_internal_error(self, run: JobRun, error: BaseException) -> Outcome:
         """Return an outcome although `error` has escaped `run()`."""
 

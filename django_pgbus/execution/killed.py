@@ -8,10 +8,14 @@ jobs the grace period and then exits by itself (`worker/process.py`). The superv
 
 from __future__ import annotations
 
+from functools import partial
+
 from django_pgbus.exceptions import TaskTimeout
-from django_pgbus.execution import deciding, endings
+from django_pgbus.execution import concluding, deciding, endings
+from django_pgbus.execution.failures import describe
 from django_pgbus.jobs import end, recover
-from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
+from django_pgbus.jobs.outcomes import Cancelled, DeadLettered, Rescheduled
+from django_pgbus.signals import send_safely
 
 
 def timeout_error(ran_for: float) -> TaskTimeout:
@@ -35,14 +39,22 @@ def fail_timed_out(
     held = recover.find_claim(id, delivery, claimed_at)
     if held is None:
         return None
-    endings.timed_out(None, held, hard=True)
-    error = timeout_error(ran_for)
-    outcome = deciding.after_worker_killed(held, error, max_attempts=max_attempts, ran_for=ran_for, worker=worker)
+    call = concluding.reopened(held, worker, ran_for)
+    error = call.error = timeout_error(ran_for)
+    outcome = deciding.after_worker_killed(call, error, max_attempts=max_attempts, ran_for=ran_for, worker=worker)
     store = end.transition_for(outcome)
     discarded_by_id = store([outcome], outcome.ended)
-    was_stored = id in discarded_by_id
-    if not was_stored or discarded_by_id[id]:
+    if id not in discarded_by_id:
         return None
-    if isinstance(outcome, DeadLettered):
-        endings.dead_lettered_outside_run(held, error, outcome.reason)
+    call.send_timeout = partial(endings.timed_out, None, held, hard=True)
+    if discarded_by_id[id]:
+        call.send_ending = partial(endings.discarded, None, held)
+        concluding.conclude_stored(call, Cancelled(delivery=held, ran_for=ran_for))
+        return None
+    failure = describe(error)
+    if call.runnable is not None:
+        send_safely(call.runnable.remember, call, failure.path, failure.traceback)
+    delay = outcome.delay if isinstance(outcome, Rescheduled) else None
+    call.send_ending = partial(endings.failed, None, call, error, failure, delay, outcome.reason)
+    concluding.conclude_stored(call, outcome)
     return outcome

@@ -6,6 +6,7 @@ import contextlib
 import json
 import time
 from dataclasses import field, replace
+from functools import partial
 from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayload, Snooze
@@ -163,12 +164,12 @@ def expire(
     sender: type, call: Call, failure: FailureDescription | None = None, entry: dict[str, Any] | None = None
 ) -> DeadLettered:
     """
-    Send the signals for an expired job, and return the outcome that archives it.
+    Prepare the report of an expired job, and return the outcome that archives it.
 
     `failure` and its stored `entry` describe an attempt that has just failed. Without them, no attempt is counted.
     """
     ended = time.monotonic()
-    endings.expired(sender, call, failure)
+    call.send_ending = partial(endings.expired, sender, call, failure)
     return DeadLettered(
         delivery=call.delivery,
         reason=EXPIRED,
@@ -218,21 +219,21 @@ class Restarting(Suspension):
 
 
 def restarted(call: Call, successor: NewJob) -> Success:
-    """Return the outcome of a run that has called restart(), and send its signal."""
+    """Return the outcome of a run that has called restart(), and prepare its report."""
     ended, result = time.monotonic(), {"restarted_as": str(successor.id)}
     call.delivery.next_link = successor
-    endings.succeeded(call, result)
+    call.send_ending = partial(endings.succeeded, call, result)
     return Success(call.delivery, json.dumps(result), ended - call.began, ended)
 
 
 def snoozed(sender: type, call: Call, seconds: float, wait: AwaitedStep | None = None) -> Rescheduled | DeadLettered:
-    """Return the outcome of a run that asked to continue after `seconds`, and send its signal."""
+    """Return the outcome of a run that asked to continue after `seconds`, and prepare its report."""
     if (left := seconds_left(call)) is not None and seconds >= left:
         if left <= 0 or wait is None or not (wait.key or any(key for _, key in wait.also)):
             return expire(sender, call)
         seconds = left  # A message may wake the job in time. Otherwise the job expires at its deadline.
     ended = time.monotonic()
-    endings.snoozed(sender, call.delivery, seconds)
+    call.send_ending = partial(endings.snoozed, sender, call.delivery, seconds)
     return Rescheduled(
         delivery=call.delivery,
         delay=seconds,

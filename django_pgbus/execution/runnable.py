@@ -16,6 +16,7 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
+from enum import Enum, auto
 from functools import partial
 from typing import Any, Final, cast
 
@@ -55,7 +56,15 @@ from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.tasks.task import as_stored, with_options
 
 
-@dataclass(slots=True)
+class Fate(Enum):
+    """What becomes of a run's outcome."""
+
+    STORED = auto()
+    DISCARDED = auto()  # The job was cancelled, and is archived as such.
+    SUPERSEDED = auto()  # The run has lost its claim, so nothing is stored.
+
+
+@dataclass(slots=True, weakref_slot=True)
 class Call:
     """
     The state of one call of a task or handler.
@@ -67,6 +76,8 @@ class Call:
     observers: the middleware that has `on_outcome()`, with its context. `value` and `error` are kept only for those.
     is_logged: the run has logged its own failure, or expects it, so the worker raises no alarm.
     is_expected: the task declares this run's failure as routine, so the job is archived with its error.
+    is_entering: the middleware is being entered, or that has failed.
+    send_timeout, send_ending, fate: the reports that `concluding.py` has yet to send, and whether the ending is true.
 
     The repr omits the arguments, because error trackers send the repr of local variables.
     """
@@ -86,6 +97,10 @@ class Call:
     error: BaseException | None = field(default=None, repr=False)
     is_logged: bool = False
     is_expected: bool = False
+    is_entering: bool = False
+    send_timeout: Callable[[], None] | None = field(default=None, repr=False)
+    send_ending: Callable[[], None] | None = field(default=None, repr=False)
+    fate: Fate | None = None
 
     @property
     def scrub(self) -> Callable[[str], str] | None:
@@ -143,6 +158,10 @@ class Runnable:
         """Return the JSON to store as the result: by default null. Reject a returned awaitable or generator."""
         _require_finished(value)
         return "null"
+
+    def has_success_receivers(self) -> bool:
+        """Return whether `send_succeeded()` calls the project's code."""
+        return False
 
     def send_succeeded(self, call: Call, value: Any) -> None:
         """Send the signals for a successful call."""
@@ -244,6 +263,10 @@ class RunnableTask(Runnable):
                 path="result",
             )
         return text
+
+    def has_success_receivers(self) -> bool:
+        """Return whether the project receives `task_finished`."""
+        return not only_django_listens(task_finished)
 
     def send_succeeded(self, call: Call, value: Any) -> None:
         """Send Django's `task_finished` signal."""
@@ -415,13 +438,14 @@ def load_path(path: str, kind: str) -> Runnable:
         for module in features.modules("running"):
             loaders.update(module.LOADERS)
     runnable = loaders[kind](path)
-    # Middleware is skipped for stream entries, which store no middleware context, and for pgbus's own jobs, which must
-    # not depend on the project's middleware.
-    runnable.has_middleware = (
-        bool(get_settings().MIDDLEWARE) and kind != "entry" and not path.startswith("django_pgbus.")
-    )
+    runnable.has_middleware = has_middleware(path, kind)
     _loaded[kind][path] = runnable
     return runnable
+
+
+def has_middleware(path: str, kind: str) -> bool:
+    """Return whether such jobs run in middleware. Stream entries store no context, and pgbus's jobs must not need any."""
+    return bool(get_settings().MIDDLEWARE) and kind != "entry" and not path.startswith("django_pgbus.")
 
 
 def forget() -> None:

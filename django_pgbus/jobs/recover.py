@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Sequence
-from typing import NamedTuple
+from collections.abc import Callable, Container, Iterable, Sequence
+from typing import Final, NamedTuple
 
 from django_pgbus.conf import get_settings
 from django_pgbus.jobs import parked
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import (
+    DiscardedRow,
     EndedJob,
     FoundJobRow,
     HeldMessage,
@@ -20,8 +21,11 @@ from django_pgbus.jobs.outcomes import (
 from django_pgbus.jobs.sql import FIND
 from django_pgbus.postgres import atomically, retrying
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
-from django_pgbus.queues import lease_sql, queue, start_marks
+from django_pgbus.queues import lease_sql, queue, start_marks, wake
 from django_pgbus.queues.message import Delivery, Level, Token
+
+# Called after the commit with each cancelled job that was archived here. `started` says whether its run was cut off.
+on_discarded: Final[list[Callable[[Delivery], None]]] = []
 
 
 class RequeueRequest(NamedTuple):
@@ -141,19 +145,37 @@ def find_claim(id: int, delivery: int, claimed_at: int | None) -> Delivery | Non
     state = lease_sql.LEASE_STATES.row(ids=[id], lease="0 seconds")
     if not current or state is None:
         return None
+    return _as_delivery(id, row, state.attempts, current[0])
+
+
+def _report_discarded(id: int, *, was_cut_off: bool) -> None:
+    if (row := FIND.row(id=id)) is not None:
+        delivery = _as_delivery(id, row, row.attempts, 0)
+        delivery.started = was_cut_off
+        for report in on_discarded:
+            report(delivery)
+
+
+def _discarded(row: DiscardedRow, *, was_cut_off: bool) -> EndedJob:
+    """Return the job that `DISCARD_MARKED` has archived, and report it after the commit."""
+    wake.once_committed(lambda: _report_discarded(row.id, was_cut_off=was_cut_off))
+    return EndedJob.from_row(row)
+
+
+def _as_delivery(id: int, row: FoundJobRow, attempts: int, claimed_at: int) -> Delivery:
     return Delivery(
         position=0,
         id=id,
         level=Level(row.queue, row.priority),
-        delivery=delivery,
-        attempts=state.attempts,
+        delivery=row.delivery,
+        attempts=attempts,
         task=row.task,
         backend=row.backend,
         payload=row.payload,
         errors=row.errors,
         enqueued_at=row.enqueued_at,
         confirmed_at=0.0,
-        claimed_at=current[0],
+        claimed_at=claimed_at,
         constraints=row.constraints,
         batch=row.batch_id,
         event=row.event_id,
@@ -182,7 +204,7 @@ def requeue_expired(ids: Iterable[int], lease: float) -> list[int]:
             marked = lease_sql.DISCARD_MARKED.rows(
                 ids=rest, deliveries=unknown, claimed_at=unknown, lease=f"{lease} seconds"
             )
-            end(map(EndedJob.from_row, marked))
+            end(_discarded(row, was_cut_off=True) for row in marked)
         return released
 
     released = atomically(transition) if wanted else []
@@ -241,7 +263,9 @@ def requeue_runs(
             if (row := requeued.get(run.id))
         ]
         if rest := [run for run in runs if run.id not in requeued]:
-            jobs += map(EndedJob.from_row, lease_sql.DISCARD_MARKED.rows(**_token_arrays(rest), lease="0 seconds"))
+            suspects = {run.id for run in rest if run.suspect}
+            marked = lease_sql.DISCARD_MARKED.rows(**_token_arrays(rest), lease="0 seconds")
+            jobs += [_discarded(one, was_cut_off=one.id in suspects) for one in marked]
         end(job for job in jobs if not (keeps_claims and job.event))
         return returned
 

@@ -65,6 +65,18 @@ LEASES = Statement(
     """
 )
 
+# Returns a row if an outcome of this claim can still be stored.
+OWN_CLAIM = Statement(
+    sql=f"""
+    SELECT message.discard_requested
+    FROM pgbus_messages AS message
+    CROSS JOIN (SELECT %(delivery)s::int AS delivery, %(claimed_at)s::float8 AS claimed_at) AS held
+    WHERE message.id = %(id)s::bigint
+      AND {same_claim("held")}
+      AND message.leased_until IS NOT NULL
+    """
+)
+
 # Locks the jobs that the caller still has leased, and returns their indexes in the given arrays. `lock_timeout` is set
 # for the rest of the transaction. The CTE runs before the first row is locked, so the timeout applies to this
 # statement too.

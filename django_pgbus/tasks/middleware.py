@@ -108,7 +108,7 @@ class Middleware:
         return _in_event_loop(self.wrap(context, job))
 
     def on_outcome(self, context: Any, job: JobInfo, outcome: JobOutcome) -> None:
-        """Receive the outcome of a run, after all middleware has exited. It runs outside the event loop."""
+        """Receive the outcome of a run, with the captured context restored. It runs outside the event loop."""
 
 
 class TenantAware(Middleware):

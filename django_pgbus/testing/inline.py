@@ -21,6 +21,7 @@ from django_pgbus import control
 from django_pgbus.batches import counts, finish
 from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
 from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
+from django_pgbus.execution import concluding
 from django_pgbus.execution.awaiting import await_with_steps, call_with_steps
 from django_pgbus.execution.executor import Executor, JobRun, Outcome, Requeued
 from django_pgbus.execution.timeouts import TimeoutWatch
@@ -255,7 +256,9 @@ class _InlineExecutor(Executor):
         if isinstance(outcome, Requeued):
             recover.requeue([delivery.token])
         elif isinstance(outcome, outcomes.StoredOutcome):
-            end.transition_for(outcome)([outcome], time.monotonic())
+            discarded_by_id = end.transition_for(outcome)([outcome], time.monotonic())
+            if discarded_by_id.get(delivery.id):
+                concluding.discarded(type(self), outcome)
         return None if self._raised is None else self._raised.with_traceback(self._origin)
 
     def _call(self, run: JobRun) -> Any:

@@ -6,10 +6,11 @@ import logging
 import time
 from collections import defaultdict, deque
 from collections.abc import Callable, MutableMapping, Sequence
+from dataclasses import field
 from typing import Any, Final
 
 from django_pgbus import signals
-from django_pgbus.execution import endings
+from django_pgbus.execution import concluding, endings
 from django_pgbus.execution import outcomes as unstorable
 from django_pgbus.execution.executor import Committed, Outcome, Requeued, Superseded
 from django_pgbus.insights.counting import Counter
@@ -25,6 +26,7 @@ from django_pgbus.postgres.retrying import DISK_FULL, sqlstate
 from django_pgbus.progress.reporting import ProgressWriter
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.run_state import LOCAL, RunState
 from django_pgbus.worker.loops.handover import Handover
 from django_pgbus.worker.reports import Reporter
 
@@ -46,6 +48,12 @@ SMALL_RESULT_CHARACTERS: Final = 2000
 
 # Jobs that the run statistics count under a different category than their outcome suggests. None means "do not count".
 Overrides = MutableMapping[Delivery, RunOutcome | None]
+
+
+class _Supersession(RunState):
+    """Keeps a batch that is written again after an error from reporting a lost lease twice."""
+
+    is_reported: bool = field(default=False, metadata=LOCAL)
 
 
 class Completer(ConnectedLoop):
@@ -188,11 +196,15 @@ class Completer(ConnectedLoop):
 
     def _settle_plainly(self, outcome: Outcome) -> None:
         """Store an outcome without progress, handover or statistics. If that fails too, let the job's lease expire."""
+        overrides: Overrides = {}
         try:
             if isinstance(outcome, StoredOutcome):
-                self._one_by_one([outcome], {})
+                self._report_unstored([outcome], self._one_by_one([outcome], overrides), overrides)
             elif isinstance(outcome, Requeued):
-                self._requeue([outcome.delivery], {})
+                self._requeue([outcome.delivery], overrides)
+            elif isinstance(outcome, Superseded):
+                self._report_superseded(outcome.delivery)
+            self._log_successes([outcome], overrides)
         except BaseException as error:
             if self._is_temporary(error):
                 raise
@@ -228,23 +240,21 @@ class Completer(ConnectedLoop):
         # Update the statistics last. If the connection is lost above, the batch is written again and would be counted
         # twice.
         self._counter.count(batch, overrides)
-        if logger.isEnabledFor(logging.DEBUG):
-            for outcome in batch:
-                if isinstance(outcome, (Success, Committed)) and outcome.delivery not in overrides:
-                    signals.call_safely(self.part, log_success, outcome.delivery, outcome.ran_for)
         deliveries = [outcome.delivery for outcome in batch]
         self._reporter.ended(self._held.drop(deliveries))
         self.done += len(batch)
         self.failed += sum(one.reason == "retry" for one in by_type[Rescheduled]) + len(by_type[DeadLettered])
         self._on_settled()
+        self._log_successes(batch, overrides)
+
+    def _log_successes(self, batch: Sequence[Outcome], overrides: Overrides) -> None:
+        if logger.isEnabledFor(logging.DEBUG):
+            for outcome in batch:
+                if isinstance(outcome, (Success, Committed)) and outcome.delivery not in overrides:
+                    signals.call_safely(self.part, log_success, outcome.delivery, outcome.ran_for)
 
     def _write(self, transition: end.Transition, outcomes: Sequence[StoredOutcome], overrides: Overrides) -> None:
-        """
-        Store outcomes with `transition`: all at once, or one by one if that fails.
-
-        Report the jobs whose lease this worker had lost and the jobs that were discarded, and note in `overrides` how
-        the run statistics should count them.
-        """
+        """Store outcomes with `transition`: all at once, or one by one if that fails."""
         # A batch can hold two outcomes of one job, if this process claimed it twice. Write them separately, because a write
         # reports its results by job id.
         last = {outcome.delivery.id: outcome for outcome in outcomes}
@@ -257,6 +267,12 @@ class Completer(ConnectedLoop):
             if self.is_loss(error):
                 raise
             written = self._one_by_one(outcomes, overrides)
+        self._report_unstored(outcomes, written, overrides)
+
+    def _report_unstored(
+        self, outcomes: Sequence[StoredOutcome], written: dict[int, bool], overrides: Overrides
+    ) -> None:
+        """Report the jobs that were superseded or discarded, and note in `overrides` how the statistics count them."""
         if missing := [outcome.delivery for outcome in outcomes if outcome.delivery.id not in written]:
             # These outcomes were not written. Either an earlier try stored them and the reply to its COMMIT was lost, or
             # this worker has lost its lease on the job.
@@ -265,11 +281,11 @@ class Completer(ConnectedLoop):
                 if delivery.id not in before:
                     overrides[delivery] = RunOutcome.SUPERSEDED
                     self._report_superseded(delivery)
-        for outcome in [last[id] for id, discarded in written.items() if discarded]:
+        for outcome in [one for one in outcomes if written.get(one.delivery.id)]:
             if isinstance(outcome, DeadLettered):
                 expired = outcome.reason == EXPIRED
                 overrides[outcome.delivery] = None if expired and outcome.not_run else RunOutcome.FAILED
-            endings.discarded(type(self), outcome)
+            concluding.discarded(type(self), outcome)
 
     def _requeue(self, deliveries: Sequence[Delivery], overrides: Overrides) -> None:
         returned: Sequence[int] = ()
@@ -318,8 +334,11 @@ class Completer(ConnectedLoop):
         return written
 
     def _report_superseded(self, delivery: Delivery) -> None:
-        self.superseded += 1
-        endings.superseded(type(self), delivery)
+        state = _Supersession.of(delivery)
+        if not state.is_reported:
+            state.is_reported = True
+            self.superseded += 1
+            concluding.superseded(type(self), delivery)
 
 
 def _can_wait(outcome: Outcome) -> bool:

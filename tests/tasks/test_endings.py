@@ -1,0 +1,169 @@
+"""The report of an ending agrees with the stored outcome, and has the job's middleware context."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from contextvars import ContextVar
+
+import pytest
+from asgiref.sync import async_to_sync
+
+from django_pgbus import signals, task
+from django_pgbus.compat import task_finished
+from django_pgbus.exceptions import GiveUp, TaskTimeout
+from django_pgbus.execution import deciding, killed
+from django_pgbus.execution.executor import Executor, JobRun
+from django_pgbus.execution.timeouts import TimeoutWatch
+from django_pgbus.jobs import operations, recover
+from django_pgbus.jobs.outcomes import HeldMessage
+from django_pgbus.tasks.middleware import Middleware
+from django_pgbus.worker.loops.completer import Completer
+from django_pgbus.worker.reports import Reporter
+from tests.queueing import claim_one, holding, state
+
+pytestmark = pytest.mark.django_db
+
+tenant = ContextVar("tenant", default=None)
+reports = []
+timed = []
+
+DEAD = ["FAILED", "task_dead_lettered", "failed"]
+
+
+class Tenant(Middleware):
+    def capture(self):
+        return "acme"
+
+    @contextmanager
+    def wrap(self, context, job):
+        token = tenant.set(context)
+        try:
+            yield
+        finally:
+            tenant.reset(token)
+
+    def on_outcome(self, context, job, outcome):
+        reports.append((outcome.state, tenant.get()))
+
+
+class Timer(Middleware):
+    @contextmanager
+    def wrap(self, context, job):
+        timed.append(job.id)
+        yield
+
+
+@task(max_attempts=1)
+def plain(fails=False):
+    if fails:
+        raise GiveUp
+
+
+@task(max_attempts=1)
+async def awaited(fails):
+    plain.func(fails)
+
+
+@task(no_retry_on=(TaskTimeout,))
+def impatient(): ...
+
+
+@pytest.fixture(autouse=True)
+def _listening(settings):
+    settings.PGBUS = {**getattr(settings, "PGBUS", {}), "MIDDLEWARE": [f"{__name__}.Tenant", f"{__name__}.Timer"]}
+    reports.clear()
+    timed.clear()
+    own = ["attempt_failed", "task_dead_lettered", "task_discarded", "task_superseded"]
+    names = {getattr(signals, name): name for name in own}
+
+    def note(signal, task_result=None, **kwargs):
+        reports.append((names.get(signal) or str(task_result.status), tenant.get()))
+
+    for signal in (task_finished, *names):
+        signal.connect(note)
+    yield
+    for signal in (task_finished, *names):
+        signal.disconnect(note)
+
+
+def in_tenant(names):
+    return [(name, "acme") for name in names]
+
+
+def run_and_store(delivery):
+    executor = Executor(worker="w", watch=TimeoutWatch())
+    outcome = run = executor.prepare(delivery)
+    if isinstance(run, JobRun):
+        outcome = async_to_sync(executor.arun)(run) if run.runnable.is_async else run.sync()
+    held = holding(delivery)
+    Completer(held, Reporter(None, held), lambda: None)._settle_plainly(outcome)
+    return outcome
+
+
+def crash(delivery):
+    recover.reap([HeldMessage(id=delivery.id, delivery=delivery.delivery, started=True, suspect=False)])
+
+
+@pytest.mark.parametrize("function", [plain, awaited], ids=["sync", "async"])
+@pytest.mark.parametrize(
+    ("action", "fails", "stored", "expected"),
+    [
+        (None, False, "succeeded", ["SUCCESSFUL", "succeeded"]),
+        (None, True, "dead", DEAD),
+        (operations.cancel, False, "succeeded", ["SUCCESSFUL", "succeeded"]),
+        (operations.cancel, True, "discarded", ["cancelled", "task_discarded"]),
+        (operations.requeue_running, False, "ready", ["interrupted", "task_superseded"]),
+        (operations.requeue_running, True, "ready", ["interrupted", "task_superseded"]),
+    ],
+)
+def test_a_run_reports_what_is_stored_without_waiting_for_a_heartbeat(function, action, fails, stored, expected):
+    function.enqueue(fails)
+    delivery = claim_one()
+    if action:
+        action([delivery.id])
+    run_and_store(delivery)
+    assert (state(delivery.id), reports) == (stored, in_tenant(expected))
+    assert timed == [delivery.id]
+
+
+def test_a_crash_in_the_last_attempt_is_reported_as_a_final_failure():
+    plain.enqueue()
+    crash(delivery := claim_one())
+    run_and_store(claim_one())
+    assert (state(delivery.id), reports) == ("dead", in_tenant(DEAD))
+
+
+def test_recovery_reports_a_cancelled_job(django_capture_on_commit_callbacks):
+    plain.enqueue()
+    delivery = claim_one()
+    operations.cancel([delivery.id])
+    with django_capture_on_commit_callbacks(execute=True):
+        crash(delivery)
+        crash(delivery)
+    assert reports == in_tenant(["task_discarded", "cancelled"])
+
+
+@pytest.mark.parametrize(
+    ("function", "limit", "stored", "expected"),
+    [
+        (plain, 1, "dead", DEAD),
+        (plain, 2, "delayed", ["attempt_failed", "retrying"]),
+        (impatient, 2, "dead", DEAD),
+        (plain, 1, "discarded", ["task_discarded", "cancelled"]),
+    ],
+)
+def test_the_supervisor_reports_a_hard_timeout(function, limit, stored, expected):
+    function.enqueue()
+    delivery = claim_one()
+    if stored == "discarded":
+        operations.cancel([delivery.id])
+    for _ in range(2):
+        killed.fail_timed_out(delivery.id, delivery.delivery, max_attempts=limit, ran_for=1, worker="w")
+    assert (state(delivery.id), reports) == (stored, in_tenant(expected))
+
+
+def test_the_fallback_gives_the_same_reason(monkeypatch):
+    monkeypatch.setattr(deciding, "_fail_by_policy", lambda *args: 1 / 0)
+    plain.enqueue(fails=True)
+    assert run_and_store(claim_one()).reason == "gave_up"
+    assert reports == in_tenant(DEAD)
