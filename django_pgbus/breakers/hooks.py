@@ -6,20 +6,20 @@ import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, NamedTuple, TypeVar, cast
 
 from django.db import Error
 
 from django_pgbus import signals
 from django_pgbus.breakers import sql, state
-from django_pgbus.breakers.policy import EXCUSED_WAITS, BoundBreaker, CircuitBreaker
+from django_pgbus.breakers.policy import EXCUSED_WAITS, FIRST_WAIT_SECONDS, BoundBreaker, CircuitBreaker
 from django_pgbus.conf import database
 from django_pgbus.execution import backoff
 from django_pgbus.execution.failures import path_of
 from django_pgbus.execution.outcomes import ErrorDetails
 from django_pgbus.jobs import constraints, parked
 from django_pgbus.jobs.claim import lock_leased
-from django_pgbus.jobs.outcomes import EndedJob, PickedUp
+from django_pgbus.jobs.outcomes import EndedJob, Excuse, PickedUp
 from django_pgbus.limits import parking
 from django_pgbus.limits.rate.pacing import expired_before_claim, release_expired
 from django_pgbus.postgres import atomically
@@ -91,7 +91,7 @@ def on_returned(delivery: Delivery) -> None:
         _remember(_unstored, rule.key, value=True)
 
 
-def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool) -> bool:
+def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool, is_last: bool = False) -> Excuse | None:
     """
     Count a failure that shows that the service is down, and excuse it if it may be the service's fault.
 
@@ -99,9 +99,40 @@ def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool) -> boo
     """
     bound, later = _breaker_of(delivery), backoff.try_later_in(error)
     if bound is None or delivery.superseded or (rule := _rule_for(delivery, bound)) is None:
-        return False
+        return None
     if later is None and not rule.matches(error):
-        return False
+        return None
+    opened = _count_failure(delivery, bound, rule, error)
+    if later is not None:  # The job has asked to wait, which uses no attempt even without a breaker.
+        return Excuse() if opened and may_retry else None
+
+    record = _record_of(delivery)
+    excuse = None
+    if may_retry and (opened or is_last) and record["excused_for"] < EXCUSED_WAITS * rule.longest_wait:
+        # The breaker's wait starts again whenever it closes. A job that outlasts that needs a wait of its own, or it would
+        # reopen the breaker every second.
+        waits_for_breaker = opened and (opened.was_probe or not record["excused_for"])
+        excuse = Excuse(0.0 if waits_for_breaker else _own_wait(rule, record["failures"]))
+        record["excused_for"] += max(excuse.delay, opened.wait if opened else 0.0)
+    counts = {"failures": record["failures"] + 1, "attempts": record["attempts"] + (excuse is None)}
+    ErrorDetails.of(delivery).members["breaker"] = record | counts
+    return excuse
+
+
+def _own_wait(rule: CircuitBreaker, earlier_failures: int) -> float:
+    return min(FIRST_WAIT_SECONDS * 2.0 ** min(earlier_failures, 64), rule.longest_wait)
+
+
+class _OpenAfterFailure(NamedTuple):
+    wait: float  # the seconds for which the failure keeps the breaker open
+    was_probe: bool
+
+
+def _count_failure(
+    delivery: Delivery, bound: BoundBreaker, rule: CircuitBreaker, error: BaseException
+) -> _OpenAfterFailure | None:
+    """Count a failure in the key's row. Return None if the breaker stays closed, or if the database cannot be reached."""
+    later = backoff.try_later_in(error)
     if follows_success := _unstored.get(bound.key, False):
         _unstored[bound.key] = False
 
@@ -117,27 +148,17 @@ def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool) -> boo
         return before, found
 
     if (counted := _in_job_thread(lambda: atomically(transition))) is None:
-        return False
+        return None
     before, found = counted
-    if found.is_open:
-        _remember(_seen, bound.key, (time.monotonic(), True))
-    if found.is_open and not before.is_open:
+    if not found.is_open:
+        return None
+    _remember(_seen, bound.key, (time.monotonic(), True))
+    if not before.is_open:
         about = {"key": bound.label, "task": delivery.task, "reason": reason, "delay": found.next_in}
         send_safely(signals.breaker_opened.send_robust, sender=None, **about)
-    if later is not None:  # The job has asked to wait, which uses no attempt even without a breaker.
-        return may_retry
-    record, is_probe = _record_of(delivery), before.was_probe(delivery)
-    # A job that was excused before and finds the breaker closed has seen others succeed. But if others have reopened it
-    # meanwhile, the success may have been that of a job that never called the service.
-    has_excuse = (
-        record["excused_for"] < EXCUSED_WAITS * rule.longest_wait if before.is_open else not record["excused_for"]
-    )
-    if is_excused := found.is_open and may_retry and has_excuse:
-        is_overtaken = is_probe and not before.is_probe(delivery)
-        record["excused_for"] += rule.longest_wait if is_overtaken else found.wait
-    counts = {"failures": record["failures"] + 1, "attempts": record["attempts"] + (not is_excused)}
-    ErrorDetails.of(delivery).members["breaker"] = record | counts
-    return is_excused
+    was_probe = before.was_probe(delivery)
+    is_overtaken = was_probe and not before.is_probe(delivery)
+    return _OpenAfterFailure(rule.longest_wait if is_overtaken else found.wait, was_probe)
 
 
 def on_end(jobs: Sequence[EndedJob]) -> None:

@@ -54,7 +54,7 @@ from django_pgbus.execution.runnable import Call
 from django_pgbus.execution.timeouts import Aborted
 from django_pgbus.formats.document import for_error_entry, options_in
 from django_pgbus.jobs import hooks
-from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Rescheduled
+from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Excuse, Rescheduled
 from django_pgbus.queues.message import Delivery, Stop
 from django_pgbus.signals import report_error, send_safely
 from django_pgbus.tasks import tracing
@@ -114,12 +114,12 @@ def after_exception(run: JobRun, error: BaseException) -> Outcome:
     if (seconds := backoff.snooze_seconds(error, run.delivery.delivery)) is not None:
         if isinstance(error, Snooze) and not isinstance(error, outcomes.NotCalled):
             run.note_work_done()
-        is_excused = not isinstance(error, Snooze) and _ask_for_excuse(run, error)
-        return snoozed(run.sender, run.call, 0.0 if is_excused else seconds)
+        excuse = None if isinstance(error, Snooze) else _ask_for_excuse(run, error)
+        return snoozed(run.sender, run.call, excuse.delay if excuse else seconds)
 
     # A workflow has ended its run between two steps.
     if isinstance(error, outcomes.StepExcused):
-        run.is_excused = True
+        run.excuse = error.excuse
         error = error.error
     if isinstance(error, StepPending):
         if (workflow := run.delivery.workflow) and workflow.has_finished_step and not workflow.has_failed_step:
@@ -251,17 +251,19 @@ def _fail_by_policy(run: JobRun, error: BaseException, failure: FailureDescripti
         return outcome_of_failure(call, _error_entry(run, error, failure), None, EXPECTED, ended)
 
     # The database lacked something, so the job keeps its attempt.
-    if not (run.returned or run.is_excused) and (shortage := shortages.excuse(run.delivery, error)):
+    if not (run.returned or run.excuse) and (shortage := shortages.excuse(run.delivery, error)):
         return _postponed(run, shortage, _error_entry(run, error, failure))
 
     is_forbidden = _forbids_retry(run, error)
     step = next_step(run.delivery.attempts, run.max_attempts, is_forbidden=is_forbidden, has_returned=run.returned)
 
     # A feature, such as an open circuit breaker, lets the job keep its attempt.
-    if _ask_for_excuse(run, error, may_retry=not is_forbidden):
-        call.send_ending = partial(endings.failed, run.sender, call, error, failure, 0.0, "retry")
+    if excuse := _ask_for_excuse(run, error, may_retry=not is_forbidden, is_last=step == "exhausted"):
         entry = _error_entry(run, error, failure) | {"excused": True}
-        return outcome_of_failure(call, entry, 0.0, "snoozed", ended)
+        if excuse.delay and outcomes.expires_within(call, excuse.delay):
+            return outcomes.expire(run.sender, call, failure, entry)
+        call.send_ending = partial(endings.failed, run.sender, call, error, failure, excuse.delay, "retry")
+        return outcome_of_failure(call, entry, excuse.delay, "snoozed", ended)
 
     # The attempt counts. The backoff function or the job's deadline may still prevent a retry.
     delay = _retry_delay(run, error) if step == "retry" else None
@@ -326,11 +328,13 @@ def _forbids_retry(run: JobRun, error: BaseException) -> bool:
     return run.call.started and not run.runnable.policy.retries(error)
 
 
-def _ask_for_excuse(run: JobRun, error: BaseException, *, may_retry: bool = True) -> bool:
-    """Tell the features that the job's function has raised `error`, and return whether the job keeps its attempt."""
-    if run.is_excused or run.delivery.constraints is None or not run.call.started or run.returned:
-        return run.is_excused
-    return any(hooks.excuses(run.delivery, error, may_retry=may_retry))
+def _ask_for_excuse(
+    run: JobRun, error: BaseException, *, may_retry: bool = True, is_last: bool = False
+) -> Excuse | None:
+    """Tell the features that the job's function has raised `error`, and return their excuse, if any."""
+    if run.excuse or run.delivery.constraints is None or not run.call.started or run.returned:
+        return run.excuse
+    return next(filter(None, hooks.excuses(run.delivery, error, may_retry=may_retry, is_last=is_last)), None)
 
 
 def _postponed(run: JobRun, shortage: shortages.Shortage, entry: dict[str, Any]) -> Outcome:

@@ -14,7 +14,7 @@ from django_pgbus.execution.outcomes import Outcome
 from django_pgbus.execution.runnable import Call, Runnable
 from django_pgbus.formats.document import has_chain, options_in
 from django_pgbus.jobs import end, hooks
-from django_pgbus.jobs.outcomes import Success
+from django_pgbus.jobs.outcomes import Excuse, Success
 from django_pgbus.postgres.early_commit import has_reached_commit
 from django_pgbus.queues.message import Delivery
 
@@ -48,7 +48,7 @@ class JobRun:
     # repeat its effects.
     returned: bool = False
     retry: outcomes.RetryAs | None = None
-    is_excused: bool = False  # whether a feature has already excused this run's failure
+    excuse: Excuse | None = None  # set if a feature has already excused this run's failure
     outcome: Outcome | None = None  # set by `decide()`
 
     @classmethod

@@ -20,6 +20,7 @@ from django_pgbus.jobs.outcomes import (
     BareOutcome,
     Cancelled,
     DeadLettered,
+    Excuse,
     NewJob,
     Rescheduled,
     StoredOutcome,
@@ -205,8 +206,9 @@ class WorkerStopping(Suspension):
 class StepExcused(Suspension):
     """A step has raised `error`, and a feature has excused the failure. See `hooks.excuses`."""
 
-    def __init__(self, error: BaseException) -> None:
+    def __init__(self, error: BaseException, excuse: Excuse) -> None:
         super().__init__("The step runs again later.")
+        self.excuse = excuse
         self.error = error
 
 

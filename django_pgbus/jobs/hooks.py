@@ -19,7 +19,7 @@ from typing import Generic, ParamSpec, TypeVar
 
 from django_pgbus import features
 from django_pgbus.jobs.constraints import Constraints
-from django_pgbus.jobs.outcomes import AdmissionResult, EndedJob, NewJob, PickedUp, Rescheduled
+from django_pgbus.jobs.outcomes import AdmissionResult, EndedJob, Excuse, NewJob, PickedUp, Rescheduled
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.split_claimer import StartMarks
 
@@ -123,13 +123,14 @@ def on_returned(delivery: Delivery) -> None:
 
 
 @Hook
-def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool) -> bool:
+def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool, is_last: bool = False) -> Excuse | None:
     """
-    Note that a job with constraints has failed or raised TryLater, and return whether that was not the job's fault.
+    Note that a job with constraints has failed or raised TryLater, and excuse it if that may not be its fault.
 
-    An excused job uses no attempt and is due again at once, so `acquire` must hold it back. If a failure is excused, its
-    stored error has the member `"excused": true`. `may_retry` is False if the task rules out a retry after this error. The
-    hook runs in the job's thread, after a transactional job has been rolled back. It may add `ErrorDetails`.
+    If the excuse has no delay, `acquire` must hold the job back. If a failure is excused, its stored error has the member
+    `"excused": true`. `may_retry` is False if the task rules out a retry after this error, and `is_last` is True on the last
+    attempt of the job or step. The hook runs in the job's thread, after a transactional job has been rolled back. It may
+    add `ErrorDetails`.
     """
 
 

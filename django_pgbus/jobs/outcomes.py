@@ -449,3 +449,10 @@ class FoundJobRow(StoredJobRow, Protocol):
 def notify_ready(rows: Iterable[ReadyRow]) -> None:
     """Notify workers of these jobs after the caller's transaction commits."""
     wake.wake_after_commit((row.queue, row.priority, row.suspect, row.position) for row in rows)
+
+
+@dataclass(frozen=True, slots=True)
+class Excuse:
+    """A feature's decision that a failure uses no attempt. The job is due again after `delay` seconds."""
+
+    delay: float = 0.0

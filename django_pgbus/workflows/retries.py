@@ -35,13 +35,15 @@ def await_backoff(run: WorkflowRun, name: str) -> None:
 def retry_later(run: WorkflowRun, name: str, error: Exception, max_attempts: int) -> None:
     """Count a failed attempt and suspend the run until the next one. Return if there is to be no other attempt."""
     delivery = run.delivery
-    may_retry = delivery.constraints is not None and load(delivery).policy.retries(error)
-    if may_retry and any(hooks.excuses(delivery, error, may_retry=True)):
-        run.halt(StepExcused(error))
     row_name = _row_name(name)
     earlier = run.steps.get(row_name)
     failures = 1 + (0 if earlier is None else decode(earlier)["failures"])
-    if failures >= max_attempts or (delay := _delay(run, error, failures)) is None:
+    is_last = failures >= max_attempts
+    if delivery.constraints is not None and load(delivery).policy.retries(error):
+        excuses = hooks.excuses(delivery, error, may_retry=True, is_last=is_last)
+        if excuse := next(filter(None, excuses), None):
+            run.halt(StepExcused(error, excuse))
+    if is_last or (delay := _delay(run, error, failures)) is None:
         run.exhausted.add(name)
         return
     run.allow_again(row_name)

@@ -187,6 +187,18 @@ def watcher(key="a", name=""):
     raise Snooze(86400)
 
 
+@breaker(after=100, at_most=4 * SECOND)
+@task(max_attempts=2, backoff=lambda error, result: 0)
+def tolerant(key="a", name=""):
+    service(key, name)
+
+
+@breaker(after=100, at_most=4 * SECOND)
+@task(backoff=lambda error, result: 0)
+def tolerant_step(key="a", name=""):
+    workflows.step("call", lambda: service(key, name), max_attempts=1)
+
+
 @breaker(key=lambda token: f"hook-{token}")
 @task(sensitive=["token"])
 def secretive(token):
@@ -197,6 +209,7 @@ def secretive(token):
 def _healthy(monkeypatch):
     for name in ("FIRST_WAIT_SECONDS", "OFFER_SECONDS"):
         monkeypatch.setattr(state, name, getattr(state, name) * SECOND)
+    monkeypatch.setattr(hooks, "FIRST_WAIT_SECONDS", state.FIRST_WAIT_SECONDS)
     for memory in (calls, errors, hooks._seen, hooks._unstored):
         memory.clear()
 
@@ -504,16 +517,29 @@ def test_a_probe_that_waits_for_a_token_does_not_hold_up_jobs_that_need_none():
     assert (calls, is_open()) == (["free"], False)
 
 
-def test_a_job_that_always_fails_uses_its_attempts_while_others_succeed():
+@pytest.mark.parametrize(("what", "expected"), [(tolerant, [2, 4, 4]), (tolerant_step, [1, 2, 4, 4])])
+def test_a_last_attempt_backs_off_until_its_time_is_spent_although_others_succeed(what, expected, monkeypatch):
+    monkeypatch.setattr(hooks, "EXCUSED_WAITS", 2)
     errors["poison"] = ConnectionError()
-    poison = enqueue(call, "a", "poison")
+    poison = enqueue(what, "a", "poison")
     work()
-    for _ in range(6):
-        enqueue(call)
+    for wait in expected:
+        assert round((Delayed.objects.get().due_at - timezone.now()).total_seconds() / SECOND) == wait
+        enqueue(what)
+        execute("UPDATE pgbus_delayed SET due_at = now()")
         work()
-        let_pass(4)
-        let_pass(4)
-    assert (DeadLetter.objects.get().id, succeeded()) == (poison, 6)
+    assert (DeadLetter.objects.get().id, succeeded()) == (poison, len(expected))
+
+
+def test_a_job_expires_instead_of_backing_off_past_its_deadline():
+    outage(tolerant.using(expires=SECOND), "x")
+    assert Archived.objects.get().note == "expired"
+
+
+def test_a_last_attempt_is_kept_if_the_failure_cannot_be_counted(monkeypatch):
+    monkeypatch.setattr(hooks, "_in_job_thread", lambda query: None)
+    outage(brief, "x")
+    assert Delayed.objects.get().attempts == 0
 
 
 def test_a_job_that_fails_alone_is_excused_for_a_limited_time_and_again_after_a_redrive(monkeypatch):
@@ -527,14 +553,14 @@ def test_a_job_that_fails_alone_is_excused_for_a_limited_time_and_again_after_a_
     assert (len(calls), BlockedExecution.objects.get().id) == (4, id)
 
 
-def test_a_recovery_that_does_not_last_costs_only_the_job_that_reopens_the_breaker():
+def test_a_recovery_that_does_not_last_costs_no_job():
     errors["x"] = errors["y"] = ConnectionError()
     outage(brief, "xy")
     let_pass(1)
     execute("DELETE FROM pgbus_breakers")
     state.advance(["a"])
     runs = [inline._InlineExecutor().prepare(job) for job in pick_up(claim()).taken]
-    assert [one.sync().reason for one in runs] == ["exhausted", "snoozed"]
+    assert [(outcome.reason, outcome.delay) for outcome in (one.sync() for one in runs)] == [("snoozed", SECOND)] * 2
     assert sorted(calls) == list("xyy")
 
 
