@@ -161,7 +161,7 @@ HOOKS: Final = (
     ),
     Hook(
         "joblogs.redaction",
-        "Adds a last filter to the project's log handlers or loggers, and calls custom formatters a second time, "
+        "Adds a last filter to the project's log handlers or loggers, and calls formatters a second time, "
         "so that a job's stored log is redacted as the project's own log is.",
         "A record that the filter cannot see is not stored. If a formatter raises, a note is stored in place of "
         "the record.",

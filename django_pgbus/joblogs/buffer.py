@@ -45,6 +45,7 @@ class Pending(NamedTuple):
     message: str
     trace: str
     is_observed: bool = False  # whether `message` was taken after the project's filters
+    is_redacted: bool = False  # by a formatter
 
 
 class Buffer:
@@ -66,7 +67,7 @@ class Buffer:
         """Add the pending records that were handled. Prefer a formatter's message, which a handler may have redacted."""
         while self.pending:
             key = next(iter(self.pending))
-            record, prefix, message, trace, is_observed = self.pending[key]
+            record, prefix, message, trace, is_observed, _ = self.pending[key]
             shown = None if is_observed else getattr(record, "message", None)
             in_flight = shown is None and record.thread != threading.get_ident() and not has_ended
             if in_flight and len(self.pending) < MAX_PENDING and abs(time.time() - record.created) < FILTER_SECONDS:

@@ -2,8 +2,8 @@
 Copy the records that a job logs into its buffer.
 
 This uses the record factory of `logging`. A handler on the root logger would miss loggers that do not propagate, and
-would turn off `logging.lastResort` and `basicConfig()`. If the project may drop or redact a record, it is copied only
-once the project's filters have accepted it.
+would turn off `logging.lastResort` and `basicConfig()`. If the logger has handlers, a record is formatted and copied
+only once one of them has accepted it.
 """
 
 from __future__ import annotations
@@ -42,9 +42,10 @@ class _Call:
     """A log call whose record is stored only if one of `owners` accepts it."""
 
     identity: tuple[float, int]  # the time and line number, which a filter's copy of the record shares
-    original: int  # the hash of the text before any redaction
+    original: int  # the id() of the record
     owners: Sequence[logging.Filterer]
-    is_accepted: bool = False
+    # Whether the stored text is a formatter's redaction, and whether it is from a filter's copy. None until it is accepted.
+    precedence: tuple[bool, bool] | None = None
 
 
 class _Thread(threading.local):
@@ -86,11 +87,10 @@ def install() -> None:
         # makeLogRecord() creates a record without a name. An earlier factory of ours may be inside `create`.
         is_wanted = record.name and record.name not in _IGNORED_LOGGERS and factory is _Process.factory
         if is_wanted and (job := threads.running_task_or_handler()) and (log := buffer_of(job)).keep != "never":
-            parts = _formatted(record)
-            if owners := redaction.observe(record.name, _accepted):
-                _thread.calls.appendleft(_Call((record.created, record.lineno), hash(parts), owners))
-            else:
-                _append(log, object(), Pending(record, *parts))
+            if (owners := redaction.observe(record, _accepted)) is None:
+                _append(log, object(), _formatted(record))
+            elif owners:
+                _thread.calls.appendleft(_Call((record.created, record.lineno), id(record), owners))
         return record
 
     _Process.factory = factory
@@ -112,13 +112,14 @@ def _accepted(owner: logging.Filterer, record: logging.LogRecord) -> None:
     call = next((call for call in tuple(_thread.calls) if call.identity == (record.created, record.lineno)), None)
     if call is None or owner not in call.owners:
         return
-    parts = _formatted(record, owner)
-    pending = Pending(record, *parts, is_observed=True)
+    pending = _formatted(record, owner)
+    precedence = (pending.is_redacted, id(record) != call.original)
     with _Process.lock:
-        if not call.is_accepted:
-            call.is_accepted = True
+        if call.precedence is None:
+            call.precedence = precedence
             _append(log, call, pending)
-        elif call in log.pending and hash(parts) != call.original:
+        elif call in log.pending and precedence >= call.precedence:  # A filter may also change the record in place.
+            call.precedence = precedence
             log.pending[call] = pending
 
 
@@ -131,7 +132,7 @@ def buffer_of(job: Delivery) -> Buffer:
     return RunLog.of(job, buffer=Buffer(keep)).buffer  # All of the job's threads get the same buffer.
 
 
-def _formatted(record: logging.LogRecord, owner: logging.Filterer | None = None) -> tuple[str, str, str]:
+def _formatted(record: logging.LogRecord, owner: logging.Filterer | None = None) -> Pending:
     """Return the prefix, message and traceback, as the formatter of `owner` redacts them. Leave the record unchanged."""
     try:
         if isinstance(record.msg, dict) and "event" in record.msg:  # structlog leaves these to its formatter.
@@ -145,18 +146,17 @@ def _formatted(record: logging.LogRecord, owner: logging.Filterer | None = None)
         if not trace and record.exc_info and record.exc_info[1] is not None:
             trace = "".join(traceback.format_exception(*record.exc_info)).rstrip()
         rest = "".join(f"\n{part}" for part in (trace, record.stack_info) if part)
-        if owner and (output := redaction.redacted(owner, record, [*values, trace, record.stack_info])) is not None:
+        output = redaction.redacted(owner, record, [*values, trace, record.stack_info]) if owner else None
+        if output is not None:
             text, rest = output, ""
         when = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(record.created))
-        return f"{when}.{int(record.msecs):03}Z {record.levelname} {record.name}: ", text, rest
+        prefix = f"{when}.{int(record.msecs):03}Z {record.levelname} {record.name}: "
+        return Pending(record, prefix, text, rest, is_observed=owner is not None, is_redacted=output is not None)
     except Exception as error:
         if type(error).__module__ in _INTERRUPTING:
             raise
-        return (
-            "",
-            f"The record from {record.pathname}:{record.lineno} could not be formatted: {type(error).__name__}.",
-            "",
-        )
+        note = f"The record from {record.pathname}:{record.lineno} could not be formatted: {type(error).__name__}."
+        return Pending(record, "", note, "", is_observed=owner is not None, is_redacted=True)
 
 
 def latest(job: Delivery) -> Excerpt | None:

@@ -1,8 +1,8 @@
 """
-Find where the project's filters and formatters may drop or redact a record.
+Find out what the project's own log shows of a record.
 
 A filter may count records, so it must not run twice. An observer, which is a last filter that accepts everything, sees
-what the project's filters have let through.
+what the project's filters have let through. A handler that may drop or redact the record after that is not observed.
 """
 
 from __future__ import annotations
@@ -14,14 +14,15 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from logging.handlers import BufferingHandler, QueueHandler, QueueListener
 from typing import Final
-
-from django.utils.log import RequireDebugFalse, RequireDebugTrue
 
 from django_pgbus.log.isolation import handlers_of
 
 # The formatters of these modules only lay a record out.
 _LAYOUT_MODULES: Final = frozenset({"logging", "django.utils.log", "celery.utils.log", "celery.app.log"})
+# The handlers of these modules write out what their formatter returns, unless they pass the record to other handlers.
+_WRITING_MODULES: Final = frozenset({"logging", "logging.handlers", "rich.logging", "_pytest.logging"})
 _COLOUR: Final = re.compile(r"\x1b\[[0-9;]*m")
 
 Callback = Callable[[logging.Filterer, logging.LogRecord], None]
@@ -37,14 +38,22 @@ class _Observer:
         return True
 
 
-def observe(name: str, callback: Callback) -> Sequence[logging.Filterer]:
-    """Return the handlers, or else the logger, that will pass its accepted records to `callback`. Empty if none redacts."""
-    logger = logging.root if name == "root" else logging.root.manager.loggerDict.get(name)
-    if not isinstance(logger, logging.Logger):
+def observe(record: logging.LogRecord, callback: Callback) -> Sequence[logging.Filterer] | None:
+    """
+    Return the handlers, or else the logger, that will pass the record to `callback` if they accept it.
+
+    Return None if the logger has neither handlers nor filters.
+    """
+    logger = logging.root if record.name == "root" else logging.root.manager.loggerDict.get(record.name)
+    if not isinstance(logger, logging.Logger):  # It was not created by getLogger(), so its handlers are unknown.
         return ()
-    owners: Sequence[logging.Filterer] = handlers_of(logger)
-    if not any(_has_filters(handler) or _custom_formatter(handler) for handler in owners):
-        owners = [logger] if _has_filters(logger) else []
+    owners: Sequence[logging.Filterer]
+    if handlers := handlers_of(logger):
+        owners = [handler for handler in handlers if _writes_what_it_accepts(handler, record.levelno)]
+    elif _has_filters(logger):
+        owners = [logger]
+    else:
+        return None
     for owner in owners:
         if not owner.filters or not isinstance(owner.filters[-1], _Observer):
             # Build a new list, because another thread may be iterating over the old one.
@@ -56,12 +65,12 @@ def observe(name: str, callback: Callback) -> Sequence[logging.Filterer]:
 
 def redacted(owner: logging.Filterer, record: logging.LogRecord, values: Iterable[object]) -> str | None:
     """Return the output of the handler's formatter if it lacks one of the record's values, or else None."""
-    if (formatter := _custom_formatter(owner)) is None:
+    if not isinstance(owner, logging.Handler):
         return None
     record = copy.copy(record)  # A formatter may modify the record.
     if isinstance(record.msg, dict):
         record.msg = record.msg.copy()
-    output = _COLOUR.sub("", str(formatter.format(record)))
+    output = _COLOUR.sub("", str(owner.format(record)))
     return None if all(_shows(output, value) for value in values) else output
 
 
@@ -71,10 +80,34 @@ def _shows(output: str, value: object) -> bool:
     return any(json.dumps(text, ensure_ascii=escapes)[1:-1] in output for escapes in (True, False))
 
 
+def _writes_what_it_accepts(handler: logging.Handler, level: int) -> bool:
+    """Return whether a record of this level is known to be written out once it has passed the handler's filters."""
+    if isinstance(handler, logging.NullHandler) or not _has_standard(handler, "filter", "handle", "emit"):
+        return False
+    if isinstance(handler, QueueHandler):
+        listener = getattr(handler, "listener", None)  # dictConfig() sets it from Python 3.12.
+        if not isinstance(listener, QueueListener):
+            return False
+        if not (_has_standard(handler, "prepare", "enqueue") and _has_standard(listener, "prepare", "handle")):
+            return False
+        targets = [one for one in listener.handlers if level >= one.level or not listener.respect_handler_level]
+    elif isinstance(handler, BufferingHandler):
+        target = getattr(handler, "target", None)  # Only a MemoryHandler has one.
+        targets = [target] if target and _has_standard(handler, "flush") else []
+    else:
+        return True
+    # These handlers get the record later or in another thread, where no observer can tell its job.
+    return bool(targets) and all(_changes_nothing(one) and _writes_what_it_accepts(one, level) for one in targets)
+
+
+def _changes_nothing(handler: logging.Handler) -> bool:
+    is_layout = handler.formatter is None or type(handler.formatter).__module__ in _LAYOUT_MODULES
+    return is_layout and _has_standard(handler, "format") and not _has_filters(handler)
+
+
+def _has_standard(owner: object, *methods: str) -> bool:
+    return all(getattr(getattr(owner, name, None), "__module__", None) in _WRITING_MODULES for name in methods)
+
+
 def _has_filters(owner: logging.Filterer) -> bool:
-    return any(type(each) not in {_Observer, RequireDebugTrue, RequireDebugFalse} for each in owner.filters)
-
-
-def _custom_formatter(owner: logging.Filterer) -> logging.Formatter | None:
-    formatter: logging.Formatter | None = getattr(owner, "formatter", None)
-    return None if type(formatter).__module__ in _LAYOUT_MODULES else formatter
+    return any(not isinstance(each, _Observer) for each in owner.filters)

@@ -13,6 +13,8 @@ import sys
 import threading
 import weakref
 from concurrent.futures import ThreadPoolExecutor
+from logging.handlers import MemoryHandler, QueueHandler, QueueListener
+from queue import Queue
 from unittest import mock
 
 import pytest
@@ -153,7 +155,7 @@ def handler(monkeypatch):
 
 def logged(*handlers, action=lambda: (logger.info("card %s", "VISA"), logger.error('"done"'))):
     with mock.patch.object(logger, "handlers", list(handlers)):
-        return messages(run(action))[0]
+        return next(iter(messages(run(action))), [])
 
 
 def drops_cards(record):
@@ -213,10 +215,47 @@ def test_a_record_below_the_level_of_a_redacting_handler_needs_another_handler(h
     assert logged(handler, logging.StreamHandler(io.StringIO())) == ["card VISA", '"done"']
 
 
-def test_a_layout_or_a_console_for_debugging_changes_nothing(handler):
-    handler.addFilter(RequireDebugTrue())
-    (other := logging.StreamHandler(io.StringIO())).setFormatter(JsonFormatter())
-    assert logged(handler) == logged(other) == ["card VISA", '"done"']
+def test_a_layout_changes_nothing(handler):
+    handler.setFormatter(JsonFormatter())
+    assert logged(handler) == ["card VISA", '"done"']
+
+
+def test_a_layout_that_shortens_the_message_applies(handler):
+    handler.setFormatter(logging.Formatter("%(message).6s"))
+    assert logged(handler) == ["card V", '"done"']
+
+
+@pytest.mark.parametrize("reason", ["level", "filter", "null"])
+def test_a_record_that_no_handler_accepts_is_neither_formatted_nor_stored(handler, reason):
+    if reason == "level":
+        handler.setLevel(logging.WARNING)
+    elif reason == "filter":
+        handler.addFilter(RequireDebugTrue())
+    else:
+        handler = logging.NullHandler()
+    value = mock.MagicMock()
+    assert logged(handler, action=lambda: logger.info("%s", value)) == []
+    assert not value.__str__.called
+
+
+class RedactingHandler(logging.StreamHandler):
+    def emit(self, record):
+        self.stream.write(self.format(record).replace("VISA", "hidden"))
+
+
+def test_a_handler_that_may_redact_unseen_needs_another_handler(handler):
+    unknown = [RedactingHandler(io.StringIO()), QueueHandler(Queue())]
+    assert logged(*unknown) == []
+    assert logged(*unknown, handler) == ["card VISA", '"done"']
+
+
+def test_the_handlers_behind_a_queue_or_buffer_decide(handler):
+    queued, buffered = QueueHandler(Queue()), MemoryHandler(10, target=handler)
+    queued.listener = QueueListener(queued.queue, handler, respect_handler_level=True)
+    handler.setLevel(logging.ERROR)  # A MemoryHandler ignores it.
+    assert (logged(queued), logged(buffered)) == (['"done"'], ["card VISA", '"done"'])
+    handler.addFilter(drops_cards)
+    assert logged(queued, buffered) == []
 
 
 def test_a_handler_whose_filters_are_read_only_still_logs_and_nothing_is_stored(handler):
