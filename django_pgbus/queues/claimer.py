@@ -45,6 +45,7 @@ class Pool(StrEnum):
 
     THREADS = "threads"  # and coroutines
     CHILDREN = "children"
+    EITHER = "either"  # for a serial queue group, which claims every task with the parameters of the children
 
 
 class Wanted(NamedTuple):

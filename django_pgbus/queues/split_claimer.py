@@ -4,12 +4,14 @@ Claim for a process that has children beside its threads, so that neither pool's
 One statement claims for both pools. Each passes over the tasks that are known to belong to the other, and has its own
 floors and rescan (see `claimer.py`). Either may claim a task that is not known yet. Learning where a task belongs
 therefore only narrows a pool's choice, and its floors stay valid.
+
+A serial queue group passes over nothing, so it has a third set of floors and claims alone.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 from uuid import UUID
@@ -42,14 +44,21 @@ class _LostClaim(NamedTuple):
 
 
 class SplitClaimer:
-    """Drives one `Claimer` for the threads and one for the children."""
+    """Drives one `Claimer` for each `Pool` that is in use."""
 
-    def __init__(self, needs_child: dict[str, bool], marks: StartMarks | None) -> None:
-        """Any thread may add tasks to `needs_child`, but no entry may change."""
+    def __init__(
+        self,
+        needs_child: dict[str, bool],
+        marks: StartMarks | None,
+        pools: Collection[Pool],
+        serves: Callable[[Pool, str], bool],
+    ) -> None:
+        """Any thread may add tasks to `needs_child`, but no entry may change. `serves` is given a pool and a queue."""
         self._needs_child = needs_child
         self._marks = marks
+        self._serves = serves
         server = LastServer()
-        self._claimers = {pool: Claimer(partial(self._skipped_by, pool), server) for pool in Pool}
+        self._claimers = {pool: Claimer(partial(self._skipped_by, pool), server) for pool in Pool if pool in pools}
         self._skipped: dict[Pool, str] = {}
         self._known_tasks = -1  # the size of `needs_child` when `_skipped` was built
         self._lost: list[_LostClaim] = []
@@ -64,6 +73,7 @@ class SplitClaimer:
             self._skipped = {
                 Pool.THREADS: texts(task for task in needs_child if needs_child[task]),
                 Pool.CHILDREN: texts(task for task in needs_child if not needs_child[task]),
+                Pool.EITHER: texts([]),
             }
             self._known_tasks = len(needs_child)
         return self._skipped[pool]
@@ -79,8 +89,9 @@ class SplitClaimer:
             claimer.lower(level, position)
 
     def has_claimed(self, level: Level, position: int) -> bool:
-        """Return whether both pools have recently claimed or passed over this job."""
-        return all(claimer.has_claimed(level, position) for claimer in self._claimers.values())
+        """Return whether all pools that serve this job's queue have recently claimed or passed over it."""
+        serving = [claimer for pool, claimer in self._claimers.items() if self._serves(pool, level.queue)]
+        return bool(serving) and all(claimer.has_claimed(level, position) for claimer in serving)
 
     def any_pool_has_claimed(self, level: Level, position: int) -> bool:
         """Return whether either pool has recently claimed or passed over this job."""
@@ -104,20 +115,23 @@ class SplitClaimer:
         Locks: messages (skipping), and the rows that the `StartMarks` lock (skipping).
         """
         began = time.monotonic()
-        claimers = dict.fromkeys(Pool, start) if start else self._claimers
+        pools = [Pool.EITHER] if Pool.EITHER in wanted else [Pool.THREADS, Pool.CHILDREN]
+        as_children = pools[-1]
+        claimers = {pool: start or self._claimers[pool] for pool in pools}
         params: dict[str, Any] = {"worker": worker, "lease": f"{lease} seconds", "ready_children": ready_children}
-        for pool, claimer in claimers.items():
+        for prefix, pool in ((Pool.THREADS, Pool.THREADS), (Pool.CHILDREN, as_children)):
             levels, limit = wanted.get(pool) or Wanted([], 0)
-            own = claimer.level_arrays(levels) | {"limit": limit, "skipped": self._skipped_by(pool)}
-            params |= {f"{pool}_{name}": value for name, value in own.items()}
-        rows = self._send(params, lease, may_mark=ready_children > 0 and Pool.CHILDREN in wanted)
+            arrays = (claimers.get(pool) or Claimer()).level_arrays(levels)
+            own = arrays | {"limit": limit, "skipped": self._skipped_by(pool)}
+            params |= {f"{prefix}_{name}": value for name, value in own.items()}
+        rows = self._send(params, lease, may_mark=ready_children > 0 and as_children in wanted)
 
         jobs = {row.id: row for row in rows if row.id is not None}
         found = {
             Pool.THREADS: [row for row in jobs.values() if not row.for_child],
-            Pool.CHILDREN: [row for row in jobs.values() if row.for_child],
+            as_children: [row for row in jobs.values() if row.for_child],
         }
-        last_ready = {Pool.THREADS: rows[0].threads_ends, Pool.CHILDREN: rows[0].children_ends}
+        last_ready = {Pool.THREADS: rows[0].threads_ends, as_children: rows[0].children_ends}
         claimed_positions = {row.position for row in rows}
         is_any_full = any(pool not in wanted or len(found[pool]) >= wanted[pool].limit for pool in claimers)
         result = {}
@@ -167,23 +181,27 @@ class SplitClaimer:
         return claimed_at > self._answered[0] and claimed_at not in self._answered
 
     def rescan_soon(self) -> None:
-        """Make the next poll a rescan. The claimer of the threads keeps the time for both."""
-        self._claimers[Pool.THREADS].rescan_soon()
+        """Make the next poll a rescan. The first claimer keeps the time for all."""
+        next(iter(self._claimers.values())).rescan_soon()
 
     def poll(self, levels: Sequence[Level], queues: Sequence[str], lease: float) -> PollResult:
-        """Poll as `Claimer` does. A rescan takes a second statement, for the children."""
-        threads = self._claimers[Pool.THREADS]
-        children = self._claimers[Pool.CHILDREN]
-        polled = threads.poll(levels, queues, lease)
-        if polled.new_server:
-            children.forget()
-        if not polled.looked:
-            return polled
-        children.rescan_soon()
-        for_children = children.poll(levels, queues, lease)
-        if for_children.new_server:
-            return for_children
-        threads.postpone_rescan(children.next_rescan)
-        polled.free |= for_children.free
-        polled.expired_leases += for_children.expired_leases
+        """Poll as `Claimer` does. A rescan takes one statement for each pool."""
+
+        def poll_for(pool: Pool) -> PollResult:
+            own = [level for level in levels if self._serves(pool, level.queue)]
+            result = self._claimers[pool].poll(own, queues, lease)
+            if result.new_server:
+                self.forget()
+            return result
+
+        first, *others = self._claimers
+        polled = poll_for(first)
+        for pool in others if polled.looked else ():
+            self._claimers[pool].rescan_soon()
+            more = poll_for(pool)
+            if more.new_server:
+                return more
+            self._claimers[first].postpone_rescan(self._claimers[pool].next_rescan)
+            polled.free |= more.free
+            polled.expired_leases += more.expired_leases
         return polled

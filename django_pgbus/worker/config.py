@@ -84,6 +84,11 @@ class QueueGroupSpec:
         return [queue for _, queue in sorted((rank, queue) for rank, queue in ranks if rank is not None)]
 
     @property
+    def is_serial(self) -> bool:
+        """Return whether the group runs one sync job at a time, whichever pool that job needs."""
+        return self.threads == self.children == 1
+
+    @property
     def names(self) -> list[str]:
         """Return the queues that are named without a wildcard. They need not exist yet."""
         return [queue for queue in self.queues if not queue.endswith(ANY) and self.serves(queue)]

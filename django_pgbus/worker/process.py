@@ -60,6 +60,7 @@ from django_pgbus.worker.loops.listener import ListenLoop
 from django_pgbus.worker.pools.child_group import ChildGroup
 from django_pgbus.worker.pools.processes import EXIT_SECONDS
 from django_pgbus.worker.pools.queue_group import QueueGroup
+from django_pgbus.worker.pools.serial_group import SerialGroup
 from django_pgbus.worker.pools.template import CAN_FORK, Setup, Starter, Template
 from django_pgbus.worker.pools.throttle import Throttle
 from django_pgbus.worker.recycling import JobBudget, reason_to_recycle, resident_memory
@@ -138,10 +139,14 @@ class WorkerProcess:
         capturing.install()
         executor = Executor(worker=str(worker), watch=self._watch, armed=self._wake_deadline_loop)
         scoreboard = (reports and reports.scoreboard) or Scoreboard.private(plan.pool_sizes)
-        first_cells = accumulate(map(cells_for, plan.pool_sizes), initial=0)
-        specs: list[tuple[type[QueueGroup], QueueGroupSpec]] = [(QueueGroup, spec) for spec in plan.queue_groups]
+        specs: list[tuple[type[QueueGroup], QueueGroupSpec]] = [
+            (SerialGroup if starter and spec.is_serial else QueueGroup, spec) for spec in plan.queue_groups
+        ]
         if starter is not None:
-            specs += [(ChildGroup, replace(spec, threads=spec.children)) for spec in plan.queue_groups]
+            specs += [
+                (ChildGroup, replace(one, threads=one.children)) for one in plan.queue_groups if not one.is_serial
+            ]
+        first_cells = accumulate((cells_for(spec.threads) for _, spec in specs), initial=0)
         self._budget = JobBudget(plan.max_jobs, self._held, shutdown.poke) if plan.max_jobs else None
         self._throttle = Throttle(self._beat_now, self._budget)  # The heartbeat stores the cause of a shortage.
         self._groups = [
@@ -161,9 +166,10 @@ class WorkerProcess:
         self._child_groups = [group for group in self._groups if isinstance(group, ChildGroup)]
         for group in self._groups if self._supervised else ():
             group.default_pool, group.on_missing_pool = plan.pool, self._on_missing_pool
-        for sibling, child_group in zip(self._groups, self._child_groups, strict=False):
+        siblings = (group for group in self._groups if not isinstance(group, ChildGroup))
+        for child_group in self._child_groups:
             assert starter is not None
-            child_group.attach(sibling, starter)
+            child_group.attach(None if isinstance(child_group, SerialGroup) else next(siblings), starter)
         scoreboard.open()
         self._consumer = Consumer(
             plan=plan,

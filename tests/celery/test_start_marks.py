@@ -176,11 +176,11 @@ def test_the_supervisor_undoes_the_mark_unless_a_start_was_reported(w, reports, 
 def test_a_full_process_pool_claims_nothing_and_lets_other_jobs_pass(celery_worker, holding):
     with holding("full"):
         waiting = [tasks.holds.delay("full") for _ in range(4)]
-        celery_worker("--threads=1")
-        until(lambda: runs("full"))
+        celery_worker("--threads=2")
+        until(lambda: runs("full", "began") == 2)
         for native in (pool_tasks.in_thread, pool_tasks.in_coroutine):
             finished(native.using(queue_name="celery").enqueue())
-        assert value("SELECT sum(delivery) FROM pgbus_messages") == 1
+        assert value("SELECT sum(delivery) FROM pgbus_messages") == 2
     until(lambda: value("SELECT count(*) FROM pgbus_messages") == 0)
     assert [(one.state, job_of(one).delivery) for one in waiting] == [("SUCCESS", 1)] * 4
 

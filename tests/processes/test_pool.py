@@ -76,6 +76,23 @@ def test_one_worker_runs_threads_coroutines_and_children(runworker):
     assert not alive(child["pid"])
 
 
+def test_a_group_of_one_is_serial_and_in_order_across_pools(runworker, holding):
+    in_turn = [pool_tasks.waits, pool_tasks.waits_in_thread, pool_tasks.waits_in_thread, pool_tasks.waits]
+    with holding("1"):
+        with holding("0"):
+            jobs = [task.enqueue(str(number)) for number, task in enumerate(in_turn)]
+            [process] = runworker(POOL, "--queues=default: 1; other: 2").ready()
+            assert pid_of("0") != process
+            finished(pool_tasks.in_thread.using(queue_name="other").enqueue())
+            assert [row(job.id)["delivery"] for job in jobs] == [1, 0, 0, 0]
+        assert pid_of("1") == process
+        finished(pool_tasks.in_child.using(queue_name="other").enqueue())
+        assert [row(job.id)["delivery"] for job in jobs[1:]] == [1, 0, 0]
+    finished(jobs[-1])
+    assert value("SELECT string_agg(name, '' ORDER BY id) FROM process_test_runs") == "0123"
+    assert result(pool_tasks.in_coroutine.enqueue())["pid"] == process
+
+
 def test_a_task_that_is_imported_late_gets_a_process_with_a_pool(runworker):
     """The module is not an app's `tasks`, so the first process starts without a template."""
     jobs = [pool_tasks.in_child.enqueue(), pool_tasks.anywhere.enqueue()]

@@ -18,7 +18,7 @@ from django_pgbus.jobs import hooks, recover
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.queues import leases, sweeps, wake
-from django_pgbus.queues.claimer import Claimer
+from django_pgbus.queues.claimer import Claimer, Pool
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.queues.queue import MAX_JOBS_PER_MOVE
@@ -47,13 +47,18 @@ STALL_CHECK_SECONDS: Final = 0.005  # seconds between checks for claimed jobs th
 
 def _claimer_for(plan: ProcessPlan, groups: Sequence[QueueGroup]) -> Claimer | SplitClaimer:
     """Return the claimer for the pools that this process has."""
-    if not any(group.has_children for group in groups):
+    pools = {group.pool for group in groups}
+    if pools <= {Pool.THREADS}:
         return Claimer()
     needs_child = dict.fromkeys(default_pool_paths, plan.pool == PROCESS)
     needs_child |= dict.fromkeys(plan.process_tasks | process_paths, True)
     for group in groups:
         group.needs_child = needs_child  # The groups add the tasks that are imported later.
-    return SplitClaimer(needs_child, next(iter(hooks.start_marks(plan.process_tasks)), None))
+
+    def serves(pool: Pool, queue: str) -> bool:
+        return any(group.pool is pool and group.serves(queue) for group in groups)
+
+    return SplitClaimer(needs_child, next(iter(hooks.start_marks(plan.process_tasks)), None), pools, serves)
 
 
 class Consumer(ConnectedLoop):

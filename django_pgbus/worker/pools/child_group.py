@@ -23,10 +23,10 @@ class ChildGroup(QueueGroup):
     has_children = True
     cannot_start = False  # The latest job has found no child that could start.
 
-    def attach(self, sibling: QueueGroup, starter: Starter) -> None:
+    def attach(self, sibling: QueueGroup | None, starter: Starter) -> None:
         """Complete the group. Call this before it gets a job."""
-        self.sibling, sibling.sibling = sibling, self
-        self.default_pool = sibling.default_pool
+        if sibling is not None:
+            self.sibling, sibling.sibling = sibling, self
         self._starter = starter
         self.children = ProcessPool(starter)
 

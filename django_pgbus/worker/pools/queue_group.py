@@ -2,6 +2,7 @@
 A running queue group: its thread pool, its coroutine pool and the number of jobs to claim for them.
 
 If the process has a process pool, each group has a sibling that serves the same queues with it. See `child_group.py`.
+The exception is a group with a count of 1, which `serial_group.py` describes.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ AVERAGE_WEIGHT: Final = 0.05  # weight of the latest run in the moving average o
 class QueueGroup:
     """Runs the jobs of one `;`-separated part of `--queues`. The worker claims at most `capacity()` jobs for it."""
 
-    has_children = False
+    has_children = False  # whether all its jobs run in children
 
     def __init__(
         self,
@@ -103,6 +104,10 @@ class QueueGroup:
     def pool(self) -> Pool:
         """Return the pool that this group claims for."""
         return Pool.CHILDREN if self.has_children else Pool.THREADS
+
+    def serves(self, queue: str) -> bool:
+        """Return whether this group serves `queue`."""
+        return self._rank(queue) is not None
 
     def accepts(self, task: str) -> bool:
         """Return whether to claim a task's jobs for this group: they are not known to belong to its sibling."""
