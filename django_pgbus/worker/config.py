@@ -53,6 +53,8 @@ class QueueGroupSpec:
     excluded: tuple[str, ...] = ()
     children: int = field(default=1, compare=False)  # the size of the group's process pool, if it has one
     takes_turns: bool = False  # whether all its queues have the same rank
+    # False for a group that is written with ": 1", because a job that is given back goes to the end of its queue.
+    prefetches: bool = field(default=True, compare=False)
 
     def __post_init__(self) -> None:
         if not self.queues:
@@ -370,11 +372,13 @@ def parse_queues(text: str, *, threads: int, children: int = 1, excluded: str = 
             chosen.append(pattern)
         if not queues:
             raise ValueError(f"Queue group {part.strip()!r} names no queue. Use '*' for all task queues.")
+        count = _threads(number, part) if colon else None
         queue_groups.append(
             QueueGroupSpec(
                 queues=tuple(queues),
-                threads=_threads(number, part) if colon else threads,
-                children=_threads(number, part) if colon else children,
+                threads=threads if count is None else count,
+                children=children if count is None else count,
+                prefetches=count != 1,
                 excluded=tuple(dict.fromkeys(exclusions)),
             )
         )

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from django_pgbus.worker.config import parse_queues
 from django_pgbus.worker.pools import queue_group as queue_group_module
 from django_pgbus.worker.pools.queue_group import BUFFER_STALE_SECONDS, QueueGroup
 from tests.running import a_plan
@@ -77,6 +78,12 @@ def test_buffered_jobs_that_do_not_start_are_requeued_and_rarely_claimed_again(g
         clock.now += 0.002
     assert len(claimed) <= 3
     assert min(after - before for before, after in itertools.pairwise(claimed)) >= BUFFER_STALE_SECONDS
+
+
+def test_a_group_written_with_a_count_of_one_claims_no_job_that_could_lose_its_place(group: Any) -> None:
+    (group.spec,) = parse_queues("default: 1", threads=4)
+    group.threads.busy = 0
+    assert (fill(group), fill(group)) == (1, 0)
 
 
 def test_a_newly_buffered_job_is_not_requeued_early(group: Any, clock: Clock) -> None:

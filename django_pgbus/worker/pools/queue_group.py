@@ -213,7 +213,9 @@ class QueueGroup:
         return self.threads.buffered * 2 <= self._buffer_size() and self.coroutines.pending * 2 <= self._max_coroutines
 
     def _buffer_size(self) -> int:
-        if not self._measured or (self.is_pacing and self._average_seconds > LONG_JOB_SECONDS):
+        if not (self._measured and self.spec.prefetches):
+            return 0
+        if self.is_pacing and self._average_seconds > LONG_JOB_SECONDS:
             return 0
         work = self.spec.threads * BUFFER_SECONDS
         return min(MAX_BUFFERED_JOBS, int(work / max(self._average_seconds, 1e-6)))
