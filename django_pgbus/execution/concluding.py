@@ -82,9 +82,10 @@ def _is_still_claimed(delivery: Delivery) -> bool:
     """Read the claim and its cancel request from the database, because the heartbeat learns of both later."""
     if delivery.ended or math.isinf(delivery.lease):  # The run has stored its own outcome, or has no lease to lose.
         return True
+    read = partial(lease_sql.OWN_CLAIM.row, id=delivery.id, delivery=delivery.delivery, claimed_at=delivery.claimed_at)
     try:
-        with shortages.waiting_at_most(0.0):
-            row = lease_sql.OWN_CLAIM.row(id=delivery.id, delivery=delivery.delivery, claimed_at=delivery.claimed_at)
+        with shortages.waiting_at_most(0.0):  # The job does not need this connection, so a refusal must not delay it.
+            row = scope.outside_job(read)
     except Exception:  # The outcome may still be stored later, and a second report is better than none.
         return True
     if row is not None and row.discard_requested:

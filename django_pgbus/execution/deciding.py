@@ -185,7 +185,9 @@ def after_earlier_attempts(run: JobRun) -> DeadLettered | None:
     if run.call.runnable is not None and _was_never_loaded(delivery):
         return None
     error = WorkerLost(f"{delivery.task} has no attempts left, and no worker recorded its final failure.")
-    call = run.call = concluding.reopened(replace(delivery, attempts=earlier_attempts), run.executor.worker_id)
+    # A TaskResult lists a worker for each attempt, so a corrupt count must not reach it.
+    last_attempt = replace(delivery, attempts=min(earlier_attempts, run.max_attempts))
+    call = run.call = concluding.reopened(last_attempt, run.executor.worker_id)
     call.error = error
     call.send_ending = partial(endings.found_exhausted, run.sender, delivery, call, error)
     return DeadLettered(
