@@ -218,7 +218,7 @@ def test_the_limits_on_jobs_and_memory_apply_to_each_child(runworker):
 
 
 def test_a_full_process_pool_does_not_hold_up_thread_jobs_of_its_queue(runworker, holding):
-    worker = runworker(POOL, "--threads=1")
+    worker = runworker(POOL, "--threads=2")
     worker.ready()
     with holding("first"):
         waiting = [pool_tasks.waits.enqueue("first") for _ in range(20)]
