@@ -136,7 +136,7 @@ def after_exception(run: JobRun, error: BaseException) -> Outcome:
 
     # Anything else fails the attempt.
     if isinstance(error, TaskTimeout):
-        run.call.send_timeout = partial(endings.timed_out, run.sender, run.delivery, hard=False)
+        run.call.defer_timeout(endings.timed_out, run.sender, run.delivery, hard=False)
     return _fail(run, error)
 
 
@@ -189,7 +189,7 @@ def after_earlier_attempts(run: JobRun) -> DeadLettered | None:
     last_attempt = replace(delivery, attempts=min(earlier_attempts, run.max_attempts))
     call = run.call = concluding.reopened(last_attempt, run.executor.worker_id)
     call.error = error
-    call.send_ending = partial(endings.found_exhausted, run.sender, delivery, call, error)
+    call.defer_ending(endings.found_exhausted, run.sender, delivery, call, error)
     return DeadLettered(
         delivery=delivery, reason="exhausted", error=None, ran_for=0.0, ended=time.monotonic(), not_run=True
     )
@@ -244,7 +244,7 @@ def _fail_by_policy(run: JobRun, error: BaseException, failure: FailureDescripti
 
     # The task has asked for its own retry.
     if run.retry is not None:
-        call.send_ending = partial(endings.failed, run.sender, call, error, failure, run.retry.delay, "retry")
+        call.defer_ending(endings.failed, run.sender, call, error, failure, run.retry.delay, "retry")
         entry = _error_entry(run, error, failure) | for_error_entry(run.retry.replacement.payload)
         return outcome_of_failure(call, entry, run.retry.delay, "retry", ended, run.retry)
 
@@ -264,7 +264,7 @@ def _fail_by_policy(run: JobRun, error: BaseException, failure: FailureDescripti
         entry = _error_entry(run, error, failure) | {"excused": True}
         if excuse.delay and outcomes.expires_within(call, excuse.delay):
             return outcomes.expire(run.sender, call, failure, entry)
-        call.send_ending = partial(endings.failed, run.sender, call, error, failure, excuse.delay, "retry")
+        call.defer_ending(endings.failed, run.sender, call, error, failure, excuse.delay, "retry")
         return outcome_of_failure(call, entry, excuse.delay, "snoozed", ended)
 
     # The attempt counts. The backoff function or the job's deadline may still prevent a retry.
@@ -274,7 +274,7 @@ def _fail_by_policy(run: JobRun, error: BaseException, failure: FailureDescripti
     entry = _error_entry(run, error, failure)
     if delay is not None and outcomes.expires_within(call, delay):
         return outcomes.expire(run.sender, call, failure, entry)
-    call.send_ending = partial(endings.failed, run.sender, call, error, failure, delay, step)
+    call.defer_ending(endings.failed, run.sender, call, error, failure, delay, step)
     return outcome_of_failure(call, entry, delay, step, ended)
 
 
@@ -293,7 +293,7 @@ def _fail_with_defaults(run: JobRun, error: BaseException, failure: FailureDescr
     outcome = run.decide(outcome_of_failure(call, entry, delay, step, time.monotonic(), run.retry))
     if call.runnable is not None:
         send_safely(call.runnable.remember, call, failure.path, failure.traceback)
-    call.send_ending = partial(endings.failed, run.sender, call, error, failure, delay, step)
+    call.defer_ending(endings.failed, run.sender, call, error, failure, delay, step)
     return outcome
 
 
@@ -309,9 +309,7 @@ def _last_resort(run: JobRun, error: BaseException, shown: BaseException) -> Out
     step = next_step(delivery.attempts, limit, has_returned=run.returned)
     if step == "retry":
         return Rescheduled(delay=settings.BACKOFF_BASE, reason=step, **ending)
-    run.call.send_ending = partial(
-        endings.dead_lettered_outside_run, delivery, shown, step, is_logged=run.call.is_logged
-    )
+    run.call.defer_ending(endings.dead_lettered_outside_run, delivery, shown, step, is_logged=run.call.is_logged)
     return DeadLettered(reason=step, **ending)
 
 

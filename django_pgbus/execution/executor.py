@@ -293,7 +293,7 @@ class Executor:
         else:
             run.outcome = Success(run.delivery, encoded, now - run.call.began, now)
         if run.call.observers or run.runnable.has_success_receivers():
-            run.call.send_ending = partial(endings.succeeded, run.call, value)
+            run.call.defer_ending(endings.succeeded, run.call, value)
         elif not run.delivery.may_be_taken_over(now):  # At most a log line follows, which is worth no statement.
             endings.succeeded(run.call, value)
         return run.outcome
@@ -492,7 +492,7 @@ class Executor:
             # A crash does not, unless the task has turned off `repeats_crashes`, as most Celery tasks do.
             call.started = isinstance(error, TaskTimeout) or not runnable.policy.repeats_crashes
             if isinstance(error, TaskTimeout) and delivery.stop is None:
-                call.send_timeout = partial(endings.timed_out, run.sender, delivery, hard=True)
+                call.defer_timeout(endings.timed_out, run.sender, delivery, hard=True)
             runnable.enter(call)
             outcome = self.conclude(run, outcome_if_cancelled(call) or deciding.after_error_outside_call(run, error))
         except BaseException as second_error:

@@ -8,8 +8,6 @@ jobs the grace period and then exits by itself (`worker/process.py`). The superv
 
 from __future__ import annotations
 
-from functools import partial
-
 from django_pgbus.exceptions import TaskTimeout
 from django_pgbus.execution import concluding, deciding, endings
 from django_pgbus.execution.failures import describe
@@ -46,15 +44,15 @@ def fail_timed_out(
     discarded_by_id = store([outcome], outcome.ended)
     if id not in discarded_by_id:
         return None
-    call.send_timeout = partial(endings.timed_out, None, held, hard=True)
+    call.defer_timeout(endings.timed_out, None, held, hard=True)
     if discarded_by_id[id]:
-        call.send_ending = partial(endings.discarded, None, held)
+        call.defer_ending(endings.discarded, None, held)
         concluding.conclude_stored(call, Cancelled(delivery=held, ran_for=ran_for))
         return None
     failure = describe(error)
     if call.runnable is not None:
         send_safely(call.runnable.remember, call, failure.path, failure.traceback)
     delay = outcome.delay if isinstance(outcome, Rescheduled) else None
-    call.send_ending = partial(endings.failed, None, call, error, failure, delay, outcome.reason)
+    call.defer_ending(endings.failed, None, call, error, failure, delay, outcome.reason)
     concluding.conclude_stored(call, outcome)
     return outcome

@@ -6,7 +6,6 @@ import contextlib
 import json
 import time
 from dataclasses import field, replace
-from functools import partial
 from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayload, Snooze
@@ -170,7 +169,7 @@ def expire(
     `failure` and its stored `entry` describe an attempt that has just failed. Without them, no attempt is counted.
     """
     ended = time.monotonic()
-    call.send_ending = partial(endings.expired, sender, call, failure)
+    call.defer_ending(endings.expired, sender, call, failure)
     return DeadLettered(
         delivery=call.delivery,
         reason=EXPIRED,
@@ -224,7 +223,7 @@ def restarted(call: Call, successor: NewJob) -> Success:
     """Return the outcome of a run that has called restart(), and prepare its report."""
     ended, result = time.monotonic(), {"restarted_as": str(successor.id)}
     call.delivery.next_link = successor
-    call.send_ending = partial(endings.succeeded, call, result)
+    call.defer_ending(endings.succeeded, call, result)
     return Success(call.delivery, json.dumps(result), ended - call.began, ended)
 
 
@@ -235,7 +234,7 @@ def snoozed(sender: type, call: Call, seconds: float, wait: AwaitedStep | None =
             return expire(sender, call)
         seconds = left  # A message may wake the job in time. Otherwise the job expires at its deadline.
     ended = time.monotonic()
-    call.send_ending = partial(endings.snoozed, sender, call.delivery, seconds)
+    call.defer_ending(endings.snoozed, sender, call.delivery, seconds)
     return Rescheduled(
         delivery=call.delivery,
         delay=seconds,

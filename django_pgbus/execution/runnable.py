@@ -102,6 +102,14 @@ class Call:
     send_ending: Callable[[], None] | None = field(default=None, repr=False)
     fate: Fate | None = None
 
+    def defer_ending(self, send: Callable[..., None], *args: Any, **kwargs: Any) -> None:
+        """Set the report of the ending. It replaces that of an earlier decision."""
+        self.send_ending = partial(send, *args, **kwargs)
+
+    def defer_timeout(self, send: Callable[..., None], *args: Any, **kwargs: Any) -> None:
+        """Set the report of a timeout, which is sent even if the outcome is not stored."""
+        self.send_timeout = partial(send, *args, **kwargs)
+
     @property
     def scrub(self) -> Callable[[str], str] | None:
         """Return the function that masks the secrets of the call, or None if it declares none."""
