@@ -154,6 +154,12 @@ class Settings:
         kind="pool",
     )
     PROCESSES: int = _setting(1, "Default number of worker processes that `runworker` starts.", kind="count", low=1)
+    POOL_START_METHOD: str = _setting(
+        "fork",
+        "How a child of the process pool starts. With `spawn`, it imports the project itself and shares no memory. "
+        "macOS always uses `spawn`.",
+        kind="start_method",
+    )
     PRELOAD: bool = _setting(
         False, "Default for `runworker --preload`: whether worker processes share the imported project.", kind="flag"
     )
@@ -304,7 +310,7 @@ def _read(setting: Any, value: Any) -> Any:
     kind = kind.rstrip("?")
     if isinstance(value, str) and not value.strip():
         return setting.default
-    if choices := {"pool": POOLS, "keep_log": KEEP_LOG_CHOICES}.get(kind):
+    if choices := {"pool": POOLS, "start_method": ("fork", "spawn"), "keep_log": KEEP_LOG_CHOICES}.get(kind):
         if value not in choices:
             raise ValueError(f"must be {' or '.join(map(repr, choices))}, not {short_repr(value)}.")
         return value

@@ -473,6 +473,12 @@ process_not_started = Signal()  # name, exception, restart
 # Despite `--preload`, each new worker process will import the project itself.
 preload_abandoned = Signal()  # reason
 
+# The children of the process pool see a connection from the project's import as closed. Sent once per `runworker`.
+connection_not_inherited = Signal()  # address
+
+# The children of the process pool lack a thread from the project's import. Sent once per `runworker`.
+thread_not_inherited = Signal()  # name
+
 # A worker process will exit and be replaced. Sent by that process itself.
 process_recycled = Signal()  # reason
 

@@ -42,6 +42,7 @@ ACCEPTS = {
     "share": "number",
     "text": "string",
     "flag": "True or False",
+    "start_method": "`fork` or `spawn`",
     "keep_log": "`failed`, `always` or `never`",
     "pool": "`thread` or `process`",
     "paths": "list of dotted paths",

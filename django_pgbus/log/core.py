@@ -148,6 +148,18 @@ log_line(
     "Process %(name)s could not be started (%(exception)s); retrying in %(restart).1f s.",
 )
 log_line(signals.preload_abandoned, WARNING, "New worker processes will not share memory, because %(reason)s.")
+log_line(
+    signals.connection_not_inherited,
+    WARNING,
+    "The project connected to %(address)s on import, and forked children see that connection as closed. "
+    "If its client does not reconnect, connect on first use or set PGBUS['POOL_START_METHOD'] to 'spawn'.",
+)
+log_line(
+    signals.thread_not_inherited,
+    WARNING,
+    "The project started the thread '%(name)s' on import, and forked children lack it. "
+    "If tasks need it, start it on first use or set PGBUS['POOL_START_METHOD'] to 'spawn'.",
+)
 log_line(signals.process_recycled, INFO, "Recycling this process: %(reason)s.")
 log_line(
     signals.worker_stalled,

@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable
 from functools import partial
 from logging.handlers import QueueHandler
+from queue import SimpleQueue
 from typing import Final, NoReturn
 
 from django.db import connections
@@ -121,14 +122,22 @@ def _flush_telemetry() -> None:
             getattr(getattr(module, getter)(), "force_flush", lambda: None)()  # Only the SDK's providers have it.
 
 
-def _flush_logging() -> None:
-    """Wait for queued records, then flush and close every handler as the interpreter does at exit."""
+def wait_for_queued_records() -> None:
+    """Give the listeners of every `QueueHandler` up to a second to handle their records."""
     deadline = time.monotonic() + FLUSH_SECONDS / 2
     loggers = [logging.root, *logging.root.manager.loggerDict.copy().values()]
     for handler in [handler for logger in loggers for handler in getattr(logger, "handlers", ())]:
-        queue = handler.queue if isinstance(handler, QueueHandler) else None
-        while getattr(queue, "unfinished_tasks", 0) and time.monotonic() < deadline:
+        while isinstance(handler, QueueHandler) and _unhandled(handler.queue) and time.monotonic() < deadline:
             time.sleep(0.01)
+
+
+def _unhandled(records: object) -> int:
+    return records.qsize() if isinstance(records, SimpleQueue) else getattr(records, "unfinished_tasks", 0)
+
+
+def _flush_logging() -> None:
+    """Wait for queued records, then flush and close every handler as the interpreter does at exit."""
+    wait_for_queued_records()
     for reference in logging._handlerList[::-1]:  # type: ignore[attr-defined]
         try:
             logging.shutdown([reference])  # One at a time, because an error would skip the remaining handlers.

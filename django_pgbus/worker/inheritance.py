@@ -1,8 +1,7 @@
 """
 Keep a worker process's set-up from leaking into the subprocesses of its jobs.
 
-Those subprocesses should behave as if they had been started from `manage.py shell`. This module also finds what a fork
-cannot safely inherit.
+Those subprocesses should behave as if they had been started from `manage.py shell`.
 """
 
 from __future__ import annotations
@@ -12,9 +11,7 @@ import faulthandler
 import fcntl
 import multiprocessing
 import os
-import re
 import signal
-import socket
 import termios
 import threading
 from collections.abc import Iterable
@@ -87,27 +84,3 @@ def reset_signals_in_forks(numbers: Iterable[signal.Signals], dumps_stacks: sign
         unblock()
 
     os.register_at_fork(before=block, after_in_parent=unblock, after_in_child=reset)
-
-
-def thread_names() -> set[str]:
-    """Return the other threads' names without their numbers. Omit Sentry's, which it restarts in a fork when needed."""
-    names = (thread.name for thread in threading.enumerate() if thread is not threading.current_thread())
-    return {re.sub(r"[-_]?\d+", "", name) for name in names if "sentry" not in name}
-
-
-def connected_peers() -> list[str]:
-    """Return the addresses to which this process has opened a connection. Two forks would read each other's replies."""
-    peers = set()
-    for descriptor in [int(path.name) for path in Path("/proc/self/fd").glob("*")]:
-        with contextlib.suppress(OSError):  # It is no socket, or is not connected.
-            if os.get_inheritable(descriptor):  # It came from the parent, as systemd's socket for the output does.
-                continue
-            # The flag keeps Python from applying its default timeout to the socket.
-            found = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK, fileno=descriptor)
-            try:
-                is_stream = found.getsockopt(socket.SOL_SOCKET, socket.SO_TYPE) == socket.SOCK_STREAM
-                if is_stream and (peer := found.getpeername()):
-                    peers.add(f"{peer[0]}:{peer[1]}" if isinstance(peer, tuple) else str(peer))
-            finally:
-                found.detach()
-    return sorted(peers)

@@ -104,7 +104,7 @@ def _prepare_process_pool(plan: ProcessPlan, worker: uuid.UUID, name: str) -> St
     for path in plan.process_tasks:  # Import them before the fork, so that the children share them.
         task_at(path)
     setup = Setup(plan, worker, name, multiprocessing.get_start_method(allow_none=True))
-    return Template(setup) if CAN_FORK else Starter(setup)
+    return Template(setup) if CAN_FORK and get_settings().POOL_START_METHOD == "fork" else Starter(setup)
 
 
 class WorkerProcess:

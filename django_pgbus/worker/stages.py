@@ -12,17 +12,15 @@ has set up. The supervisor enters those that are left at the end.
 from __future__ import annotations
 
 import contextlib
-import multiprocessing
-import os
 from collections.abc import Iterator
 from dataclasses import replace
-from multiprocessing.connection import Connection
 from typing import ClassVar, Final
 
 from django_pgbus import features
 from django_pgbus.events import handlers
 from django_pgbus.schedules import registry as schedules
 from django_pgbus.tasks.lookup import MODULES, autodiscover, become_worker
+from django_pgbus.worker import tickets
 from django_pgbus.worker.config import ProcessPlan, WorkerPlan
 
 READY, STOPPING, STOPPED = "worker_ready", "worker_stopping", "worker_stopped"
@@ -80,28 +78,18 @@ def is_first_process() -> bool:
 def _may_enter(stage: str) -> bool:
     if stage == STOPPED and not {READY, STOPPING} <= Current.entered:  # Another process may still be running jobs.
         return False
-    if Current.plan is None or Current.plan.tickets is None:  # There is no supervisor, and so no other process.
-        return True
-    return stage in Current.plan.tickets and _take(Current.plan.tickets[stage])
+    return tickets.take(Current.plan, stage)
 
 
 @contextlib.contextmanager
 def once_per_worker(plan: WorkerPlan) -> Iterator[WorkerPlan]:
-    """Yield the plan with a ticket for each stage in `ONCE`: a pipe with one byte, which only one process can read."""
+    """Yield the plan with a ticket for each stage in `ONCE`, and for the warnings about forks."""
     features.modules("process")
     with contextlib.ExitStack() as stack:
-        tickets = {}
-        for stage in ONCE.values():
-            reader, writer = multiprocessing.Pipe(duplex=False)
-            tickets[stage] = stack.enter_context(reader)
-            with writer:
-                os.write(writer.fileno(), b".")
-        given = {stage: ticket for stage, ticket in tickets.items() if stage != STOPPED or plan.processes == 1}
+        names = (*ONCE.values(), tickets.CONNECTION_WARNINGS, tickets.THREAD_WARNINGS)
+        issued = {name: stack.enter_context(tickets.issue()) for name in names}
+        given = {name: ticket for name, ticket in issued.items() if name != STOPPED or plan.processes == 1}
         yield replace(plan, process=replace(plan.process, tickets=given))
-        left = [stage for stage, ticket in tickets.items() if _take(ticket)]
+        left = [stage for stage in ONCE.values() if tickets.use(issued[stage])]
     for stage in () if READY in left else left:
         enter(stage, plan.name)
-
-
-def _take(ticket: Connection) -> bool:
-    return bool(os.read(ticket.fileno(), 1))

@@ -25,10 +25,6 @@ class ProcessesConfig(AppConfig):
             from django_pgbus.worker.pools import queue_group
 
             queue_group.BUFFER_SECONDS = queue_group.BUFFER_STALE_SECONDS = 600.0
-        if getattr(settings, "SPAWNS_CHILDREN", None):
-            from django_pgbus.worker.pools import template
-
-            template.CAN_FORK = False
         if getattr(settings, "LOGS_DRAIN", None):
             from django_pgbus.streams.consuming.loop import StreamLoop  # It is the last loop that a process drains.
 

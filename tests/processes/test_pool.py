@@ -229,7 +229,7 @@ def test_a_full_process_pool_does_not_hold_up_thread_jobs_of_its_queue(runworker
 
 
 def test_children_are_spawned_where_a_fork_is_unsafe(runworker):
-    worker = runworker(POOL, "--threads=1", spawns_children=True)
+    worker = runworker(POOL, "--threads=1", pgbus={"POOL_START_METHOD": "spawn"})
     [process] = worker.ready()
     child = result(pool_tasks.in_child.enqueue())
     assert (child["is_main"], parent_of(child["pid"])) == (True, process)

@@ -31,6 +31,7 @@ def test_the_option_overrides_the_setting(settings):
     settings.PGBUS = {"POOL": "process"}
     assert [config.make_plan(pool=pool).process.pool for pool in (None, "thread")] == ["process", "thread"]
     assert list(conf.problems({"POOL": "prefork"}))
+    assert list(conf.problems({"POOL_START_METHOD": "forkserver"}))
 
 
 @pytest.mark.parametrize(

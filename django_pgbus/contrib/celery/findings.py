@@ -38,7 +38,7 @@ from django_pgbus.postgres.tenants import in_tenant_schema
 SETTINGS: Final = {
     "worker_concurrency": "The tasks run in threads, because of worker_pool. Use `runworker -c`.",
     "worker_pool": "Use 'prefork', 'solo' or 'threads'. With a pool of your own, the tasks run as with 'prefork'.",
-    "worker_pool_start_method": "Children are forked, except on macOS. Load libraries such as CUDA in the child.",
+    "worker_pool_start_method": "Use PGBUS['POOL_START_METHOD'].",
     "worker_autoscaler": "The number of children is fixed. Set worker_concurrency.",
     "worker_max_tasks_per_child": "Threads have no children. Use `runworker --max-jobs`.",
     "worker_max_memory_per_child": "Threads have no children. Use `runworker --max-memory`, with the suffix K.",

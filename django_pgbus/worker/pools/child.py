@@ -5,7 +5,7 @@ The worker process keeps the job's lease and stores its outcome. They talk over 
 
     jobs     worker: first the child's index and its predecessor's pid; then an `Assignment`, the answer to a "start",
                      or None to make the child exit
-             child:  ("ready", None), ("state", State), ("checked", State or None), ("start", method), ("ended", End)
+             child:  ("ready", threads), ("state", State), ("checked", State or None), ("start", method), ("ended", End)
     checks   worker: a `Check`, which a second thread of the child answers with "checked"
 
 The messages hold only plain values. An error travels as the text that is stored. Which fields of a job they carry
@@ -46,7 +46,7 @@ from django_pgbus.queues.message import Delivery, ProgressReport, StartGate, Tok
 from django_pgbus.queues.run_state import Directions, RunState, directions
 from django_pgbus.releases import known
 from django_pgbus.signals import call_safely
-from django_pgbus.worker import inheritance, stages
+from django_pgbus.worker import forking, inheritance, stages
 from django_pgbus.worker.console import FLUSH_SECONDS, exit_now, flush_before_exit
 from django_pgbus.worker.pools.template import Setup, shrink_connection_pools
 from django_pgbus.worker.recycling import reason_to_recycle, resident_memory
@@ -210,7 +210,7 @@ class _Server:
         capturing.install()
         threading.Thread(target=self._answer_checks, name="pgbus-checks", daemon=True).start()
         context = adopt_thread(contextvars.copy_context())  # Jobs see what the settings and the hooks have set.
-        self._send("ready", None)
+        self._send("ready", forking.thread_names())
         done = 0
         while (job := self._next_job(context)) is not None:
             done += 1

@@ -68,9 +68,12 @@ class Child:
         deadline = time.monotonic() + START_SECONDS
         while not self._is_ready:
             try:
-                self._is_ready = self._receive(CHECK_SECONDS) is not None
+                message = self._receive(CHECK_SECONDS)
             except (EOFError, OSError):
                 raise NotStarted(f"A child of the process pool ended while it started: it {self.kill()}.") from None
+            if message is not None:
+                self._is_ready = True
+                self._starter.on_child_ready(threads=message[1])
             # Recycling is no reason to give up, because the next process may not live long enough either.
             if job.stop or StopSignal.received:
                 return False

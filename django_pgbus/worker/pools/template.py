@@ -5,13 +5,14 @@ The children share the memory of the imported project with it and with the worke
 `multiprocessing` would import the project again, needs a writable folder, and also serves the tasks' own pools.
 With `--preload`, the supervisor has a template too, for its worker processes (`supervisor/preloading.py`).
 
-On macOS a fork is unsafe once certain system libraries are loaded, so each child is spawned and imports the project.
+`worker/forking.py` prepares both forks. With `POOL_START_METHOD = "spawn"`, each child imports the project instead. It
+always does on macOS, where a fork is unsafe once certain system libraries are loaded.
 """
 
 from __future__ import annotations
 
 import contextlib
-import gc
+import faulthandler
 import multiprocessing
 import os
 import signal
@@ -20,19 +21,21 @@ import struct
 import sys
 import threading
 import uuid
-import warnings
+from collections import Counter
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from multiprocessing.connection import Connection
 from multiprocessing.process import BaseProcess
 from typing import Final, NamedTuple, Protocol
 
-from django.core.cache import caches
 from django.db import connections
 from django.utils.module_loading import import_string
 
+from django_pgbus import signals
 from django_pgbus.conf import PROCESS, get_settings
-from django_pgbus.worker import django_setup
+from django_pgbus.isolation import debugging
+from django_pgbus.worker import django_setup, forking, inheritance, tickets
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.console import log_to_stderr, write_whole_lines
 from django_pgbus.worker.shutdown import STOP_SIGNALS
@@ -74,12 +77,18 @@ class Starter:
 
     def __init__(self, setup: Setup) -> None:
         self.setup = setup
+        if setup.plan.pool == PROCESS:  # Under a connection limit, this process's spare ones would starve the children.
+            forking.close_django_connections()
+            shrink_connection_pools()
 
     def start(self, jobs: Connection, checks: Connection) -> Process:
         """Start a child that serves these channels. Raise OSError if that fails."""
         process = multiprocessing.get_context("spawn").Process(target=_run_spawned, args=(self.setup, jobs, checks))
         process.start()
         return process
+
+    def on_child_ready(self, threads: Counter[str]) -> None:
+        """Take note of the threads that a child has after its start-up hooks."""
 
     def close(self) -> None:
         """Release the resources. Call this after the children have exited."""
@@ -91,8 +100,9 @@ class Template(Starter):
     def __init__(self, setup: Setup) -> None:
         super().__init__(setup)
         self._process = TemplateProcess(partial(_run, setup))
-        if setup.plan.pool == PROCESS:  # Under a connection limit, this process's spare ones would starve the children.
-            shrink_connection_pools()
+        if (addresses := self._process.inherited.addresses) and tickets.take(setup.plan, tickets.CONNECTION_WARNINGS):
+            for address in addresses:
+                signals.connection_not_inherited.send_robust(type(self), address=address)
 
     @property
     def is_lost(self) -> bool:  # type: ignore[override]
@@ -103,6 +113,13 @@ class Template(Starter):
         """Fork a child that serves these channels. Raise OSError if that fails."""
         return self._process.start(jobs, checks)
 
+    def on_child_ready(self, threads: Counter[str]) -> None:
+        """Warn about the project's threads that the child lacks."""
+        lost = self._process.inherited.lost_threads(threads)
+        if lost and tickets.take(self.setup.plan, tickets.THREAD_WARNINGS):
+            for name in lost:
+                signals.thread_not_inherited.send_robust(type(self), name=name)
+
     def close(self) -> None:
         """End the template."""
         self._process.close()
@@ -111,11 +128,11 @@ class Template(Starter):
 class TemplateProcess:
     """The handle on a copy of this process as it is now, whose children each call `target`. Thread-safe."""
 
-    def __init__(self, target: Callable[..., None], *, answer_seconds: float = ANSWER_SECONDS) -> None:
-        _close_connections()
-        write_whole_lines()  # This also flushes the output, which the template would repeat.
-        gc.collect()
-        gc.freeze()  # Otherwise a child's first collection would copy most of the shared pages.
+    def __init__(
+        self, target: Callable[..., None], *, answer_seconds: float = ANSWER_SECONDS, orphans: bool = False
+    ) -> None:
+        """Fork the template. With `orphans`, each child forks once more and exits, and its fork calls `target`."""
+        self.inherited = forking.prepare()
         self._lock = threading.Lock()
         self._socket, theirs = socket.socketpair()
         self._socket.settimeout(answer_seconds)
@@ -123,11 +140,12 @@ class TemplateProcess:
         # Some platforms send the stop signal to every process. The template keeps it blocked.
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
         try:
-            self.pid = fork()
+            self.pid = forking.fork()
             if not self.pid:
                 try:
                     self._socket.close()
-                    _serve(theirs, target)
+                    forking.disconnect(self.inherited.sockets)
+                    _serve(theirs, partial(_run_forked, target, orphans=orphans), self.inherited)
                 finally:
                     os._exit(0)
         finally:
@@ -186,15 +204,6 @@ class _Forked:
         return self._code
 
 
-def _close_connections() -> None:
-    """Close what the project has opened while it was imported, because processes cannot share a connection."""
-    for connection in connections.all(initialized_only=True):
-        connection.close()
-        if hasattr(connection, "close_pool"):
-            connection.close_pool()
-    caches.close_all()
-
-
 def shrink_connection_pools() -> None:
     """Keep no spare connections in a psycopg pool. Its size is meant for the only process that runs sync jobs."""
     idle = max(1.0, get_settings().IDLE_CONNECTION_TIMEOUT)
@@ -205,14 +214,7 @@ def shrink_connection_pools() -> None:
             database["OPTIONS"]["pool"] = pool | sizes | {"max_idle": min(pool["max_idle"], idle)}
 
 
-def fork() -> int:
-    """Do as `os.fork()`."""
-    # Python warns if there are other threads. The worker's only wait on pipes so far, and monitoring agents restart theirs.
-    with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
-        return os.fork()
-
-
-def _serve(requests: socket.socket, target: Callable[..., None]) -> None:
+def _serve(requests: socket.socket, target: Callable[..., None], inherited: forking.Inherited) -> None:
     """Answer the parent's requests until it exits."""
     children: dict[int | None, BaseProcess] = {}
     os.register_at_fork(after_in_child=requests.close)
@@ -227,7 +229,9 @@ def _serve(requests: socket.socket, target: Callable[..., None]) -> None:
             continue
         with contextlib.ExitStack() as stack:
             channels = [stack.enter_context(Connection(descriptor)) for descriptor in descriptors]
-            child = multiprocessing.get_context("fork").Process(target=target, args=channels, daemon=False)
+            # The project's fork hooks have run in the template too, and may have connected.
+            arguments = (replace(inherited, sockets=forking.open_sockets()), *channels)
+            child = multiprocessing.get_context("fork").Process(target=target, args=arguments, daemon=False)
             try:
                 child.start()
                 children[answer := child.pid] = child
@@ -236,14 +240,27 @@ def _serve(requests: socket.socket, target: Callable[..., None]) -> None:
         requests.sendall(_NUMBER.pack(answer))
 
 
+def _run_forked(
+    target: Callable[..., None], inherited: forking.Inherited, *channels: Connection, orphans: bool
+) -> None:
+    if orphans and forking.fork():
+        os._exit(0)
+    inherited.repair()
+    target(*channels)
+
+
 def _run_spawned(setup: Setup, jobs: Connection, checks: Connection) -> None:
     signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
     write_whole_lines()
+    faulthandler.enable()
+    debugging.explain_breakpoints()
+    inheritance.forget_start_method()  # The project may set it on import.
     django_setup.set_up(setup.plan.project)
     django_setup.use_database(setup.plan.database)
     if setup.plan.log_level is not None:
         log_to_stderr(setup.plan.log_level)
     import_string("django_pgbus.worker.stages.load_project")(setup.name, setup.plan)
+    forking.close_django_connections()  # An open psycopg pool would keep its full size.
     _run(setup, jobs, checks)
 
 

@@ -17,18 +17,18 @@ import os
 import pickle
 import signal
 import socket
-import sys
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator
 from importlib import import_module
 from multiprocessing.connection import Connection
 from typing import Any, Final
 
 from django_pgbus import signals
-from django_pgbus.worker import inheritance, reports, stages, under_test
+from django_pgbus.worker import forking, reports, stages, under_test
 from django_pgbus.worker.config import WorkerPlan
 from django_pgbus.worker.console import flush_before_exit
-from django_pgbus.worker.pools.template import TemplateProcess, fork
+from django_pgbus.worker.pools.template import TemplateProcess
 from django_pgbus.worker.shared_memory import SharedArray
 from django_pgbus.worker.shutdown import STOP_SIGNALS, shutdown_requests
 from django_pgbus.worker.supervisor import process_group
@@ -64,10 +64,9 @@ class Preloader:
     """The supervisor's handle on its template. Create it before the supervisor starts threads or handles signals."""
 
     def __init__(self) -> None:
-        self._template = TemplateProcess(_run_forked, answer_seconds=ANSWER_SECONDS)
-        self._threads = inheritance.thread_names()
+        self._template = TemplateProcess(_run_forked, answer_seconds=ANSWER_SECONDS, orphans=True)
         self._is_abandoned = False
-        if peers := inheritance.connected_peers():
+        if peers := self._template.inherited.addresses:
             self._abandon(f"the project connected to {', '.join(peers)} on import; connect on first use instead")
 
     def check(self) -> None:
@@ -89,7 +88,7 @@ class Preloader:
             except (ConnectionError, TimeoutError):
                 self._abandon("the template process does not answer; restart the worker to get a new one")
                 return None
-            if lost := ", ".join(sorted(self._threads - threads)):
+            if lost := ", ".join(self._template.inherited.lost_threads(threads)):
                 self._abandon(f"a fork lacks threads that the project started on import ({lost}); start them later")
                 return None
             _send(channel, (target, name, os.getpid()))
@@ -102,7 +101,7 @@ class Preloader:
             self._is_abandoned = True
             self._template.close()
 
-    def _fork(self, channel: Connection, theirs: Connection) -> tuple[int, set[str]]:
+    def _fork(self, channel: Connection, theirs: Connection) -> tuple[int, Counter[str]]:
         """Return the pid and the thread names of a new process, once this process is its parent."""
         deadline = time.monotonic() + ANSWER_SECONDS
         with theirs:
@@ -142,18 +141,14 @@ def _report(reason: str) -> None:
 
 
 def _run_forked(channel: Connection) -> None:
-    if fork():
-        os._exit(0)
     os.set_inheritable(channel.fileno(), False)
     try:
-        channel.send((os.getpid(), inheritance.thread_names()))
+        channel.send((os.getpid(), forking.thread_names()))
         target, multiprocessing.current_process().name, supervisor = _receive(channel)
     except (EOFError, ConnectionError):
         os._exit(0)
     reports.Adoption.parent = reports.Parent(channel.fileno(), supervisor)
     shutdown_requests.cache_clear()
-    if numpy_random := sys.modules.get("numpy.random"):  # Unlike `random`, it would repeat its numbers in every fork.
-        numpy_random.seed()
     signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)
     try:
         target()

@@ -271,7 +271,7 @@ def run(
     write_whole_lines()
     faulthandler.enable()
     faulthandler.register(DUMP_STACKS_SIGNAL, file=stacks, all_threads=True)
-    threading.Thread(target=_serve_stack_dumps, args=[stacks], name="stacks", daemon=True).start()
+    threading.Thread(target=_serve_stack_dumps, args=[stacks], name="pgbus-stacks", daemon=True).start()
     pipe = Reports(reports, scoreboard, vitals)
     pipe.send(("state", {"state": "starting"}))
     with reporting_errors(pipe):

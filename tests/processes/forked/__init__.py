@@ -1,0 +1,1 @@
+"""An app that connects, starts threads and logs through queues on import."""
