@@ -17,8 +17,9 @@ from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.jobs import stats as job_stats
 from django_pgbus.reporting import formatting
 from django_pgbus.reporting.job import JobView
+from django_pgbus.tasks import middleware, tenant_keys
 from django_pgbus.tasks.masking import MASK
-from django_pgbus.workflows import sending, stats, waking
+from django_pgbus.workflows import mailbox, sending, stats, waking
 from django_pgbus.workflows.waiting import require_key
 
 if TYPE_CHECKING:
@@ -31,6 +32,7 @@ class Recipient(NamedTuple):
     key: str
     shown: str = MASK
     job: Message | None = None
+    tenant: str | None = None
 
 
 class MessageForm(forms.Form):
@@ -55,7 +57,9 @@ class Send(Action):
             require_key(key := query["key"])
         except ValueError as error:
             raise RefusedError(str(error), invalid=True) from None
-        return Recipient(next((one for one in dict.fromkeys([key, key.strip()]) if waking.first_waiting(one)), key))
+        tenant = middleware.current_tenant()
+        awaited = (one for one in dict.fromkeys([key, key.strip()]) if waking.first_waiting(one, tenant))
+        return Recipient(next(awaited, key), tenant=tenant)
 
     def form(self, found: Recipient, data: Data | None) -> MessageForm:
         """Return the form for the value."""
@@ -63,7 +67,7 @@ class Send(Action):
 
     def ask(self, found: Recipient) -> Confirmation:
         """Return the confirmation. Its message id makes a form that is submitted twice send one message."""
-        first = waking.first_waiting(found.key)
+        first = waking.first_waiting(found.key, found.tenant)
         ahead = gettext("Job %(id)s waits for the same key and is older, so it will get this message.") % {"id": first}
         return Confirmation(
             title=_("Send a message?"),
@@ -77,9 +81,9 @@ class Send(Action):
     def carry_out(self, found: Recipient, data: Data, log: Operator) -> Result:
         """Send the message. Neither the result nor the log entry has the key or the value."""
         with transaction.atomic(using=database()):
-            waiting = waking.first_waiting(found.key)
+            waiting = waking.first_waiting(found.key, found.tenant)
             try:
-                sent = sending.send(found.key, data["value"], id=data.get("id"))
+                sent = sending.send_in(found.tenant, found.key, data["value"], id=data.get("id"))
             except (InvalidPayload, ValueError) as error:
                 raise RefusedError(str(error), invalid=True) from None
             if not sent:
@@ -102,7 +106,8 @@ def _awaited(id: int | None, number: int | None) -> Recipient | None:
     stored = {step.position: step.key for step in stats.page(id, start=number, limit=1, max_bytes=0) if step.listed}
     for step in JobView(job).steps.awaited:
         if (step.number, step.kind, step.state) == (number, "receive", "waiting") and (key := stored.get(number)):
-            return Recipient(key, step.key, apps.get_model("pgbus", "Message")(id=id, task=job.task))
+            tenant = mailbox.waiting_tenant(id, key) or tenant_keys.tenant_of(job.payload or "")
+            return Recipient(key, step.key, apps.get_model("pgbus", "Message")(id=id, task=job.task), tenant)
     return None
 
 

@@ -98,7 +98,7 @@ def decide(
                 if (before := known.get(key_of(delivery))) is not None and before.silent:
                     decisions.taken_over.append((delivery, before.age))
         remaining = [delivery for delivery in remaining if delivery.id not in taken]
-        current = claim_table.find(map(key_of, remaining))
+        current = claim_table.find_for(remaining)
         if all(key_of(delivery) in current for delivery in remaining):
             break
     for delivery in remaining:
@@ -154,7 +154,7 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
     """Let each job of an idempotent handler claim its event, be skipped, or wait. Locks: messages, processed_events."""
     if not (deliveries := list(filter(claims, deliveries))):
         return PickedUp()
-    known = claim_table.find(key_of(delivery) for delivery in deliveries if delivery not in completed)
+    known = claim_table.find_for(delivery for delivery in deliveries if delivery not in completed)
 
     def requeue_unresponsive(holders: Sequence[tuple[int, int]], lock_timeout: str | None) -> set[int]:
         set_lock_timeout(lock_timeout)

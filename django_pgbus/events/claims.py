@@ -13,8 +13,9 @@ from uuid import UUID
 from django_pgbus.conf import get_settings
 from django_pgbus.events import names, sql
 from django_pgbus.queues.message import Delivery, token_arrays
+from django_pgbus.tasks import tenant_keys
 
-# Identifies an idempotency claim: (event id, first name of the handler).
+# Identifies an idempotency claim: (event id, first name of the handler). With tenants, "@schema" follows the name.
 Key = tuple[UUID, str]
 
 MAX_CACHED_CLAIMS: Final = 10_000
@@ -93,8 +94,21 @@ completed: Final = CompletedCache()
 
 def key_of(delivery: Delivery) -> Key:
     """Return the (event id, handler name) pair that identifies the idempotency claim that this job needs."""
+    event, name = _unowned_key(delivery)
+    owner = tenant_keys.owner(tenant_keys.tenant_of(delivery.payload))
+    return event, f"{name}@{owner}" if owner else name
+
+
+def _unowned_key(delivery: Delivery) -> Key:
     assert delivery.event is not None
     return delivery.event, names.first_name(delivery.task)
+
+
+def find_for(deliveries: Iterable[Delivery]) -> dict[Key, EventClaim]:
+    """Return the claims that apply to these jobs, by `key_of()`. A claim without an owner applies to every tenant."""
+    unowned = {key_of(delivery): _unowned_key(delivery) for delivery in deliveries}
+    found = find([*unowned, *unowned.values()])
+    return {key: claim for key in unowned if (claim := found.get(key) or found.get(unowned[key]))}
 
 
 def find(keys: Iterable[Key]) -> dict[Key, EventClaim]:
@@ -161,7 +175,7 @@ def count_skipped(rows: Sequence[tuple[str, str]]) -> None:
 def _claim_arrays(deliveries: Sequence[Delivery]) -> dict[str, list[Any]]:
     return {
         "events": [delivery.event for delivery in deliveries],
-        "handlers": [names.first_name(delivery.task) for delivery in deliveries],
+        "handlers": [key_of(delivery)[1] for delivery in deliveries],
         "ids": [delivery.id for delivery in deliveries],
         "deliveries": [delivery.delivery for delivery in deliveries],
     }

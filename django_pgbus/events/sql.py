@@ -478,21 +478,21 @@ PURGE_CLAIMS = Statement(
               SELECT 1
               FROM pgbus_messages AS copy
               WHERE copy.event_id = claim.event_id
-                AND (copy.task = claim.handler OR copy.task = ANY (%(renamed)s::text[]))
+                AND (starts_with(claim.handler || '@', copy.task || '@') OR copy.task = ANY (%(renamed)s::text[]))
               OFFSET 0
           )
           AND NOT EXISTS (
               SELECT 1
               FROM pgbus_delayed AS copy
               WHERE copy.event_id = claim.event_id
-                AND (copy.task = claim.handler OR copy.task = ANY (%(renamed)s::text[]))
+                AND (starts_with(claim.handler || '@', copy.task || '@') OR copy.task = ANY (%(renamed)s::text[]))
               OFFSET 0
           )
           AND NOT EXISTS (
               SELECT 1
               FROM pgbus_dead_letters AS copy
               WHERE copy.event_id = claim.event_id
-                AND (copy.task = claim.handler OR copy.task = ANY (%(renamed)s::text[]))
+                AND (starts_with(claim.handler || '@', copy.task || '@') OR copy.task = ANY (%(renamed)s::text[]))
               OFFSET 0
           )
         ORDER BY claim.completed_at

@@ -35,6 +35,7 @@ class TaskCall:
     backend: BaseTaskBackend
     task: AnyTask
     arguments: Payload
+    is_received: bool = False  # whether it came through an inbox, so that its middleware context is not active
 
 
 # Not frozen, for speed: one instance is created per job.

@@ -47,6 +47,7 @@ class Schedule(models.Model):
     error = models.TextField(_("error"), db_default="")  # the traceback, while the schedule cannot be fired
     error_at = models.DateTimeField(null=True)
     created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
+    tenant = models.TextField(null=True, editable=False)  # noqa: DJ001  (the tenant that created it, if any)
 
     class Meta:
         db_table = "pgbus_schedules"

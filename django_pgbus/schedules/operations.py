@@ -33,6 +33,7 @@ from django_pgbus.schedules.missed import Missed
 from django_pgbus.schedules.registry import registry
 from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.schedules.timing import parse_timing
+from django_pgbus.tasks.middleware import current_tenant
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -101,8 +102,11 @@ def schedule(
         with transaction.atomic(using=database()):
             if (stored := store.lock_or_insert(definition, None)) is None:
                 created = True
+                if tenant := current_tenant():
+                    sql.SET_TENANT.count(name=name, tenant=tenant)
             else:
                 _refuse_if_in_code(stored)
+                _refuse_if_foreign(stored)
                 store.update(stored, definition, None, restart=stored.removed_at is not None)
             stored = store.find([name])[name]
     return Scheduled(name=name, created=created, paused=stored.paused, next_slot=stored.next_slot)
@@ -119,6 +123,7 @@ def unschedule(name: str) -> bool:
         if (stored := store.lock(name)) is None:
             return False
         _refuse_if_in_code(stored)
+        _refuse_if_foreign(stored)
         sql.DELETE.count(id=stored.id)
     return True
 
@@ -217,7 +222,17 @@ def _lock_existing(name: str) -> StoredSchedule:
         raise ScheduleDoesNotExist(
             f"There is no schedule named {name!r}. A schedule in code exists once a worker has started with that code."
         )
+    _refuse_if_foreign(stored)
     return stored
+
+
+def _refuse_if_foreign(stored: StoredSchedule) -> None:
+    """Keep a tenant from changing another's schedule. Names have no prefix, because their jobs run in the public schema."""
+    if stored.tenant and current_tenant() not in {None, stored.tenant}:
+        raise InvalidSchedule(
+            f"The schedule {stored.name!r} belongs to another tenant. Put connection.schema_name in the name.",
+            field="name",
+        )
 
 
 def _refuse_if_in_code(stored: StoredSchedule) -> None:

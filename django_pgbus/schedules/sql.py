@@ -17,7 +17,7 @@ _ROW = """
            (extract(epoch FROM schedule.next_slot) * 1000000)::bigint AS next_slot,
            (extract(epoch FROM schedule.last_slot) * 1000000)::bigint AS last_slot,
            (extract(epoch FROM schedule.created_at) * 1000000)::bigint AS created_at,
-           schedule.last_job_id, schedule.history::text, schedule.skips::text, schedule.error"""
+           schedule.last_job_id, schedule.history::text, schedule.skips::text, schedule.error, schedule.tenant"""
 
 NOW = Statement(sql="SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint AS now")
 
@@ -284,6 +284,13 @@ INSERT = Statement(
             %(overlap)s::text, %(declared_by)s::text::jsonb, %(next_slot)s::timestamptz, %(next_slot)s::timestamptz)
     ON CONFLICT (name) DO NOTHING
     """
+)
+
+# Record the tenant of a schedule that this transaction has inserted.
+SET_TENANT = Statement(
+    sql="UPDATE pgbus_schedules SET tenant = %(tenant)s::text WHERE name = %(name)s::text",
+    locks=("schedules",),
+    again=("schedules",),
 )
 
 # Replace the definition of a schedule that the caller has locked. A paused schedule stays paused.

@@ -37,6 +37,7 @@ class StoredSchedule:
     history: History = field(repr=False)
     skips: str | None = field(repr=False)
     error: str = field(repr=False)
+    tenant: str | None = None
 
     @property
     def name(self) -> str:
@@ -63,6 +64,7 @@ def read_row(row: Any) -> StoredSchedule:
         history=History.of(row),
         skips=row.skips,
         error=row.error,
+        tenant=row.tenant,
     )
 
 

@@ -31,7 +31,7 @@ from django_pgbus.formats.document import PLAIN, Document
 from django_pgbus.formats.payload import Payload
 from django_pgbus.jobs import operations
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import create, default_keys, middleware, patching, results, tracing
+from django_pgbus.tasks import create, default_keys, middleware, patching, results, tenant_keys, tracing
 from django_pgbus.tasks.calls import check_arguments, prepare_call, suggest_awaiting
 from django_pgbus.tasks.checks import check_backend
 from django_pgbus.tasks.create import ResultOrError
@@ -143,7 +143,8 @@ class PgbusBackend(BaseTaskBackend):
         for one, slot in zip(payloads, slots or [""] * len(payloads), strict=True):
             check_arguments(task, one.args, one.kwargs)
             default_keys.prepare(task)
-            jobs += create.new_jobs(self, task, [one], Document(slot=slot))
+            with tenant_keys.of_job(one.text):  # The job does not get the context of a caller of run_schedule().
+                jobs += create.new_jobs(self, task, [one], Document(slot=slot))
         return create.enqueue(jobs, create.SCHEDULE)
 
     def get_result(self, result_id: str) -> AnyTaskResult:

@@ -116,7 +116,7 @@ def create(jobs: Sequence[NewJob], source: Source, allocation: Allocation | None
 
 
 def new_jobs(
-    backend: BaseTaskBackend, task: AnyTask, calls: Iterable[Payload], around: Document = PLAIN
+    backend: BaseTaskBackend, task: AnyTask, calls: Iterable[Payload], around: Document = PLAIN, *, is_received: bool = False
 ) -> list[NewJob]:
     """Describe one job per validated call, with the task's options and rules. Raises InvalidKey. Runs no SQL."""
     due = task.run_after and stored_due(task.run_after)
@@ -132,7 +132,7 @@ def new_jobs(
             backend=backend.alias,
             due=due,
             constraints=rules.bind(task, call.args, call.kwargs) if declared else constraints.NO_CONSTRAINTS,
-            call=TaskCall(backend, task, call),
+            call=TaskCall(backend, task, call, is_received),
         )
         for call in calls
     ]

@@ -51,12 +51,12 @@ def bind_late(
     if not (is_unbound or new) or delivery.discard or delivery.too_late:
         return False
     task = with_options(task or find_task(delivery.task), document.options_in(delivery.payload))
-    if is_unbound:
-        with tenant_keys.of_job(delivery.payload):
+    with tenant_keys.of_job(delivery.payload, delivery.id):
+        if is_unbound:
             gained = rules.bind(task, args, kwargs, rules.missing(rules.rules_of(task), stored))
-        added = gained.changed(lambda rule: rule.without_rejection()).rules
-    else:
-        added = tuple(bound for rule in new if (bound := _bind_for_backlog(task, rule, args, kwargs)))
+            added = gained.changed(lambda rule: rule.without_rejection()).rules
+        else:
+            added = tuple(bound for rule in new if (bound := _bind_for_backlog(task, rule, args, kwargs)))
     if not added:
         return False
     now = _with_added(stored, added)
@@ -107,7 +107,7 @@ def current_constraints(letter: StoredJobRow, task: AnyTask | None) -> Constrain
     try:
         # Invalid constraints stay as they are, so that the job fails with that error.
         constraints.read(letter.constraints)
-        with tenant_keys.of_job(letter.payload):
+        with tenant_keys.of_job(letter.payload, letter.id):
             added = rules.bind(with_options(task, document.options_in(letter.payload)), *decode(letter.payload), new)
     except (ValueError, InvalidKey, InvalidPayload):
         return kept

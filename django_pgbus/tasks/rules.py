@@ -102,7 +102,8 @@ class Rule:
         if self.key is None:
             return task.module_path
         try:
-            key = self.key(*args, **kwargs)
+            with tenant_keys.key_context(task, args, kwargs):
+                key = self.key(*args, **kwargs)
         except Exception as error:
             # The caller's traceback is logged without this task's masking, so replace a cause that quotes a secret.
             cause = "".join(traceback.format_exception(error))

@@ -1,33 +1,86 @@
-"""Give each tenant its own keys for duplicates, because the same id names a different row in each tenant."""
+"""
+Decide which tenant a key or id belongs to, because the same id names a different row in each tenant.
+
+A caller's keys belong to the selected tenant. Code that computes keys for a job outside its run uses `of_job()`.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from contextvars import ContextVar
-from typing import Final
+from typing import Any, Final
 
+from django_pgbus.compat import AnyTask
+from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.formats.document import context_in
-from django_pgbus.tasks.middleware import TenantAware, current_tenant, installed
+from django_pgbus.postgres.keys import key_problem
+from django_pgbus.postgres.tenants import public_schema
+from django_pgbus.tasks.middleware import JobInfo, Middleware, TenantAware, current_tenant, installed
 
-_payload: Final[ContextVar[str | None]] = ContextVar("pgbus_keyed_payload", default=None)
+_job: Final[ContextVar[tuple[str, int] | None]] = ContextVar("pgbus_keyed_job", default=None)  # its payload and id
+
+
+def tenant_of(payload: str) -> str | None:
+    """Return the tenant in a job's stored payload, or None. A malformed context is left for the job's run to report."""
+    if name := _middleware_name():
+        with suppress(InvalidPayload):
+            tenant = context_in(payload).get(name)
+            return None if key_problem(tenant) else tenant
+    return None
+
+
+def owner(tenant: str | None) -> str | None:
+    """
+    Return the owner to store with a record: the tenant or else the public schema, or None in a project without tenants.
+
+    A record without an owner, such as one of 0.4.0, matches every tenant.
+    """
+    return tenant or (public_schema() if _middleware_name() else None)
+
+
+def _middleware_name() -> str | None:
+    return next((name for name, one in installed().items() if isinstance(one, TenantAware)), None)
 
 
 def prefixed(key: str) -> str:
     """Return the key with the prefix of its tenant, if there is one. Outside `of_job()`, that is the selected tenant."""
-    if (payload := _payload.get()) is None:
-        tenant = current_tenant()
-    else:
-        names = (name for name, one in installed().items() if isinstance(one, TenantAware))
-        tenant = next((context_in(payload).get(name) for name in names), None)
+    tenant = current_tenant() if (job := _job.get()) is None else tenant_of(job[0])
     return f"{tenant}:{key}" if tenant else key
 
 
 @contextmanager
-def of_job(payload: str) -> Iterator[None]:
-    """Inside the block, prefix keys with the tenant in a job's stored payload. This does not select that tenant."""
-    token = _payload.set(payload)
+def of_job(payload: str, id: int = 0) -> Iterator[None]:
+    """Inside the block, keys get the tenant in a job's stored payload, and key functions get its middleware context."""
+    token = _job.set((payload, id))
     try:
         yield
     finally:
-        _payload.reset(token)
+        _job.reset(token)
+
+
+def key_context(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> AbstractContextManager[Any]:
+    """Return the context in which to call a key function: that of the job in `of_job()`, or else the caller's."""
+    if (job := _job.get()) is None or not installed():
+        return nullcontext()
+    payload, id = job
+    info = JobInfo(id=id, kind="task", path=task.module_path, queue=task.queue_name, attempt=0, args=args, kwargs=kwargs)
+    return _entered(context_in(payload), info)
+
+
+@contextmanager
+def _entered(stored: Mapping[str, Any], job: JobInfo) -> Iterator[None]:
+    with ExitStack() as entered:
+        for name, one in installed().items():
+            # This skips middleware that is already entered, and middleware that only observes runs.
+            if _active_context(one) != stored.get(name):
+                manager = one.wrap(stored.get(name), job)
+                manager.__enter__()
+                entered.callback(manager.__exit__, None, None, None)  # It must not suppress the key function's error.
+        yield
+
+
+def _active_context(one: Middleware) -> Any:
+    with suppress(Exception):  # A middleware may refuse to capture where it has no context.
+        return one.capture()
+    return None

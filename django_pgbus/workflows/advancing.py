@@ -24,7 +24,7 @@ from django_pgbus.jobs.sql import TRACK_STARTED_JOBS
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.requirements import UNBOUND_RULES
-from django_pgbus.tasks import create, late_binding, tracing
+from django_pgbus.tasks import create, late_binding, tenant_keys, tracing
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import receiving_secrets
 from django_pgbus.tasks.task import with_sensitive
@@ -60,7 +60,8 @@ def _job_of(link: links.Link, chain: links.StoredChain, previous: Delivery, resu
     if scrub := scrubber_of(previous):
         options = options._replace(sensitive=receiving_secrets(task, call.args, call.kwargs, scrub))
     if task is not None:
-        bound = late_binding.link_constraints(with_sensitive(task, options.sensitive), call.args, call.kwargs)
+        with tenant_keys.of_job(previous.payload, id):  # An async job has already left its middleware.
+            bound = late_binding.link_constraints(with_sensitive(task, options.sensitive), call.args, call.kwargs)
     else:  # During a deploy, only other workers may know the task.
         bound = Constraints(requires=frozenset({UNBOUND_RULES} if link.limited else ()))
     around = document_after(previous, options, task=link.task, queue=link.queue, id=id)

@@ -2,6 +2,9 @@
 Store workflow messages, and the waits of the jobs that expect them.
 
 A wait records that a sleeping job expects a message with a certain key. `workflows/waking.py` matches the two.
+
+A tenant's message reaches only a step that waits in that tenant. A step that 0.4.0 stored has no tenant, so any message
+wakes its job. The replay then notes the tenant, and takes only a message that is meant for it.
 """
 
 from __future__ import annotations
@@ -15,10 +18,18 @@ from django_pgbus.conf import get_settings
 from django_pgbus.durations import as_seconds
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.purging import Bookmark, next_batch
+from django_pgbus.tasks import tenant_keys
 from django_pgbus.workflows import mailbox_sql
 
 MAX_ROWS: Final = 1000
 RESERVED_PREFIX: Final = "pgbus:"
+
+
+class Address(NamedTuple):
+    """Where a message is sent. Without a tenant, it reaches a receiver in any tenant."""
+
+    key: str
+    tenant: str | None
 
 
 class Sleeper(NamedTuple):
@@ -34,7 +45,7 @@ def reserved_key(name: str) -> str:
     return RESERVED_PREFIX + name
 
 
-def post(key: str, value: str = "null", expires: float | datetime | None = None, id: str | None = None) -> bool:
+def post(key: str, value: str = "null", expires: float | datetime | None = None, id: str | None = None, tenant: str | None = None) -> bool:
     """
     Store a message in the caller's transaction, and return False if `id` is a duplicate. `value` is already encoded.
 
@@ -43,14 +54,16 @@ def post(key: str, value: str = "null", expires: float | datetime | None = None,
     retention = as_seconds(get_settings().WORKFLOW_MESSAGE_RETENTION)
     end = retention if expires is None else expires
     at, seconds = (end, None) if isinstance(end, datetime) else (None, end)
+    message = {"key": key, "tenant": tenant, "value": value, "at": at, "seconds": seconds}
     if id is None:
-        return bool(mailbox_sql.POST.count(key=key, value=value, at=at, seconds=seconds))
-    return bool(mailbox_sql.POST_ONCE.count(key=key, value=value, at=at, seconds=seconds, id=id, retention=retention))
+        return bool(mailbox_sql.POST.count(**message))
+    id_key = reserved_key(f"{owner}:{key}") if (owner := tenant_keys.owner(tenant)) else key
+    return bool(mailbox_sql.POST_ONCE.count(**message, id=id, id_key=id_key, retention=retention))
 
 
-def take(key: str) -> str | None:
-    """Delete the oldest unexpired message of a key, and return its encoded value or None. Locks: workflow_messages."""
-    message = mailbox_sql.TAKE.row(key=key)
+def take(key: str, tenant: str | None = None) -> str | None:
+    """Delete a key's oldest message for this tenant, and return its encoded value or None. Locks: workflow_messages."""
+    message = mailbox_sql.TAKE.row(key=key, tenant=tenant)
     return message.value if message else None
 
 
@@ -72,20 +85,38 @@ def purge_ids(bookmark: Bookmark | None = None) -> int:
     return len(next_batch(mailbox_sql.PURGE_IDS, bookmark, limit=MAX_ROWS))
 
 
+def note_tenant(job: int, key: str, tenant: str | None) -> None:
+    """Store the tenant in which a job waits for a key. Locks: steps."""
+    if tenant:
+        mailbox_sql.NOTE_TENANT.count(job=job, key=key, tenant=tenant)
+
+
+def waiting_tenant(job: int, key: str) -> str | None:
+    """Return the tenant that `note_tenant()` has stored, or None."""
+    return mailbox_sql.WAITING_TENANT.row(job=job, key=key).tenant if tenant_keys.owner(None) else None
+
+
 def end_wait(run: Delivery) -> None:
     """Delete the wait that an earlier run of this job stored, if no message has ended it. Locks: workflow_waits."""
     mailbox_sql.END_EARLIER_WAIT.count(job=run.id, delivery=run.delivery)
 
 
-def message_ages(keys: Collection[str]) -> dict[str, float]:
-    """Return the age in seconds of each key's oldest unexpired message. Keys without one are left out."""
-    return dict(mailbox_sql.KEYS_WITH_MESSAGES.tuples(keys=sorted(keys))) if keys else {}
+def message_ages(job: int, keys: Collection[str]) -> dict[str, float]:
+    """Return the age in seconds of each key's oldest unexpired message for a job. Keys without one are left out."""
+    return {key: age for (_, key), age in _ages([(job, key) for key in keys]).items()}
+
+
+def _ages(waits: Sequence[tuple[int, str]]) -> dict[tuple[int, str], float]:
+    if not waits:
+        return {}
+    rows = mailbox_sql.KEYS_WITH_MESSAGES.rows(ids=[id for id, _ in waits], keys=[key for _, key in waits])
+    return {(row.job_id, row.key): row.age for row in rows}
 
 
 def with_messages(sleepers: Sequence[Sleeper]) -> list[Sleeper]:
     """Return the sleepers whose key has an unexpired message."""
-    keys = message_ages({one.key for one in sleepers})
-    return [one for one in sleepers if one.key in keys]
+    ages = _ages([(one.id, one.key) for one in sleepers])
+    return [one for one in sleepers if (one.id, one.key) in ages]
 
 
 def arrays(sleepers: Collection[Sleeper]) -> dict[str, list[int]]:

@@ -5,16 +5,32 @@ from django_pgbus.postgres import Statement
 # A key is matched with `BETWEEN key AND key` and named in ORDER BY. With `=`, the planner may read the table in id order
 # and filter it, if its statistics say that one key is very common.
 
+
+def _reaches(sender: str, receiver: str) -> str:
+    """Return whether a message of one tenant is for a receiver of another. NULL on either side matches any tenant."""
+    return f"({sender} IS NULL OR ({sender} = {receiver}) IS NOT FALSE)"
+
+
+def _tenant_of(wait: str) -> str:
+    """Return the tenant in which the job of the row `wait` waits for that row's key."""
+    return f"""(
+        SELECT max(step.tenant)
+        FROM pgbus_steps AS step
+        WHERE step.job_id = {wait}.job_id AND step.key = {wait}.key AND step.state = 'waiting'
+    )"""
+
+
 POST = Statement(
     sql="""
-    INSERT INTO pgbus_workflow_messages (key, value, sent_at, expires_at)
-    VALUES (%(key)s::text, %(value)s::text, statement_timestamp(),
+    INSERT INTO pgbus_workflow_messages (key, tenant, value, sent_at, expires_at)
+    VALUES (%(key)s::text, %(tenant)s::text, %(value)s::text, statement_timestamp(),
             coalesce(%(at)s::timestamptz, statement_timestamp() + make_interval(secs => %(seconds)s::float8)))
     """
 )
 
 # Store a message unless its key and id are known. The insert of the id waits for an open transaction that has sent the
 # same id, and goes ahead if that rolls back. The id is kept for the retention, and for as long as the message can be.
+# `id_key` includes the id's owner. An id that is stored under the plain key has none, and counts for every tenant.
 POST_ONCE = Statement(
     sql="""
     WITH message AS (
@@ -22,16 +38,21 @@ POST_ONCE = Statement(
                AS expires_at
     ), first AS (
         INSERT INTO pgbus_workflow_message_ids AS known (key, message_id, expires_at)
-        SELECT %(key)s::text, %(id)s::text,
+        SELECT %(id_key)s::text, %(id)s::text,
                greatest(message.expires_at, statement_timestamp() + make_interval(secs => %(retention)s::float8))
         FROM message
+        WHERE %(id_key)s::text = %(key)s::text OR (
+            SELECT expires_at > statement_timestamp()
+            FROM pgbus_workflow_message_ids
+            WHERE key = %(key)s::text AND message_id = %(id)s::text
+        ) IS NOT TRUE
         ON CONFLICT (key, message_id) DO UPDATE
         SET expires_at = excluded.expires_at
         WHERE known.expires_at <= statement_timestamp()
         RETURNING known.key
     )
-    INSERT INTO pgbus_workflow_messages (key, value, sent_at, expires_at)
-    SELECT first.key, %(value)s::text, statement_timestamp(), message.expires_at
+    INSERT INTO pgbus_workflow_messages (key, tenant, value, sent_at, expires_at)
+    SELECT %(key)s::text, %(tenant)s::text, %(value)s::text, statement_timestamp(), message.expires_at
     FROM first, message
     """,
     locks=("workflow_message_ids",),
@@ -40,13 +61,14 @@ POST_ONCE = Statement(
 # Delete the oldest message of a key and return its value. This waits for a locked message instead of skipping it: the
 # other receiver may roll back, or the sweep may only be marking the message, and a skip would break the order.
 TAKE = Statement(
-    sql="""
+    sql=f"""
     DELETE FROM pgbus_workflow_messages AS message
     WHERE message.id = (
         SELECT oldest.id
         FROM pgbus_workflow_messages AS oldest
         WHERE oldest.key BETWEEN %(key)s::text AND %(key)s::text
           AND oldest.expires_at > statement_timestamp()
+          AND {_reaches("oldest.tenant", "%(tenant)s::text")}
         ORDER BY oldest.key, oldest.id
         LIMIT 1
         FOR UPDATE
@@ -71,14 +93,15 @@ CLEAR = Statement(
 )
 
 KEYS_WITH_MESSAGES = Statement(
-    sql="""
-    SELECT wanted.key, extract(epoch FROM statement_timestamp() - oldest.sent_at)::float8 AS age
-    FROM unnest(%(keys)s::text[]) AS wanted (key)
+    sql=f"""
+    SELECT wanted.job_id, wanted.key, extract(epoch FROM statement_timestamp() - oldest.sent_at)::float8 AS age
+    FROM unnest(%(ids)s::bigint[], %(keys)s::text[]) AS wanted (job_id, key)
     CROSS JOIN LATERAL (
         SELECT message.sent_at
         FROM pgbus_workflow_messages AS message
         WHERE message.key BETWEEN wanted.key AND wanted.key
           AND message.expires_at > statement_timestamp()
+          AND {_reaches("message.tenant", _tenant_of("wanted"))}
         ORDER BY message.key, message.id
         LIMIT 1
     ) AS oldest
@@ -148,6 +171,20 @@ RECORD_CONCURRENT_WAITS = Statement(
     """
 )
 
+NOTE_TENANT = Statement(
+    sql="""
+    UPDATE pgbus_steps
+    SET tenant = %(tenant)s::text
+    WHERE job_id = %(job)s::bigint AND key = %(key)s::text AND state = 'waiting'
+    """,
+    locks=("steps",),
+    again=("steps",),
+)
+
+WAITING_TENANT = Statement(
+    sql=f"SELECT {_tenant_of('wait')} AS tenant FROM (VALUES (%(job)s::bigint, %(key)s::text)) AS wait (job_id, key)"
+)
+
 END_EARLIER_WAIT = Statement(
     sql="DELETE FROM pgbus_workflow_waits WHERE job_id = %(job)s::bigint AND delivery < %(delivery)s::int",
     locks=("workflow_waits",),
@@ -165,22 +202,25 @@ IS_ASLEEP = """(
     )
 )"""
 
-# For each key, read up to `most` waits of each table, oldest job first. A job can appear more than once.
+# For each address, read up to `most` waits of each table, oldest job first. A job can appear more than once.
 FIND_WAITS = Statement(
     sql=f"""
-    SELECT wait.job_id, wait.delivery, wait.key, {IS_ASLEEP} AS is_asleep
-    FROM unnest(%(keys)s::text[], %(limits)s::int[]) AS wanted (key, most)
+    SELECT wait.job_id, wait.delivery, wait.key, wanted.tenant, {IS_ASLEEP} AS is_asleep,
+           wanted.tenant IS NULL OR {_tenant_of("wait")} IS NOT NULL AS is_certain
+    FROM unnest(%(keys)s::text[], %(tenants)s::text[], %(limits)s::int[]) AS wanted (key, tenant, most)
     CROSS JOIN LATERAL (
         (
             SELECT candidate.job_id, candidate.delivery, candidate.key
             FROM pgbus_workflow_waits AS candidate
             WHERE candidate.key BETWEEN wanted.key AND wanted.key
+              AND {_reaches("wanted.tenant", _tenant_of("candidate"))}
             ORDER BY candidate.key, candidate.job_id
             LIMIT wanted.most
         ) UNION ALL (
             SELECT candidate.job_id, candidate.delivery, candidate.key
             FROM pgbus_concurrent_waits AS candidate
             WHERE candidate.key BETWEEN wanted.key AND wanted.key
+              AND {_reaches("wanted.tenant", _tenant_of("candidate"))}
             ORDER BY candidate.key, candidate.job_id
             LIMIT wanted.most
         )
@@ -235,7 +275,7 @@ END_WAITS = Statement(
 # The key of an expired message is returned as NULL, because that message must not wake a job.
 UNCHECKED_MESSAGES = Statement(
     sql="""
-    SELECT id, CASE WHEN expires_at > statement_timestamp() THEN key END
+    SELECT id, CASE WHEN expires_at > statement_timestamp() THEN key END AS key, tenant
     FROM pgbus_workflow_messages
     WHERE NOT checked
     ORDER BY id
@@ -263,7 +303,7 @@ UNCHECKED_CONCURRENT_WAITS = Statement(
     """
 )
 
-# The trigger `pgbus_redirect_wait` leaves a message unchecked while a concurrent wait has its key.
+# The trigger `pgbus_redirect_wait` leaves a message without a tenant unchecked while a concurrent wait has its key.
 MARK_MESSAGES = Statement(
     sql="""
     UPDATE pgbus_workflow_messages AS message

@@ -23,6 +23,7 @@ class StoredStep(models.Model):
     started_at = models.DateTimeField()
     finished_at = models.DateTimeField(null=True)
     code_hash = models.TextField(null=True)  # noqa: DJ001  (the code whose replays must reach this step, if any)
+    tenant = models.TextField(null=True)  # noqa: DJ001  (the schema in which a receive waits; NULL if unknown)
 
     class Meta:
         db_table = "pgbus_steps"
@@ -88,6 +89,7 @@ class WorkflowMessage(models.Model):
     sent_at = models.DateTimeField()
     expires_at = models.DateTimeField()
     checked = models.BooleanField(db_default=False)  # whether the sweep has looked for a waiting job
+    tenant = models.TextField(null=True)  # noqa: DJ001  (the only tenant that may receive it; NULL for any)
 
     class Meta:
         db_table = "pgbus_workflow_messages"

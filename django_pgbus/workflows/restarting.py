@@ -19,7 +19,7 @@ from django_pgbus.jobs.sql import ALLOCATE_IDS
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.requirements import ORDERED
-from django_pgbus.tasks import rules
+from django_pgbus.tasks import rules, tenant_keys
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import receiving_secrets
@@ -88,7 +88,8 @@ def _successor(job: Delivery, call: payload.Payload) -> NewJob:
     if scrub := scrubber_of(job):
         received = receiving_secrets(task, call.args, call.kwargs, scrub)
         options = options._replace(sensitive=tuple(dict.fromkeys((*options.sensitive, *received))))
-    bound = rules.bind(with_sensitive(task, options.sensitive), call.args, call.kwargs)
+    with tenant_keys.of_job(job.payload):
+        bound = rules.bind(with_sensitive(task, options.sensitive), call.args, call.kwargs)
     if (key := bound.exclusive) and key.is_held_from_enqueue:
         holder = keys.holders([key.key]).get(key.key, job.id)
         if holder != job.id:

@@ -379,7 +379,7 @@ class Scheduler:
         self._next_look, ages = now + MAILBOX_POLL_SECONDS, {}
         if keys := {call: call.awaited.key for call in calls if call.awaited and call.awaited.key}:
             with contextlib.suppress(Error):  # The next look, or the suspension, finds the message.
-                ages = await sync_to_async(mailbox.message_ages)(set(keys.values()))
+                ages = await sync_to_async(mailbox.message_ages)(self._run.delivery.id, set(keys.values()))
         now = time.monotonic()
         for call in calls:
             call.sent_at = now - ages.get(keys.get(call, ""), -math.inf)

@@ -9,6 +9,7 @@ from uuid import UUID
 from asgiref.sync import sync_to_async
 
 from django_pgbus.reprs import short_repr
+from django_pgbus.tasks.middleware import current_tenant
 from django_pgbus.workflows import mailbox, waking
 from django_pgbus.workflows.run import encode_value, require_name
 from django_pgbus.workflows.waiting import checked_time, require_key
@@ -30,15 +31,22 @@ def send(
     A message is a duplicate, and is ignored, if one with the same key and `id` was sent within that retention, or within
     its `expires` if that is longer. Ids are compared as text, of at most 255 characters. If an open transaction has sent
     the same key and id, this call waits for it to end.
+
+    With django-tenants, a tenant's message reaches only that tenant, and one from the public schema reaches any.
     """
+    return send_in(current_tenant(), key, value, expires=expires, id=id)
+
+
+def send_in(tenant: str | None, key: str, value: Any, *, expires: object = None, id: object = None) -> bool:
+    """Send a message as if this tenant were selected. This is internal."""
     require_key(key)
     end = None if expires is None else checked_time(expires, "expires")
     if isinstance(end, float) and end <= 0:
         raise ValueError(f"expires must be positive, got {short_repr(expires)}. Use None for the default retention.")
     text = None if id is None else _id_text(id)
-    is_new = mailbox.post(key, encode_value(value, "value"), end, text)
+    is_new = mailbox.post(key, encode_value(value, "value"), end, text, tenant)
     if is_new:
-        waking.wake_after_commit([key])
+        waking.wake_after_commit([key], tenant)
     return is_new
 
 

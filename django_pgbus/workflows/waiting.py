@@ -15,6 +15,7 @@ from django_pgbus.formats import payload
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.values import from_microseconds
 from django_pgbus.reprs import short_repr
+from django_pgbus.tasks import middleware, tenant_keys
 from django_pgbus.workflows import mailbox
 from django_pgbus.workflows.run import (
     MAX_DELAY_SECONDS,
@@ -77,6 +78,7 @@ def receive(
     if (step is None or step.state == WAITING) and _has_rivals():
         if step is None or step.key != key or (due is not None and step.due_at is None):
             step = run.write(name, state=WAITING, key=key, due=due)
+        mailbox.note_tenant(run.delivery.id, key, _tenant(run))
         run.suspend(step.remaining, key, step=name)
     while step is None or step.state == WAITING:
         step = retrying(partial(_take_message, run, name, key, due, step))
@@ -120,18 +122,26 @@ def _take_message(
     """
     # Read the clock before the mailbox, so that a message that was committed before the timeout is never missed.
     is_late = earlier is not None and _is_due(earlier)
+    tenant = _tenant(run)
     with transaction.atomic(using=database()):
         run.fence()
-        if (value := mailbox.take(key)) is not None:
+        if (value := mailbox.take(key, tenant)) is not None:
             _require_room(run, name, value)
             step = run.write(name, value=value, key=key, due=due)
         elif is_late:
             step = run.write(name, state=TIMED_OUT, key=key)
         else:
-            return run.write(name, state=WAITING, key=key, due=due)
+            step = run.write(name, state=WAITING, key=key, due=due)
+            mailbox.note_tenant(run.delivery.id, key, tenant)
+            return step
         if earlier:
             mailbox.end_wait(run.delivery)
         return step
+
+
+def _tenant(run: WorkflowRun) -> str | None:
+    """Return the tenant that a receive is for: the selected one, or else the job's."""
+    return tenant_keys.owner(middleware.current_tenant() or tenant_keys.tenant_of(run.delivery.payload))
 
 
 def _require_room(run: WorkflowRun, name: str, value: str) -> None:

@@ -21,33 +21,42 @@ from django_pgbus.postgres.after_commit import collect
 from django_pgbus.queues import insert_sql, wake
 from django_pgbus.queues.message import Delivery
 from django_pgbus.workflows import mailbox, mailbox_sql
-from django_pgbus.workflows.mailbox import Sleeper
+from django_pgbus.workflows.mailbox import Address, Sleeper
 
 # How many more waits than messages one look reads per key. It gets past this many stale waits, such as those of
 # cancelled jobs, and the sweep continues from there.
 SPARE_WAITS: Final = 100
 
 
-def wake_after_commit(keys: Iterable[str]) -> None:
+def wake_after_commit(keys: Iterable[str], tenant: str | None = None) -> None:
     """
     After the caller's transaction commits, wake one waiting job for each item of `keys`.
 
     Outside a transaction this happens immediately. With autocommit off, Django runs no commit hooks, and the sweep wakes
     the jobs instead.
     """
-    collect(_wake_for, keys)
+    collect(_wake_for, (Address(key, tenant) for key in keys))
 
 
-def _wake_for(sent: Counter[str]) -> None:
+def _wake_for(sent: Counter[Address]) -> None:
     """Wake one job per message sent to each key. Beyond MAX_ROWS keys or jobs, the sweep does the rest."""
-    wanted = {key: min(count, mailbox.MAX_ROWS) for key, count in sent.most_common(mailbox.MAX_ROWS)}
+    wanted = {to: min(count, mailbox.MAX_ROWS) for to, count in sent.most_common(mailbox.MAX_ROWS)}
     _wake(_choose(wanted)[0][: mailbox.MAX_ROWS])
 
 
-def first_waiting(key: str) -> int | None:
+def first_waiting(key: str, tenant: str | None = None) -> int | None:
     """Return the id of the sleeping job that the next message with this key would wake, or None."""
-    waits = mailbox_sql.FIND_WAITS.tuples(keys=[key], limits=[1 + SPARE_WAITS])
-    return min((id for id, _, _, is_asleep in waits if is_asleep), default=None)
+    return next((wait.job_id for wait in _find_waits({Address(key, tenant): 1}) if wait.is_asleep), None)
+
+
+def _find_waits(sent: Mapping[Address, int]) -> list[Any]:
+    """Return the first waits that these messages reach, oldest job first."""
+    waits = mailbox_sql.FIND_WAITS.rows(
+        keys=[to.key for to in sent],
+        tenants=[to.tenant for to in sent],
+        limits=[count + SPARE_WAITS for count in sent.values()],
+    )
+    return sorted(waits, key=lambda wait: (wait.job_id, wait.delivery, wait.key, wait.tenant is None))
 
 
 def record_waits(snoozes: Sequence[Rescheduled]) -> None:
@@ -107,24 +116,26 @@ def _check_concurrent_waits() -> int:
 
 
 def _check_messages() -> int:
-    messages: dict[int, str | None] = dict(mailbox_sql.UNCHECKED_MESSAGES.tuples(limit=mailbox.MAX_ROWS))
+    messages = mailbox_sql.UNCHECKED_MESSAGES.rows(limit=mailbox.MAX_ROWS)
     if not messages:
         return 0
-    chosen, awaited = _choose(Counter(key for key in messages.values() if key is not None))
-    rest = [id for id, key in messages.items() if key not in awaited]
+    chosen, awaited = _choose(Counter(Address(one.key, one.tenant) for one in messages if one.key is not None))
+    rest = [one.id for one in messages if Address(one.key, one.tenant) not in awaited]
     return _wake(chosen[: mailbox.MAX_ROWS]) + (mailbox_sql.MARK_MESSAGES.count(ids=rest) if rest else 0)
 
 
-def _choose(sent: Mapping[str, int]) -> tuple[list[Sleeper], set[str]]:
-    """Return the waits to end (one sleeping job per message, and the stale waits), and the keys that have any wait."""
-    chosen: list[Sleeper] = []
+def _choose(sent: Mapping[Address, int]) -> tuple[list[Sleeper], set[Address]]:
+    """Return the waits to end (one sleeping job per message, and the stale waits), and the addresses with any wait."""
+    chosen: dict[Sleeper, None] = {}
     left = dict(sent)
-    waits = mailbox_sql.FIND_WAITS.tuples(keys=list(sent), limits=[count + SPARE_WAITS for count in sent.values()])
-    for id, delivery, key, is_asleep in sorted(set(waits)):  # oldest job first
-        if left[key]:
-            chosen.append(Sleeper(id, delivery, key))
-            left[key] -= is_asleep
-    return chosen, {sleeper.key for sleeper in chosen}
+    waits = _find_waits(sent)
+    for wait in waits:
+        sleeper, to = Sleeper(wait.job_id, wait.delivery, wait.key), Address(wait.key, wait.tenant)
+        if left[to] and sleeper not in chosen:
+            chosen[sleeper] = None
+            # A job whose tenant is unknown may leave the message, so the next job is woken too.
+            left[to] -= wait.is_asleep and wait.is_certain
+    return list(chosen), {Address(wait.key, wait.tenant) for wait in waits}
 
 
 def _wake(sleepers: Sequence[Sleeper]) -> int:

@@ -49,16 +49,17 @@ ANYWHERE, JOB, SWEEP = (None, PIN_PLANS, BY_INDEX), (None,), (BY_INDEX,)
 def cases(rows):
     waits = {"ids": [5, rows + 5], "deliveries": [1, 1]}
     keys = ["hot", "k5", "missing"]
+    to = {"key": "hot", "tenant": "acme"}
     return {
-        "POST": (JOB, {"key": "hot", "value": "null", "at": None, "seconds": 1}),
-        "POST_ONCE": (JOB, {"key": "hot", "value": "null", "at": None, "seconds": 1, "id": "5", "retention": 1}),
-        "TAKE": (JOB, {"key": "hot"}),
+        "POST": (JOB, {**to, "value": "null", "at": None, "seconds": 1}),
+        "POST_ONCE": (JOB, {**to, "value": "null", "at": None, "seconds": 1, "id": "5", "id_key": "a", "retention": 1}),
+        "TAKE": (JOB, to),
         "CLEAR": (JOB, {"key": "k5"}),
         "END_EARLIER_WAIT": (JOB, {"job": 5, "delivery": 2}),
         "RECORD_WAITS": (ANYWHERE, {**waits, "steps": ["a", "b"], "keys": ["k", None], "concurrent": []}),
         "RECORD_CONCURRENT_WAITS": (ANYWHERE, {**waits, "steps": ["a", "b"], "keys": ["k", None]}),
-        "KEYS_WITH_MESSAGES": (ANYWHERE, {"keys": keys}),
-        "FIND_WAITS": (ANYWHERE, {"keys": keys, "limits": [5, 5, 5]}),
+        "KEYS_WITH_MESSAGES": (ANYWHERE, {"ids": [5, 6, 7], "keys": keys}),
+        "FIND_WAITS": (ANYWHERE, {"keys": keys, "tenants": [None, "acme", None], "limits": [5, 5, 5]}),
         "LOCK_DELAYED": (ANYWHERE, waits),
         "LOCK_PARKED": (ANYWHERE, waits),
         "END_WAITS": (ANYWHERE, waits),

@@ -203,7 +203,7 @@ def _new_jobs(verdicts: Iterable[JobToEnqueue]) -> list[NewJob]:
         task, document = run[0].task, run[0].document
         default_keys.prepare(task)
         with tenant_keys.of_job(document.around(run[0].payload.text)):
-            jobs += create.new_jobs(task.get_backend(), task, [one.payload for one in run], document)
+            jobs += create.new_jobs(task.get_backend(), task, [one.payload for one in run], document, is_received=True)
     return jobs
 
 

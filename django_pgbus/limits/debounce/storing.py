@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Sequence
+from contextlib import nullcontext
 
 from django_pgbus.compat import InvalidTask
 from django_pgbus.formats.document import with_delay
@@ -62,6 +63,6 @@ def _stored_key(rule: Debounce, call: TaskCall, payload: str) -> str:
     With the path, one task cannot replace the job of another. With the hash, a key may have any length and contain
     sensitive arguments.
     """
-    with tenant_keys.of_job(payload):  # An inbox stores the calls of several tenants together.
+    with tenant_keys.of_job(payload) if call.is_received else nullcontext():
         key = rule.scoped_key_of(call.task, call.arguments.args, call.arguments.kwargs)
     return hashlib.sha256(f"{default_keys.of(call.task)}\x00{key}".encode()).hexdigest()
