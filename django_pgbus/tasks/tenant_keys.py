@@ -64,7 +64,9 @@ def key_context(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -
     if (job := _job.get()) is None or not installed():
         return nullcontext()
     payload, id = job
-    info = JobInfo(id=id, kind="task", path=task.module_path, queue=task.queue_name, attempt=0, args=args, kwargs=kwargs)
+    info = JobInfo(
+        id=id, kind="task", path=task.module_path, queue=task.queue_name, attempt=0, args=args, kwargs=kwargs
+    )
     return _entered(context_in(payload), info)
 
 

@@ -45,7 +45,13 @@ def reserved_key(name: str) -> str:
     return RESERVED_PREFIX + name
 
 
-def post(key: str, value: str = "null", expires: float | datetime | None = None, id: str | None = None, tenant: str | None = None) -> bool:
+def post(
+    key: str,
+    value: str = "null",
+    expires: float | datetime | None = None,
+    id: str | None = None,
+    tenant: str | None = None,
+) -> bool:
     """
     Store a message in the caller's transaction, and return False if `id` is a duplicate. `value` is already encoded.
 

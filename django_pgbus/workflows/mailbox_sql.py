@@ -8,7 +8,8 @@ from django_pgbus.postgres import Statement
 
 def _reaches(sender: str, receiver: str) -> str:
     """Return whether a message of one tenant is for a receiver of another. NULL on either side matches any tenant."""
-    return f"({sender} IS NULL OR ({sender} = {receiver}) IS NOT FALSE)"
+    # The planner expects nearly all rows to pass IS NOT NULL, so it keeps reading in index order instead of sorting.
+    return f"CASE WHEN {sender} IS NOT NULL AND {sender} <> {receiver} THEN NULL ELSE true END IS NOT NULL"
 
 
 def _tenant_of(wait: str) -> str:

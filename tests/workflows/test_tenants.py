@@ -188,7 +188,8 @@ def test_each_tenant_has_its_own_event_ids():
 
 
 def test_a_tenants_claim_is_kept_while_a_duplicate_waits():
-    assert is_handled_in("acme", event := uuid4())
+    event = uuid4()
+    assert is_handled_in("acme", event)
     with tenant("acme"):
         publish_once(event)
     assert not event_sql.PURGE_CLAIMS.rows(age="0 seconds", after=0, limit=10, renamed=[])
