@@ -189,6 +189,9 @@ task_snoozed = Signal()  # delivery, delay
 # A worker process has parked its first job whose code it lacks. `kind` is a word such as "task" or "handler".
 code_awaited = Signal()  # kind, name
 
+# A worker process cannot import a module that held tasks of its queues in an earlier release. `error` is text.
+task_module_broken = Signal()  # module, error
+
 # A job's lease was lost while the job was running, so the result of that run was not stored.
 task_superseded = Signal()  # delivery
 

@@ -9,19 +9,23 @@ from django_pgbus.execution import outcomes
 from django_pgbus.execution.runnable import Call, need_of
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
 from django_pgbus.queues.message import Delivery
-from django_pgbus.releases import known
-from django_pgbus.releases.needs import Need
+from django_pgbus.releases import known, task_modules
+from django_pgbus.releases.needs import Need, describe_import_error
 
 
 def need_after(error: BaseException, delivery: Delivery) -> Need:
     """Return what a job needs whose function could not be loaded. A module that raises is a fault, not missing code."""
     has_run_module = any(frame.f_code.co_name == "<module>" for frame, _ in traceback.walk_tb(error.__traceback__))
-    return need_of(delivery)._replace(only_if_declared=has_run_module or not isinstance(error, ImportError))
+    if has_run_module or isinstance(error, SyntaxError):
+        return need_of(delivery)._replace(only_if_declared=True, import_error=describe_import_error(error))
+    return need_of(delivery)._replace(only_if_declared=not isinstance(error, ImportError))
 
 
 def outcome_if_awaited(sender: type, call: Call, need: Need) -> Rescheduled | DeadLettered | None:
     """Return the outcome that parks the job, or that ends it if it has expired. Return None if it must not wait."""
     delivery = call.delivery
+    if need.import_error and known.has_own_release():
+        need = need._replace(broken_module=task_modules.module_of(delivery.task))
     if not need.is_awaited(delivery.enqueued_at):
         return None
     left = outcomes.seconds_left(call)

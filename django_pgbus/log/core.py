@@ -35,6 +35,12 @@ log_line(
     "Parked jobs that need newer or other code for the %(kind)s %(name)s. They use no attempt. "
     "`pgbus status` shows how long they wait.",
 )
+log_line(
+    signals.task_module_broken,
+    ERROR,
+    "Could not import the tasks of %(module)s (%(error)s). Their jobs wait, and this worker is not ready. "
+    "Fix the error and restart the worker.",
+)
 log_line(signals.leases_released, WARNING, "Requeued %(count)d jobs whose leases expired.")
 log_line(signals.server_changed, INFO, "The database server was restarted or replaced; rescanning all queues.")
 log_line(signals.jobs_handed_back, INFO, "Requeued %(count)d jobs without counting an attempt.")

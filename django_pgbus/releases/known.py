@@ -27,8 +27,8 @@ from django_pgbus.releases import renames, sql
 from django_pgbus.releases.kinds import Declaration, Terms
 from django_pgbus.releases.renames import Identity
 
-GRACE: Final = timedelta(hours=1)  # how long a release is recent, and how long work waits for code that is unknown
-MAX_WAIT: Final = timedelta(hours=24)  # how long a release is awaited, and work waits for code that is in force
+GRACE: Final = timedelta(hours=1)  # how long a release is recent, and how long a job keeps a rule that is unknown
+MAX_WAIT: Final = timedelta(hours=24)  # how long a release is awaited, and a job waits for missing code
 MAX_RELEASES: Final = 100
 CACHE_SECONDS: Final = 2.0
 
@@ -53,6 +53,7 @@ class Release:
     deployed_at: datetime
     is_migrated: bool = False  # whether `migrate` has stored it, and not only workers
     worked_since: datetime | None = None  # when its code was first seen, if a worker has run that code
+    worked_at: datetime | None = None  # when a worker last ran it, to within a few minutes
 
     def covers(self, module: str) -> bool:
         """Return whether the module belongs to one of the release's apps."""
@@ -121,7 +122,7 @@ class View:
         """Return whether the later `migrate` of `other` may come from a container that `release` is yet to replace."""
         if other.worked_since is None or other.worked_since >= release.deployed_at:
             return False
-        return release.state is State.RECENT or self.now is None or self.now - _aware(other.deployed_at) < GRACE
+        return release.state is State.RECENT or self.now is None or self.now - aware(other.deployed_at) < GRACE
 
 
 class _Cache:
@@ -155,7 +156,7 @@ def own_first_seen_at() -> datetime | None:
 
 def is_removed(kind: str, name: str, enqueued_at: datetime, has: Callable[[Terms], bool] = lambda terms: True) -> bool:
     """
-    Return whether something that a job needs, and that this process lacks, has been removed from the code.
+    Return whether a rule that a job has stored, and that this process lacks, has been removed from the code.
 
     `has` narrows the question to a part of a declaration, such as a task's limit. It is not removed while a running release
     declares it, or for a day if another one in force does. Nor is it for an hour if the job is newer than this worker's
@@ -163,13 +164,14 @@ def is_removed(kind: str, name: str, enqueued_at: datetime, has: Callable[[Terms
     """
     if _Cache.first_seen_at is None or (now := (known := view()).now) is None:
         return False
-    enqueued_at = _aware(enqueued_at)
+    enqueued_at = aware(enqueued_at)
     if states := [found.release.state for found in known.in_force(kind, name) if has(found.declaration.terms)]:
         return State.RUNNING not in states and now - enqueued_at > MAX_WAIT
     return enqueued_at < _Cache.first_seen_at or now - enqueued_at > GRACE
 
 
-def _aware(moment: datetime) -> datetime:
+def aware(moment: datetime) -> datetime:
+    """Return a time from the database with its time zone, which it lacks without USE_TZ."""
     return timezone.make_aware(moment, timezone.get_default_timezone()) if timezone.is_naive(moment) else moment
 
 
@@ -184,6 +186,7 @@ def _read(before: View) -> View:
             row.deployed_at,
             row.migrated_at is not None,
             row.first_seen_at if any(one.worked_at for one in rows if one.core == row.core) else None,
+            row.worked_at and aware(row.worked_at),
         )
         for row in rows
     ]

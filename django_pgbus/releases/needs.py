@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import traceback
 from datetime import datetime
-from functools import partial
 from typing import Final, NamedTuple
 from urllib.parse import unquote
 
@@ -11,8 +11,10 @@ from django_pgbus import features
 from django_pgbus.releases import call_shapes, known, own
 from django_pgbus.releases.kinds import Terms
 from django_pgbus.releases.known import State
+from django_pgbus.reprs import shorten
 
 MAX_PART_CHARACTERS: Final = 255
+MAX_ERROR_CHARACTERS: Final = 1000
 # Keep a key readable for `requirements.parse_key()`, in every release.
 _ESCAPES: Final = {ord(character): f"%{ord(character):02X}" for character in "%=:,"}
 
@@ -23,12 +25,16 @@ class Need(NamedTuple):
 
     detail: the part of the declaration that is missing, such as a handler's topic or the shape of a call.
     only_if_declared: whether the job waits only for a release that is known to have the code.
+    import_error: what the code's module has raised on import, if anything.
+    broken_module: that module, if it held tasks in an earlier release. The job then waits for its repair.
     """
 
     kind: str
     name: str
     detail: str = ""
     only_if_declared: bool = False
+    import_error: str = ""
+    broken_module: str = ""
 
     def key(self, queue: str) -> str:
         """Return the key under which the jobs of a queue are parked. Older releases take it for an unknown feature."""
@@ -45,21 +51,40 @@ class Need(NamedTuple):
 
     def is_awaited(self, enqueued_at: datetime) -> bool:
         """Return whether this worker, which lacks the code, leaves a job of this age to another worker."""
-        if not known.has_own_release() or known.is_removed(self.kind, self.name, enqueued_at, partial(_is_met, self)):
+        if (first_seen_at := known.own_first_seen_at()) is None:
             return False
         view = known.view()
         releases = [found.release for found in self._in_force(view)]
-        others = [release for release in releases if release.fingerprint != own.fingerprint()]
-        if len(others) == len(releases):
-            return bool(others) or not self.only_if_declared
-        # This release declares what it cannot load. Others with the same fault must not make the job wait forever.
-        is_young = view.now is not None and view.now - enqueued_at < known.MAX_WAIT
-        return is_young and any(release.state >= State.AWAITED for release in others)
+        others = [release.state for release in releases if release.fingerprint != own.fingerprint()]
+        has_time_left = view.now is None or view.now < self._end_of_wait(view, enqueued_at)
+        if self.broken_module and has_time_left:
+            return True
+        if len(others) < len(releases):
+            # This release declares what it cannot load. Others with the same fault must not make the job wait forever.
+            return has_time_left and any(state >= State.AWAITED for state in others)
+        if others:
+            return has_time_left or State.RUNNING in others
+        # A job that is newer than this release may come from one that was rolled back, or from a web process that was
+        # deployed first. The code of an older job was removed.
+        may_be_newer = view.now is None or known.aware(enqueued_at) >= first_seen_at
+        return has_time_left and may_be_newer and not self.only_if_declared
 
     def awaited_until(self, enqueued_at: datetime) -> datetime | None:
         """Return the latest end of a job's wait, or None if a running release has the code."""
-        states = [found.release.state for found in self._in_force(known.view())]
-        return None if State.RUNNING in states else enqueued_at + (known.MAX_WAIT if states else known.GRACE)
+        view = known.view()
+        if any(found.release.state is State.RUNNING for found in self._in_force(view)):
+            return None
+        return self._end_of_wait(view, enqueued_at)
+
+    def _end_of_wait(self, view: known.View, enqueued_at: datetime) -> datetime:
+        """Count from the stop of the last worker with the code, if that is later: a delayed job may be days old."""
+        stops = [
+            release.worked_at
+            for release in view.releases
+            if release.worked_at and release.state is not State.RUNNING
+            if (one := release.declarations.get(self.kind, {}).get(self.name)) and _is_met(self, one.terms)
+        ]
+        return max([known.aware(enqueued_at), *stops]) + known.MAX_WAIT
 
     def other_names(self) -> list[str]:
         """Return the other names of a renamed declaration, once no running or awaited release has this name."""
@@ -70,6 +95,11 @@ class Need(NamedTuple):
 
     def _in_force(self, view: known.View) -> list[known.Found]:
         return [found for found in view.in_force(self.kind, self.name) if _is_met(self, found.declaration.terms)]
+
+
+def describe_import_error(error: BaseException) -> str:
+    """Return the class and message of the exception that a module has raised."""
+    return shorten("".join(traceback.format_exception_only(error)).strip(), MAX_ERROR_CHARACTERS)
 
 
 def _is_met(need: Need, terms: Terms) -> bool:

@@ -208,7 +208,7 @@ PARTS: Final[dict[str, Part]] = {
 
 def health_report(dead_within: timedelta | None = None) -> HealthReport:
     """
-    Return the health report in English. The number of queries is fixed, and a failed one does not prevent the others.
+    Return the health report in English. The number of queries is bounded, and a failed one does not prevent the others.
 
     With `dead_within`, older dead letters of jobs and streams are no problem. A key that one of them halts still is.
     """
@@ -441,6 +441,12 @@ def _stream_problems(alarms: Alarms) -> Iterator[Problem]:
             "A consumer group is backing off: %(names)s.", "Consumer groups are backing off: %(names)s.", len(names)
         )
         yield Problem("groups_backing_off", text % _named(names), "streamlog")
+    if names := alarms.holding_expired:
+        text = gettext(
+            "Expired entries are kept for consumer groups that no worker runs: %(names)s. "
+            "Start a worker, or delete the groups that were removed from the code."
+        )
+        yield Problem("groups_holding_entries", text % _named(names), "streamlog")
     if dead := alarms.dead:
         text = ngettext(
             "%(number)s dead letter in a stream needs attention.",

@@ -16,7 +16,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from django_pgbus.queues.stats import MAX_COUNT, Count
-from django_pgbus.streams import stats_sql
+from django_pgbus.streams import declarations, stats_sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
 from django_pgbus.streams.logs_sql import log_table
 
@@ -284,10 +284,11 @@ class Alarms:
     paused: tuple[str, ...]
     dead: Count
     backing_off: tuple[str, ...] = ()
+    holding_expired: tuple[str, ...] = ()  # groups without a worker, such as removed ones, that hold back retention
 
 
 def alarms(dead_within: timedelta | None = None) -> Alarms:
-    """Return the problems of all streams that need attention, using one query. `dead_within` omits older dead letters."""
+    """Return the problems of all streams that need attention. `dead_within` omits older dead letters."""
     rows = stats_sql.ALARMS.rows(
         dead_within=dead_within, fence=FENCE_VERSION, most=MAX_GROUPS, limit=OVERVIEW_COUNT_LIMIT
     )
@@ -296,7 +297,23 @@ def alarms(dead_within: timedelta | None = None) -> Alarms:
         paused=tuple(f"{row.stream}/{row.group}" for row in rows if row.is_paused),
         dead=sum((Count.capped(row.dead, OVERVIEW_COUNT_LIMIT) for row in rows), Count(0)),
         backing_off=tuple(f"{row.stream}/{row.group}" for row in rows if row.backs_off),
+        holding_expired=_holding_expired([row for row in rows if row.may_hold_entries]),
     )
+
+
+def _holding_expired(groups: Sequence[Any]) -> tuple[str, ...]:
+    """Return the names of those rows of `ALARMS` whose oldest unhandled entry is past its stream's retention."""
+    if not groups:
+        return ()
+    entries = stats_sql.NEXT_ENTRIES.of_each(sorted({one.stream_id for one in groups})).rows(
+        logs=[log_table(one.stream_id) for one in groups], after=[one.committed for one in groups]
+    )
+    ages = {(entry.log, entry.after): entry.seconds for entry in entries}
+    late = [
+        one for one in groups if ages.get((log_table(one.stream_id), one.committed), 0) > one.retention.total_seconds()
+    ]
+    abandoned = declarations.abandoned_groups() if late else []  # Retention does not wait for these.
+    return tuple(f"{one.stream}/{one.group}" for one in late if one.id not in abandoned)
 
 
 def overview(limit: int = MAX_STREAMS, text: str = "") -> list[StreamState]:

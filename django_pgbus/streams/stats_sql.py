@@ -244,7 +244,7 @@ GROUPS = Statement(
 )
 
 # Finds halted, paused and backing-off groups and dead letters without reading the stream tables, so it is cheap enough for
-# overview pages.
+# overview pages. `may_hold_entries` marks a group that retention waits for, and that no responsive worker runs.
 ALARMS = Statement(
     sql="""
     SELECT stream.name AS stream, groups.name AS "group", groups.paused_at IS NOT NULL AS is_paused,
@@ -258,6 +258,16 @@ ALARMS = Statement(
                )
                OR cursors.claimed > coalesce(pg_sequence_last_value(log.sequence), 0)
            ) AS refuses,
+           groups.id, groups.stream_id, stream.retention, coalesce(cursors.committed, 0) AS committed,
+           stream.retention IS NOT NULL
+               AND NOT stream.drops_unhandled
+               AND coalesce(cursors.committed, 0) < pg_sequence_last_value(log.sequence)
+               AND has_table_privilege(to_regclass('pgbus_stream_' || groups.stream_id), 'SELECT')
+               AND stream.name || '/' || groups.name NOT IN (
+                   SELECT regexp_split_to_table(worker.streams, ', *')
+                   FROM pgbus_workers AS worker
+                   WHERE worker.beat_at > statement_timestamp() - worker.lease
+               ) AS may_hold_entries,
            dead.number AS dead
     FROM (
         SELECT known.id, known.stream_id, known.name, known.paused_at, known.backoff_since

@@ -8,9 +8,12 @@ import sys
 from dataclasses import asdict
 from typing import Any, Final
 
+from django.apps import apps
+
 from django_pgbus import features
 from django_pgbus.releases import call_shapes
 from django_pgbus.releases.kinds import Declaration, Kind
+from django_pgbus.releases.task_modules import KIND as MODULE_KIND
 from django_pgbus.tasks.lookup import import_task, task_at
 from django_pgbus.tasks.registry import task_modules, task_rules
 
@@ -20,8 +23,13 @@ def _declared() -> dict[str, Declaration]:
     options = list(task_rules.items())
     return {
         path: Declaration(module, {option: _terms(by_path[path]) for option, by_path in options if path in by_path})
-        for path, module in list(task_modules.items())
+        for path, module in _imported_tasks().items()
     }
+
+
+def _imported_tasks() -> dict[str, str]:
+    """Return the module of each task by path, without the tasks that a module registered before its import failed."""
+    return {path: module for path, module in list(task_modules.items()) if module in sys.modules}
 
 
 def _terms(rule: Any) -> dict[str, Any]:
@@ -40,20 +48,35 @@ def _resolve(path: str, declaration: Declaration | None) -> str | None:
 def _declared_signatures() -> dict[str, Declaration]:
     """Return the parameters of the imported tasks, so that a call can wait for code that accepts it."""
     found = {}
-    for path, module in list(task_modules.items()):
+    for signatures in features.attributes("declarations", "signatures"):
+        found.update(signatures())
+    for path, module in _imported_tasks().items():
         with contextlib.suppress(ImportError, TypeError, ValueError):  # A worker could not check this task's calls.
-            if module in sys.modules:  # Do not repeat an import that has failed.
-                task = import_task(path)
-                signature = inspect.signature(task.func, follow_wrapped=False)
-                terms = call_shapes.terms_of(signature, takes_context=bool(task.takes_context))
-                found[path] = Declaration(module, terms)
+            task = import_task(path)
+            signature = inspect.signature(task.func, follow_wrapped=False)
+            found[path] = Declaration(module, call_shapes.terms_of(signature, takes_context=bool(task.takes_context)))
     return found
+
+
+def _declared_modules() -> dict[str, Declaration]:
+    """
+    Return the queues of each module's tasks. An app's `tasks` is listed even if it has none, to show that they are gone.
+
+    The declarations name no module, which keeps them out of the release's core.
+    """
+    of_apps = (f"{app.name}.tasks" for app in apps.get_app_configs())
+    queues: dict[str, set[str]] = {module: set() for module in of_apps if module in sys.modules}
+    for path, module in _imported_tasks().items():
+        with contextlib.suppress(ImportError):
+            queues.setdefault(module, set()).add(import_task(path).queue_name)
+    return {module: Declaration("", {"queues": sorted(names)}) for module, names in queues.items()}
 
 
 TASKS: Final = Kind(name="task", declared=_declared, resolve=_resolve)
 SIGNATURES: Final = Kind(name=call_shapes.KIND, declared=_declared_signatures)
+MODULES: Final = Kind(name=MODULE_KIND, declared=_declared_modules)
 
 
 def all_kinds() -> list[Kind]:
     """Return every kind of declaration that a release stores: those of tasks, and those of the features."""
-    return [TASKS, SIGNATURES, *features.collect("declarations", "KINDS")]
+    return [TASKS, SIGNATURES, MODULES, *features.collect("declarations", "KINDS")]

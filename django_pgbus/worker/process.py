@@ -48,6 +48,7 @@ from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.task import process_paths
 from django_pgbus.worker import inventory, sql, stages
+from django_pgbus.worker.broken_modules import BrokenModules
 from django_pgbus.worker.config import ProcessPlan, QueueGroupSpec
 from django_pgbus.worker.console import FLUSH_SECONDS, exit_now
 from django_pgbus.worker.loops.completer import Completer
@@ -233,6 +234,7 @@ class WorkerProcess:
         self._worker = worker
         self._rebinds = plan.declares
         self._checks_queues = False
+        self._broken_modules = BrokenModules(plan, stages.Current.import_errors)
         self._worked_at = 0.0
         self._outage = Outage()
         self._threads: dict[Loop, threading.Thread] = {}
@@ -482,6 +484,7 @@ class WorkerProcess:
         # A release is in force once a worker's row names it. If the row is late, the heartbeat and a sweep make up for it.
         self._has_beaten.wait(FIRST_BEAT_SECONDS)
         sql.NAME_RELEASE.count(worker=self._worker, release=own.fingerprint())
+        self._broken_modules.check()
         self._heartbeat.wake()
         count = subscriptions.declare_at_start(rebinds=self._rebinds)
         self._rebinds = False
@@ -494,6 +497,7 @@ class WorkerProcess:
     def _on_outcome(self, outcome: Outcome) -> None:
         if isinstance(outcome, Rescheduled):
             self._consumer.due_in(outcome.delivery.queue, outcome.delay)
+            self._broken_modules.note(outcome.need)
             if outcome.shortage:
                 shortage = Shortage(outcome.shortage)
                 # A refused connection has already lowered the limit, when the job began to wait.
@@ -558,6 +562,7 @@ class WorkerProcess:
             failed=self._failures() if self._plan.burst else self._completer.failed,
             database=confirmed,
             troubles=[trouble for loop in list(self._threads) if (trouble := loop.trouble())]
+            + self._broken_modules.troubles()
             + (["a child of the process pool could not start"] if self._lacks_children() else []),
         )
 

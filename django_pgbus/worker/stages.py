@@ -33,6 +33,7 @@ class Current:
     plan: ProcessPlan | None = None
     child_index = 0  # a child's place in its pool, from 0. A replacement takes that of its predecessor.
     predecessor: int | None = None  # the pid of that child, if it may still be exiting
+    import_errors: ClassVar[dict[str, Exception]] = {}  # of the apps' `tasks` and `schedules`, by module
     entered: ClassVar[set[str]] = set()
 
 
@@ -40,7 +41,8 @@ def load_project(name: str, plan: ProcessPlan | None = None) -> None:
     """Import the project's tasks, handlers and schedules, and enter "starting". `name` is that of the worker process."""
     _start_loading(name, plan)
     handlers.autodiscover()
-    schedules.registry.failed_modules = list(schedules.autodiscover())
+    Current.import_errors = schedules.autodiscover()
+    schedules.registry.failed_modules = list(Current.import_errors)
     schedules.registry.in_use_by_worker = True
     enter("starting", name)
 

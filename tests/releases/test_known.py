@@ -137,7 +137,7 @@ def test_only_a_worker_concludes_that_something_was_removed():
         assert known.is_removed("task", NAME, before, lambda terms: "limit" in terms)
 
 
-def test_a_job_that_is_newer_than_the_workers_release_waits_an_hour_for_unknown_code():
+def test_a_job_that_is_newer_than_the_workers_release_keeps_an_unknown_rule_for_an_hour():
     with as_worker():
         let_pass(2 * GRACE)
         own.store_for_worker(all_kinds())  # A restart does not make the worker newer than the job.

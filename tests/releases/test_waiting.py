@@ -136,7 +136,8 @@ def test_the_wait_ends_when_the_code_counts_as_removed():
         assert [round((job.deadline - time.time()) / 60) for job in waiting()] == [60, 10]
 
         # The sweep that a release without this feature also has requeues the jobs.
-        for passed in (11 * MINUTE, GRACE):
+        for passed in (11 * MINUTE, MAX_WAIT - GRACE, GRACE):
+            assert waiting().filter(id=after.id).exists()
             stored.let_pass(passed)
             waiting().update(enqueued_at=F("enqueued_at") - passed, deadline=F("deadline") - passed.total_seconds())
             assert release_expired() == 1
@@ -158,6 +159,19 @@ def test_a_worker_takes_the_jobs_back_when_the_release_is_rolled_back():
         stored.let_pass(GRACE + MINUTE)
         own.store_for_worker(all_kinds())
         assert claim.supported_keys() == [("default", waiting().get(id=result.id).key)]
+
+
+def test_an_old_job_waits_a_day_from_the_rollback():
+    need = Need("task", NEW)
+    with stored.as_worker():
+        stored.start_worker("new", task=declared(NEW))
+        stored.let_pass(7 * MAX_WAIT)
+        stored.stop_workers("new")
+        own.store_for_migrate(all_kinds())
+        for passed, is_awaited in ((MAX_WAIT - GRACE, True), (2 * GRACE, False)):
+            stored.let_pass(passed)
+            own.store_for_worker(all_kinds())
+            assert need.is_awaited(known.view().now - 5 * MAX_WAIT) is is_awaited
 
 
 def test_a_call_waits_for_a_signature_that_accepts_it():

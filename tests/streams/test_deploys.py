@@ -11,8 +11,9 @@ from django.core.management.sql import emit_post_migrate_signal
 from django.db.models import F
 
 from django_pgbus import consume
-from django_pgbus.models import ConsumerGroup, Cursor, Release, StreamLog
+from django_pgbus.models import ConsumerGroup, Cursor, Release, StreamLog, Worker
 from django_pgbus.plugins.findings import Grade
+from django_pgbus.reporting.health import health_report
 from django_pgbus.streams import apps, declarations, doctor, groups, sweeps
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.tasks import lookup
@@ -40,6 +41,27 @@ def _no_other_groups(declared):  # noqa: F811
 def migrate():
     with mock.patch.object(apps, "is_test_run", return_value=False):
         emit_post_migrate_signal(0, False, "default", plan=[])
+
+
+def is_reported(group):
+    return any(one.code == "groups_holding_entries" and group in one.text for one in health_report().problems)
+
+
+def test_status_names_a_removed_group_that_holds_expired_entries():
+    log = made(retention=60)
+    consume(log, group="removed")(handle)
+    consume_stream(log)
+    consumers.clear()
+    log.append_many([1, 2])
+    assert not is_reported("ledger/removed")
+    age(log, 3600, upto=1)
+    assert is_reported("ledger/removed")
+    stored.start_worker("another service")
+    Worker.objects.update(streams="ledger/other, ledger/removed")
+    assert not is_reported("ledger/removed")
+    stored.stop_workers("another service")
+    StreamLog.objects.update(drops_unhandled=True)
+    assert not is_reported("ledger/removed")
 
 
 def test_group_starts_at_migrate_except_in_a_test_database():
@@ -105,6 +127,7 @@ def test_only_a_group_that_never_ran_stops_holding_back_retention(was_run):
     assert kept() == [1, 2], "the release is in force"
     consumers.clear()
     migrate()
+    assert is_reported("ledger/new") is was_run
     assert kept() == ([1, 2] if was_run else [2])
     consume(log, group="new")(handle)
     consume_stream(log)

@@ -6,7 +6,9 @@ from dataclasses import asdict
 from typing import Any, Final
 
 from django_pgbus.conf import get_settings
+from django_pgbus.contrib.celery.arguments import signature_of
 from django_pgbus.contrib.celery.lookup import celery_app, rate_of
+from django_pgbus.releases import call_shapes
 from django_pgbus.releases.kinds import Declaration, Kind, Terms
 from django_pgbus.tasks.lookup import is_worker
 
@@ -19,6 +21,15 @@ def _declared() -> dict[str, Declaration]:
     """
     tasks = dict(celery_app().tasks) if get_settings().CELERY_APP and is_worker() else {}
     return {name: Declaration("", _terms(task)) for name, task in tasks.items()}
+
+
+def signatures() -> dict[str, Declaration]:
+    """Return the parameters of those tasks, which a release stores with those of the native tasks."""
+    return {
+        name: Declaration("", call_shapes.terms_of(signature, takes_context=False))
+        for name in _declared()
+        if (signature := signature_of(celery_app().tasks[name])) is not None
+    }
 
 
 def _terms(task: Any) -> Terms:

@@ -30,6 +30,7 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import (
     FEATURE,
     REPORT_ENDS,
+    arguments,
     converted,
     ending,
     payloads,
@@ -112,7 +113,9 @@ class RunnableCeleryTask(Runnable):
             own.policy = replace(self.policy, timeout=run.hard, soft_timeout=soft, retry_on=retry_on)
 
     def lacks(self, call: Call, error: BaseException | None) -> Need | None:
-        """Return the task if its name is not registered."""
+        """Return the task if its name is not registered, or another signature if this one rejects the arguments."""
+        if error is None:
+            return arguments.need_of(call.delivery.task, call.args, call.kwargs)
         return Need(CELERY_TASKS.name, call.delivery.task) if isinstance(error, NotRegistered) else None
 
     def enter(self, call: Call) -> None:

@@ -1,0 +1,52 @@
+"""Tell whether a Celery task rejects a message's arguments, so that the job can wait for a release that accepts them."""
+
+from __future__ import annotations
+
+import inspect
+from functools import lru_cache
+from types import FunctionType
+from typing import Any, Final
+
+from celery import Task
+
+from django_pgbus.contrib.celery.lookup import celery_app
+from django_pgbus.releases import call_shapes
+from django_pgbus.releases.needs import Need
+
+_HOOKS: Final = ("__call__", "before_start")  # They can change the arguments before the function gets them.
+
+
+def need_of(name: str, args: Any, kwargs: Any) -> Need | None:
+    """Return the signature that a call needs, or None if this task accepts the call or no version could."""
+    if not (isinstance(args, list | tuple) and isinstance(kwargs, dict) and all(isinstance(key, str) for key in kwargs)):
+        return None
+    task = celery_app().tasks[name]
+    if (signature := signature_of(task)) is None or _binds(signature.bind, args, kwargs):
+        return None
+    will_fail = bool(task.typing)
+    if any(hook in vars(base) for base in type(task).__mro__ if base not in Task.__mro__ for hook in _HOOKS):
+        # A hook may supply a missing argument. An extra one is new code, because `delay()` checks a decorated function.
+        will_fail = will_fail and hasattr(task, "__wrapped__") and not _binds(signature.bind_partial, args, kwargs)
+    return Need(call_shapes.KIND, name, call_shapes.shape_of(len(args), kwargs), only_if_declared=not will_fail)
+
+
+@lru_cache(maxsize=1024)
+def signature_of(task: Any) -> inspect.Signature | None:
+    """Return the signature of a task's function without `self`, or None if it is unknown."""
+    try:
+        # Read the class, because `autoretry_for` and tracers put wrappers that accept anything on the instance.
+        function = inspect.getattr_static(type(task), "run").__get__(task)
+        plain = function.__func__ if inspect.ismethod(function) else function
+        if hasattr(plain, "__signature__") or type(plain) is not FunctionType:
+            return None  # A decorator may show the signature of the function that it wraps.
+        return inspect.signature(function, follow_wrapped=False)
+    except (AttributeError, NameError, TypeError, ValueError):
+        return None
+
+
+def _binds(bind: Any, args: Any, kwargs: Any) -> bool:
+    try:
+        bind(*args, **kwargs)
+    except TypeError:
+        return False
+    return True

@@ -1,0 +1,58 @@
+"""Keep a worker process from being ready if it cannot import a module that held tasks of its queues."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from importlib import import_module
+
+from django_pgbus import signals
+from django_pgbus.releases import task_modules
+from django_pgbus.releases.known import is_in_apps
+from django_pgbus.releases.needs import Need, describe_import_error
+from django_pgbus.worker.config import ProcessPlan
+
+
+class BrokenModules:
+    """The task modules that this process needs and could not import. `import_errors` are those of its start, by module."""
+
+    def __init__(self, plan: ProcessPlan, import_errors: Mapping[str, BaseException]) -> None:
+        self._plan = plan
+        self._unchecked = import_errors  # They count as broken until the stored releases show otherwise.
+        self._broken: set[str] = set()
+
+    def check(self) -> None:
+        """Find the task modules that the failed imports affect. If none has failed, this runs no statement."""
+        if not self._unchecked:
+            return
+        apps = [module.rpartition(".")[0] for module in self._unchecked]
+        for module, queues in task_modules.queues_by_module().items():
+            is_needed = is_in_apps(module, apps) and any(self._plan.serves(queue) for queue in queues)
+            # An app's `tasks` may only import the modules that have the tasks.
+            if is_needed and (error := self._unchecked.get(module) or _import_error(module)):
+                self._add(module, describe_import_error(error))
+        self._unchecked = {}
+
+    def note(self, need: Need | None) -> None:
+        """Learn from a job that waits. Its module may be imported only on first use, or its caller chose the queue."""
+        if need is not None and need.broken_module:
+            self._add(need.broken_module, need.import_error)
+
+    def troubles(self) -> list[str]:
+        """Return the reasons for `/ready`. They omit the errors, because that endpoint is public."""
+        return [f"cannot import {module}" for module in sorted({*self._unchecked, *self._broken})]
+
+    def _add(self, module: str, error: str) -> None:
+        if module not in self._broken:
+            self._broken.add(module)
+            signals.task_module_broken.send_robust(sender=None, module=module, error=error)
+
+
+def _import_error(module: str) -> BaseException | None:
+    """Import a module, and return what that raises. A module that was deleted is not broken."""
+    try:
+        import_module(module)
+    except ModuleNotFoundError as error:
+        return None if f"{module}.".startswith(f"{error.name}.") else error
+    except (Exception, SystemExit) as error:  # Importing runs the project's code, which may raise anything.
+        return error
+    return None

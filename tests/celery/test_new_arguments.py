@@ -1,0 +1,78 @@
+"""A Celery task that rejects a message's arguments waits for a release that accepts them."""
+
+import pytest
+from celery import Task
+
+from django_pgbus.contrib.celery import arguments, declarations
+from django_pgbus.execution import runnable
+from django_pgbus.jobs import missing_code
+from django_pgbus.models import BlockedExecution, Release
+from django_pgbus.releases import call_shapes
+from django_pgbus.tasks.declarations import SIGNATURES
+from tests.celery.app import app
+from tests.releases import stored
+from tests.running import run_burst
+
+NAME = "changing"
+
+
+def old(self, user):
+    return [user]
+
+
+def new(self, user, site=None):
+    return [user, site]
+
+
+class Injecting(Task):
+    def __call__(self, **kwargs):
+        return self.run(user=1, **kwargs)
+
+
+@pytest.fixture
+def deploy():
+    def forget():
+        app.tasks.pop(NAME, None)
+        missing_code.forget()
+        runnable.forget()
+
+    def register(function, **options):
+        forget()
+        app.task(function, name=NAME, bind=True, shared=False, lazy=False, **options)
+
+    yield register
+    forget()
+
+
+@pytest.mark.django_db(transaction=True)
+def test_a_new_argument_waits_for_a_new_worker(deploy):
+    Release.objects.all().delete()
+    deploy(old, autoretry_for=(OSError,))
+    with stored.as_worker():
+        result = app.send_task(NAME, [1], {"site": 2})
+        run_burst()
+    assert (BlockedExecution.objects.get().attempts, result.state) == (0, "PENDING")
+    deploy(new)
+    run_burst()
+    assert result.result == [1, 2]
+
+
+def test_a_workers_release_stores_the_signature(deploy, monkeypatch):
+    deploy(new)
+    monkeypatch.setattr(declarations, "is_worker", lambda: True)
+    terms = SIGNATURES.declared()[NAME].terms
+    assert [call_shapes.accepts(terms, shape) for shape in ("1 site", "1 other", "3")] == [True, False, False]
+
+
+@pytest.mark.parametrize(
+    ("options", "kwargs", "may_work"),
+    [
+        ({}, {}, False),
+        ({"typing": False}, {"site": 2}, True),
+        ({"base": Injecting}, {}, True),
+        ({"base": Injecting}, {"site": 2}, False),
+    ],
+)
+def test_a_call_that_may_work_waits_only_for_a_known_release(deploy, options, kwargs, may_work):
+    deploy(old, **options)
+    assert arguments.need_of(NAME, [], kwargs).only_if_declared is may_work
