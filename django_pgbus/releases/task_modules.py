@@ -1,4 +1,4 @@
-"""Tell which modules held tasks when a release last imported them. A release does not mention a module that it cannot import."""
+"""Tell which modules held tasks when a release last imported them. A release omits those that it cannot import."""
 
 from __future__ import annotations
 

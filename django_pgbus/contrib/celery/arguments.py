@@ -18,7 +18,9 @@ _HOOKS: Final = ("__call__", "before_start")  # They can change the arguments be
 
 def need_of(name: str, args: Any, kwargs: Any) -> Need | None:
     """Return the signature that a call needs, or None if this task accepts the call or no version could."""
-    if not (isinstance(args, list | tuple) and isinstance(kwargs, dict) and all(isinstance(key, str) for key in kwargs)):
+    if not (
+        isinstance(args, list | tuple) and isinstance(kwargs, dict) and all(isinstance(key, str) for key in kwargs)
+    ):
         return None
     task = celery_app().tasks[name]
     if (signature := signature_of(task)) is None or _binds(signature.bind, args, kwargs):
