@@ -133,20 +133,6 @@ def test_a_run_in_a_suspended_process_is_superseded_and_the_next_one_completes(w
     assert note
 
 
-def test_a_run_whose_process_is_killed_is_run_again_at_once(worker):
-    """Its supervisor says so: the claim is free, and nobody waits for the end of a lease."""
-    w = worker(pgbus={"VISIBILITY_TIMEOUT": 60})
-    (child,) = w.ready()
-    event = published("slow.sync", name="killed", seconds=30)
-    until(lambda: runs("killed", "began"))
-    os.kill(child, signal.SIGKILL)
-    until(lambda: archived(event))
-    ((outcome, _, attempts),) = archived(event)
-    assert (outcome, attempts) == ("succeeded", 2)
-    assert (runs("killed", "began"), runs("killed", "ended")) == (2, 1)
-    assert w.stop() == 0
-
-
 def test_a_worker_that_is_stopped_releases_the_claims_of_what_it_hands_back(worker):
     w = worker("--grace=0.2")
     event = published("slow.sync", name="stopped", seconds=60)

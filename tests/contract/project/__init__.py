@@ -1,0 +1,1 @@
+"""The app that the workers of the contract test run."""

@@ -1,0 +1,100 @@
+"""
+Check every promise for each kind of work, pool and ending, in real workers.
+
+CI runs cells that cover every pair of these. `--all` runs every cell, and `-k celery-child` those of one kind and pool.
+"""
+
+from __future__ import annotations
+
+import itertools
+from typing import NamedTuple
+
+import pytest
+
+from tests.contract import driving
+from tests.contract.project import journal
+from tests.contract.promises import broken_promises
+from tests.contract.table import ENDINGS, KINDS, POOLS, row_for, why_not
+from tests.processes.conftest import runworker  # noqa: F401
+from tests.processes.harness import until, value
+from tests.settings import CELERY_APPS, WORKER_APPS
+
+PGBUS = {
+    "CELERY_APP": "tests.contract.project.celery_app",
+    "MIDDLEWARE": ["tests.contract.project.apps.TenantMiddleware"],
+    "MAX_ATTEMPTS": 1,
+    "BACKOFF_BASE": 0,
+    "BEAT_INTERVAL": 0.2,
+    "VISIBILITY_TIMEOUT": 600,  # No recovery may have to wait for a lease.
+}
+IS_BUSY = """
+    SELECT EXISTS (SELECT FROM pgbus_messages) OR EXISTS (SELECT FROM pgbus_delayed)
+        OR EXISTS (SELECT FROM pgbus_blocked_executions)
+        OR EXISTS (SELECT FROM pgbus_batches WHERE finished_at IS NULL)
+"""
+
+
+class Cell(NamedTuple):
+    kind: str
+    pool: str
+    ending: str
+
+
+def pairs_in(*cells):
+    return {pair for cell in cells for pair in itertools.combinations(cell, 2)}
+
+
+def covering_every_pair(cells):
+    """Choose the same few cells each time. A child wins a tie, because it is the cheapest process to replace."""
+    chosen, missing = [], pairs_in(*cells)
+    while missing:
+        chosen.append(max(cells, key=lambda cell: (len(pairs_in(cell) & missing), cell.pool == "child")))
+        missing -= pairs_in(chosen[-1])
+    return chosen
+
+
+CELLS = [Cell(*cell) for cell in itertools.product(KINDS, POOLS, ENDINGS) if not why_not(*cell)]
+CI_CELLS = covering_every_pair([cell for cell in CELLS if ENDINGS[cell.ending].in_ci])
+
+
+def groups():
+    """Yield the cells that share a worker."""
+    for pool in POOLS:
+        yield pytest.param([cell for cell in CI_CELLS if cell.pool == pool], id=f"pairs-{pool}")
+    for (kind, pool), cells in itertools.groupby(CELLS, lambda cell: (cell.kind, cell.pool)):
+        yield pytest.param(list(cells), id=f"{kind}-{pool}", marks=pytest.mark.release)
+
+
+@pytest.mark.processes
+@pytest.mark.timeout(280)
+@pytest.mark.django_db(transaction=True)
+@pytest.mark.parametrize("cells", list(groups()))
+def test_every_promise_holds(cells, runworker, settings, tmp_path):  # noqa: F811
+    settings.PGBUS = PGBUS
+    (tmp_path / journal.FILE).touch()
+    worker = runworker(
+        "--pool=process" if cells[0].pool == "child" else "--pool=thread",
+        "--threads=2",
+        "--interval=0.2",
+        pgbus=PGBUS,
+        settings={"INSTALLED_APPS": [*WORKER_APPS, *CELERY_APPS, "tests.contract.project"]},
+        hard_margin=3,
+    )
+    worker.ready()
+    jobs = {cell: driving.Job(cell.kind, cell.pool, tmp_path) for cell in cells}
+    for cell, job in jobs.items():
+        try:
+            getattr(driving, cell.ending)(job)
+            until(lambda: not value(IS_BUSY))
+        except Exception as error:
+            error.add_note(f"{cell}: {job.id and job.stored()}")
+            raise
+    assert worker.stop() == 0
+    broken = [
+        f"{'-'.join(cell)} (job {job.id}): {text}"
+        for cell, job in jobs.items()
+        for text in broken_promises(job, row_for(*cell))
+    ]
+    if broken:
+        pytest.fail("\n".join(broken), pytrace=False)
+    assert "Unexpected error" not in worker.log
