@@ -201,11 +201,13 @@ def after_worker_killed(
     """
     Return the outcome of a job whose worker process was killed at the job's hard time limit. The caller reports it.
 
-    The supervisor calls no backoff function, which could block it. The next worker applies a Celery task's options.
+    The supervisor calls no backoff function, which could block it.
     """
     delivery, runnable = call.delivery, call.runnable
     stored = json.dumps(outcomes.error_entry(delivery, error, str(error), worker))
-    is_forbidden = runnable is not None and not runnable.may_commit_outcome and not runnable.policy.retries(error)
+    # A Celery task's options come with its message. If the supervisor could not decode that, the next worker decides.
+    is_unread = runnable is not None and runnable.may_commit_outcome and runnable.policy.timeout is None
+    is_forbidden = runnable is not None and not is_unread and not runnable.policy.retries(error)
     limit = options_in(delivery.payload).max_attempts or max_attempts
     step = next_step(delivery.attempts, limit, is_forbidden=is_forbidden)
     if step != "retry":

@@ -101,9 +101,14 @@ def outcome_of_failure(
     call: Call, entry: dict[str, Any], delay: float | None, reason: str, ended: float, retry: RetryAs | None = None
 ) -> Rescheduled | DeadLettered:
     """Return a retry after `delay` seconds, or a dead letter if `delay` is None. `entry` is the error to store."""
+    not_run = call.ends_lost_attempt and delay is None
+    if not_run:
+        entry = entry | {"attempt": call.delivery.attempts - 1}
     delivery, ran_for, error_json = call.delivery, ended - call.began, json.dumps(entry)
     if delay is None:
-        return DeadLettered(delivery=delivery, reason=reason, error=error_json, ran_for=ran_for, ended=ended)
+        return DeadLettered(
+            delivery=delivery, reason=reason, error=error_json, ran_for=ran_for, ended=ended, not_run=not_run
+        )
     return Rescheduled(
         delivery=delivery,
         delay=delay,

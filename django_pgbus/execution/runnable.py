@@ -76,6 +76,7 @@ class Call:
     observers: the middleware that has `on_outcome()`, with its context. `value` and `error` are kept only for those.
     is_logged: the run has logged its own failure, or expects it, so the worker raises no alarm.
     is_expected: the task declares this run's failure as routine, so the job is archived with its error.
+    ends_lost_attempt: this claim only fails the previous attempt, whose worker was lost, and uses none of its own.
     is_entering: the middleware is being entered, or that has failed.
     send_timeout, send_ending, fate: the reports that `concluding.py` has yet to send, and whether the ending is true.
 
@@ -97,6 +98,7 @@ class Call:
     error: BaseException | None = field(default=None, repr=False)
     is_logged: bool = False
     is_expected: bool = False
+    ends_lost_attempt: bool = False
     is_entering: bool = False
     send_timeout: Callable[[], None] | None = field(default=None, repr=False)
     send_ending: Callable[[], None] | None = field(default=None, repr=False)

@@ -90,7 +90,6 @@ def test_the_hard_limit_ends_a_task_that_holds_the_gil(celery_worker):
     (child,) = celery_worker(settings=THREADS, hard_margin=0.2).ready()
     result = tasks.holds_the_gil.apply_async(link_error=tasks.record_error.s())
     until(lambda: not alive(child) and job_of(result).state != "running")
-    operations.run_now([job_of(result).id])
     assert isinstance(ended(result), TimeLimitExceeded)
     until(lambda: runs("errback", "TimeLimitExceeded"))
     assert (runs("gil"), job_of(result).state) == (1, "dead")

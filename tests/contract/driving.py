@@ -52,7 +52,9 @@ class Job:
         return int(result.id)
 
     def _publish(self, variant, expires):
-        until(lambda: django_pgbus.publish(f"contract.{self._style}.{variant}", self.name, event_id=uuid.UUID(self.name)))
+        until(
+            lambda: django_pgbus.publish(f"contract.{self._style}.{variant}", self.name, event_id=uuid.UUID(self.name))
+        )
         return value("SELECT id FROM pgbus_messages WHERE event_id = %s", self.name)
 
     def _send(self, variant, expires):
@@ -211,4 +213,3 @@ def refused_requeue(job):
     job.wait_for_run()
     assert operations.requeue_running([job.id]) == []
     job.tell("succeed")
-

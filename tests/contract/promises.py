@@ -46,7 +46,9 @@ def the_last_error_names_the_cause(job, row):
 
 @promise
 def celery_has_the_same_outcome(job, row):
-    return (celery_app.app.AsyncResult(job.name).state, CELERY_STATES[row.reported_end]) if job.kind == "celery" else None
+    return (
+        (celery_app.app.AsyncResult(job.name).state, CELERY_STATES[row.reported_end]) if job.kind == "celery" else None
+    )
 
 
 @promise

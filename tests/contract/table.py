@@ -39,7 +39,9 @@ TIMEOUT = replace(FAILURE, error="TaskTimeout", reports=("timeout", "failure"))
 RETRY = Row("succeeded", runs=2, attempts=2, outcomes=("retrying", "succeeded"))
 CANCEL = Row("cancelled", "JobCancelled", attempts=None, outcomes=("cancelled",), reports=("cancel",), kept_logs=(1,))
 EXPIRY = Row("expired", "JobExpired", attempts=None, not_for={"handler": "An event has no deadline."})
-REQUEUE = Row("succeeded", runs=2, outcomes=("interrupted", "succeeded"), reports=("lost lease", "success"), kept_logs=None)
+REQUEUE = Row(
+    "succeeded", runs=2, outcomes=("interrupted", "succeeded"), reports=("lost lease", "success"), kept_logs=None
+)
 # The supervisor requeues the jobs of a dead worker process, and reports that process instead of their attempts.
 PROCESS_LOST = {"outcomes": ("succeeded",), "reports": ("success",)}
 # As on Celery's worker, a revoke() without `terminate` does not hide the failure of a running task from Celery.
@@ -75,7 +77,8 @@ ENDINGS = {
     "requeue_then_success": replace(REQUEUE, in_ci=False),
     "requeue_then_exception": replace(REQUEUE, in_ci=False),
     "refused_requeue": replace(
-        SUCCESS, not_for=dict.fromkeys(["task", "handler", "workflow"], "Only a Celery task may be unable to run again.")
+        SUCCESS,
+        not_for=dict.fromkeys(["task", "handler", "workflow"], "Only a Celery task may be unable to run again."),
     ),
 }
 

@@ -6,6 +6,7 @@ CI runs cells that cover every pair of these. `--all` runs every cell, and `-k c
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 from typing import NamedTuple
 
@@ -65,6 +66,14 @@ def groups():
         yield pytest.param(list(cells), id=f"{kind}-{pool}", marks=pytest.mark.release)
 
 
+def run_cell(cell, job):
+    """End the job, and wait for all that follows from it, which the next cell's crash could otherwise cut off."""
+    getattr(driving, cell.ending)(job)
+    until(lambda: not value(IS_BUSY))
+    with contextlib.suppress(AssertionError):  # The test lists the broken promises of all cells at its end.
+        until(lambda: not any(broken_promises(job, row_for(*cell))), seconds=5)
+
+
 @pytest.mark.processes
 @pytest.mark.timeout(280)
 @pytest.mark.django_db(transaction=True)
@@ -84,8 +93,7 @@ def test_every_promise_holds(cells, runworker, settings, tmp_path):  # noqa: F81
     jobs = {cell: driving.Job(cell.kind, cell.pool, tmp_path) for cell in cells}
     for cell, job in jobs.items():
         try:
-            getattr(driving, cell.ending)(job)
-            until(lambda: not value(IS_BUSY))
+            run_cell(cell, job)
         except Exception as error:
             error.add_note(f"{cell}: {job.id and job.stored()}")
             raise

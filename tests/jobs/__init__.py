@@ -83,12 +83,6 @@ async def awaits(seconds: float) -> None:
         raise
 
 
-@task(timeout=0.2, max_attempts=1)
-def loops_for_ever() -> None:
-    while True:
-        time.sleep(0.01)
-
-
 @task(timeout=5, max_attempts=1)
 def hurried() -> None:
     return None

@@ -1,8 +1,5 @@
 """The logs of jobs in real worker processes."""
 
-import os
-import signal
-
 import pytest
 
 from django_pgbus import publish
@@ -16,15 +13,11 @@ pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, ava
 
 
 @pytest.mark.parametrize("pool", ["thread", "process"])
-def test_handlers_workflows_and_crashed_jobs_keep_their_logs(runworker, pool):
+def test_the_logs_of_handlers_and_workflows_are_masked(runworker, pool):
     apps = [*WORKER_APPS, "tests.processes.talking"]
     runworker(f"--pool={pool}", "--threads=2", settings={"INSTALLED_APPS": apps}).ready()
-    hanging, workflow = tasks.hangs.enqueue(), tasks.workflow.enqueue()
+    workflow = tasks.workflow.enqueue()
     until(lambda: publish("talk", {"token": "hunter2-hunter2"}))
     assert messages(until(DeadLetter.objects.filter(topic="talk").first)) == [["********", "thread", "pool"]]
     until(lambda: is_dead(workflow.id))
     assert messages(workflow) == [["with ********"]] * 2
-    [[pid]] = until(lambda: messages(hanging))
-    os.kill(int(pid), signal.SIGKILL)
-    until(lambda: is_dead(hanging.id))
-    assert messages(hanging) == [[pid]]

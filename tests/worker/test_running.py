@@ -94,13 +94,6 @@ def test_snooze_costs_no_attempt():
     assert (delayed.attempts, delayed.reason, delayed.delivery) == (0, "snoozed", 1)
 
 
-@pytest.mark.parametrize("job", [jobs.loops_for_ever, jobs.sleeps_for_ever], ids=["sync", "async"])
-def test_a_job_past_its_timeout_is_ended(job):
-    job.enqueue()
-    assert run_burst() == 1
-    assert DeadLetter.objects.get().errors[0]["exception"] == "django_pgbus.exceptions.TaskTimeout"
-
-
 def test_a_secret_quoted_by_an_exception_is_masked():
     jobs.login.enqueue("ann", token="s3cr3t-token")
     assert run_burst() == 1

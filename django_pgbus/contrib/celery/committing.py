@@ -11,6 +11,7 @@ import itertools
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
+from functools import partial
 from typing import Any, Final
 
 from celery.backends.base import DisabledBackend
@@ -21,10 +22,10 @@ from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import payloads, sending, sql
 from django_pgbus.contrib.celery.errbacks import Errbacks
-from django_pgbus.execution import timeouts
+from django_pgbus.execution import endings, timeouts
 from django_pgbus.execution.outcomes import is_temporary
 from django_pgbus.jobs import end
-from django_pgbus.jobs.outcomes import DeadLettered, Enqueued, NewJob, Success
+from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Enqueued, NewJob, Success
 from django_pgbus.postgres.retrying import DISK_FULL, is_conflict, is_connection_loss, sqlstate
 from django_pgbus.queues.message import Delivery
 
@@ -141,13 +142,20 @@ class Commit:
                 if isinstance(outcome := outcome_of(), Success):
                     end.complete_transactional(outcome)
                 elif outcome is not None:
-                    end.dead_letter([outcome], time.monotonic())
+                    self._store_failure(outcome)
                 else:
                     self._require_lock()  # This raises if the report has aborted the transaction.
                 delivery.ended = outcome is not None  # The heartbeat must not report a lost lease.
         except BaseException:
             delivery.ended = False
             raise
+
+    def _store_failure(self, outcome: DeadLettered) -> None:
+        """Store a dead letter, or report that a cancel request has archived the job. The completer will not see that."""
+        is_discarded = end.dead_letter([outcome], time.monotonic()).get(self.delivery.id)
+        if is_discarded and outcome.reason != EXPECTED:
+            self.delivery.discard = True
+            transaction.on_commit(partial(endings.discarded, type(self), self.delivery), using=database())
 
     def _stop_holding(self) -> None:
         """Let the later commit hooks send. A task class may defer its messages to one."""

@@ -228,7 +228,7 @@ class Run:
         if revoked:
             delivery.discard = True
             raise JobCancelled
-        # The supervisor retries a job whose process it has killed, because it does not know Celery's options.
+        # The supervisor retries a job whose process it has killed if it cannot read Celery's options.
         was_killed = delivery.attempts > 1 and self.hard and last_error(delivery)[0] == TIMED_OUT
         if was_killed and not self.repeats_timeouts:
             raise TaskTimeout("An earlier attempt exceeded the hard time limit.")
@@ -239,6 +239,7 @@ class Run:
             if self.ending.can_resume:
                 self.ending.resume()
             return False
+        self.call.ends_lost_attempt = delivery.attempts > 1
         raise WorkerLost(
             "The task had started, but its worker was lost. It lacks acks_late, so it is not run again. It may have "
             "finished, so check its effects before you retry it."

@@ -1,8 +1,6 @@
 """Tasks that log."""
 
 import logging
-import os
-import time
 
 from django_pgbus import task, workflows
 
@@ -13,9 +11,3 @@ logger = logging.getLogger("shop.quiet")
 def workflow():
     token = workflows.step("login", lambda: "hunter2-hunter2")
     workflows.step("pay", lambda: logger.warning("with %s", token) or 1 / 0, max_attempts=2)
-
-
-@task(max_attempts=1)
-def hangs():
-    logger.warning(os.getpid())
-    time.sleep(600)
