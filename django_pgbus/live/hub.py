@@ -4,6 +4,8 @@ Share two database connections among all the open responses of an ASGI process.
 A `Feed` polls for all clients that follow the same stream, or any job. Its queries run on the `Reader` thread, and a
 second thread listens for notifications. Everything else runs in the event loop and needs no locks. The threads start with
 the first client, which is after any fork, and stop when there has been no client for `IDLE_SECONDS`.
+
+Celery's result backend may hang, so its tasks have their own feed, and their own reader with a third connection.
 """
 
 from __future__ import annotations
@@ -80,6 +82,7 @@ class Hub:
         self.feeds: dict[Hashable, Feed] = {}
         self._loop = asyncio.get_running_loop()
         self._reader = Reader()
+        self._external_reader: Reader | None = None
         self._listener: ListenLoop | None = None
         self._sockets: dict[int | None, list[int]] = {}  # the web server's listening sockets, by port
         self.stopping: asyncio.Future[None] = self._loop.create_future()  # done once the web server begins to stop
@@ -100,13 +103,14 @@ class Hub:
             self._listener.outage = self._reader.outage
             _start(self._listener)
 
-    async def call(self, function: Callable[..., T], *args: Hashable) -> T | None:
+    async def call(self, function: Callable[..., T], *args: Hashable, is_external: bool = False) -> T | None:
         """
-        Call a function on the reader's connection.
+        Call a function on the reader's connection. One that `is_external` may wait for another server, so it runs apart.
 
         Return None if the database is unreachable, a table is locked, or the web server is stopping.
         """
-        result: asyncio.Future[Any] = asyncio.wrap_future(self._reader.submit(function, args))
+        reader = self._start_external_reader() if is_external else self._reader
+        result: asyncio.Future[Any] = asyncio.wrap_future(reader.submit(function, args))
         try:
             await asyncio.wait([result, self.stopping], return_when=asyncio.FIRST_COMPLETED)
             return result.result() if result.done() else None
@@ -119,8 +123,15 @@ class Hub:
         if not self.feeds:
             if _hubs.get(self._loop) is self:
                 del _hubs[self._loop]
-            for loop in filter(None, (self._reader, self._listener)):
+            for loop in filter(None, (self._reader, self._external_reader, self._listener)):
                 loop.stop()
+
+    def _start_external_reader(self) -> Reader:
+        if self._external_reader is None:
+            self._external_reader = Reader()
+            self._external_reader.outage = self._reader.outage
+            _start(self._external_reader)
+        return self._external_reader
 
     def _check_sockets(self, port: int | None) -> None:
         if self.stopping.done() or _hubs.get(self._loop) is not self:

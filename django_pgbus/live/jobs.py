@@ -185,6 +185,8 @@ def _batch_state(totals: counts.BatchTotals) -> State:
 class JobFeed(hub.Feed):
     """Polls everything that the job responses of a process follow. Workers store progress only once a second."""
 
+    is_external = False
+
     def __init__(self, shared: hub.Hub) -> None:
         super().__init__(shared)
         self.states: dict[Subject, State] = {}
@@ -193,11 +195,18 @@ class JobFeed(hub.Feed):
     async def poll(self) -> bool:
         """Read the states of all subjects."""
         try:
-            self.states = await self.hub.call(read_states, frozenset(one.subject for one in self.clients)) or {}
+            subjects = frozenset(one.subject for one in self.clients)
+            self.states = await self.hub.call(read_states, subjects, is_external=self.is_external) or {}
             self.error = None
         except Exception as error:
             self.error = error
         return False
+
+
+class ExternalFeed(JobFeed):
+    """Polls the Celery tasks instead, so that their result backend holds up no other response."""
+
+    is_external = True
 
 
 class JobClient(responses.Client):
@@ -219,8 +228,8 @@ class JobClient(responses.Client):
         yield self._events(read_states([self.subject])[self.subject])
 
     def feed(self) -> hub.Feed:
-        """Return the feed of all jobs, and make it poll soon if the browser has no state yet."""
-        feed = hub.feed_for(JobFeed)
+        """Return the subject's feed, and make it poll soon if the browser has no state yet."""
+        feed = hub.feed_for(ExternalFeed if self.subject.followed else JobFeed)
         if not self._last_id:
             feed.due.set()
         return feed

@@ -1,5 +1,6 @@
 """`job_response()` for Celery's tasks and canvases."""
 
+import asyncio
 import threading
 from uuid import uuid4
 
@@ -11,7 +12,7 @@ from django_pgbus import live
 from django_pgbus.contrib.celery import results
 from django_pgbus.reporting import external
 from django_pgbus.testing import run_enqueued
-from tests.celery import live_tasks
+from tests.celery import live_tasks, run_tasks
 from tests.celery.live_tasks import delegates, ends_as, export
 from tests.celery.tasks import add
 from tests.live.reading import Browser
@@ -197,3 +198,37 @@ def test_a_backend_that_hangs_is_abandoned_and_asked_only_once(monkeypatch):
     for thread in threads:
         thread.join()
     assert requests == [True]
+
+
+def test_a_cache_that_hangs_is_abandoned_too(monkeypatch):
+    other = Celery(backend="django-cache", set_as_current=False)
+    answer, answered = threading.Event(), []
+    monkeypatch.setattr(other.backend, "get", lambda key: answered.append(answer.wait(30)))
+    monkeypatch.setattr(results, "ANSWER_SECONDS", 0.01)
+    try:
+        assert (state(other.AsyncResult(add.delay(1, 1).id)), answered) == ("READY", [])
+    finally:
+        answer.set()
+    for thread in threading.enumerate():
+        if thread.name == "pgbus-results":
+            thread.join()
+
+
+@pytest.mark.django_db(transaction=True)
+def test_a_backend_that_hangs_holds_up_no_page_of_another_job(monkeypatch):
+    result, native = add.delay(1, 1), run_tasks.batch_done.enqueue(None)
+    asked, answer, answered = threading.Event(), threading.Event(), []
+    monkeypatch.setattr(results, "_fetch", lambda *args: asked.set() or answered.append(answer.wait(60)) or ())
+
+    async def follow():
+        async with browser(result).connected() as hanging:
+            try:
+                assert await asyncio.to_thread(asked.wait, 60)
+                async with browser(native).connected() as events:
+                    assert await events.get()
+                    assert not answered
+            finally:
+                answer.set()
+            assert await hanging.get()
+
+    async_to_sync(follow)()

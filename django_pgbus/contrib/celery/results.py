@@ -31,6 +31,7 @@ from django_pgbus.contrib.celery import sql
 from django_pgbus.contrib.celery.lookup import configured_app
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
+from django_pgbus.postgres.tenants import in_tenant_schema
 from django_pgbus.reporting.external import Followed, Reading
 
 logger: Final = logging.getLogger("django_pgbus")
@@ -166,9 +167,18 @@ def _awaited_ids(period: float) -> set[str]:
     return set()
 
 
+def _needs_own_connections(backend: Any) -> bool:
+    """Return whether a backend's answer depends on this thread's database connections."""
+    if not hasattr(backend, "cache_backend"):
+        return hasattr(backend, "TaskModel")
+    # django-tenants makes the selected schema part of a cache key.
+    is_in_tenant = any(map(in_tenant_schema, connections.all(initialized_only=True)))
+    return is_in_tenant or hasattr(backend.cache_backend, "cache_model_class")  # a DatabaseCache
+
+
 def _fetch_in_time(backend: Any, ids: list[str]) -> list[tuple[str, str, Any]]:
     """Call `_fetch()`, and raise TimeoutError if the backend hangs. Other live updates may be waiting."""
-    if hasattr(backend, "TaskModel") or hasattr(backend, "cache_backend"):  # These use the thread's Django connections.
+    if _needs_own_connections(backend):
         return list(_fetch(backend, ids))
     key = (backend.app, type(backend))
     if key in _unanswered and not _unanswered[key].done():
