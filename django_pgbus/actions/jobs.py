@@ -445,6 +445,9 @@ CANCEL_SERIES: Final = replace(
 
 # --- Requeue ------------------------------------------------------------------------------------------------
 
+UNREPEATABLE: Final = _(
+    "it is a started Celery task without acks_late, so it may not run again; wait for it or cancel it"
+)
 REQUEUED: Final = Effect(
     "requeued",
     _("Taken from its worker while running, and requeued."),
@@ -458,7 +461,8 @@ REQUEUED: Final = Effect(
 
 def _requeue(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
     yield REQUEUED, (done := frozenset(operations.requeue_running(ids, terms.seen)))
-    yield gettext("the run that you saw has ended or is being cancelled"), set(ids) - done
+    yield UNREPEATABLE, (refused := operations.unrepeatable(set(ids) - done))
+    yield gettext("the run that you saw has ended or is being cancelled"), set(ids) - done - refused
 
 
 REQUEUE: Final = JobAction(
@@ -475,7 +479,7 @@ REQUEUE: Final = JobAction(
         "database may happen twice. If the job finishes before you confirm, nothing will be changed."
     ),
     apply=_requeue,
-    objection=CANCEL.objection,
+    objection=lambda job: CANCEL.objection(job) or (UNREPEATABLE if operations.unrepeatable([job.id]) else ""),
     destroys=True,
 )
 

@@ -114,6 +114,16 @@ def take_back(deliveries: Sequence[Delivery], worker: str) -> None:
 
 
 @Hook
+def unrepeatable(ids: Collection[int]) -> set[int]:
+    """Return those of the ready or running jobs that have started and may not start again."""
+
+
+@Hook
+def on_taken_away(ids: Collection[int]) -> None:
+    """Keep the old runs of these jobs from becoming `unrepeatable`, in the transaction of an operator's requeue."""
+
+
+@Hook
 def on_returned(delivery: Delivery) -> None:
     """
     Note that the function of a job with constraints has returned, or has done its work and waits (`waits_after_work`).

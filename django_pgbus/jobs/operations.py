@@ -58,12 +58,29 @@ def requeue_running(ids: Iterable[int], seen_at: datetime | None = None) -> list
 
     The old run can no longer store an outcome. Its worker finds out at the next heartbeat and stops the run if it can.
     Until then, the old and the new run may overlap. Jobs claimed after `seen_at` (by the database's clock) and jobs
-    with a discard request are left unchanged.
+    with a discard request are left unchanged. So is a started Celery task without `acks_late`, which may not run again.
 
     Locks: messages, semaphore_slots, uniqueness_keys.
     """
-    rows = retrying(lambda: operation_sql.RUNNING_AS_SEEN.rows(ids=sorted(set(ids)), seen_at=seen_at))
-    return requeue([(row.id, row.delivery, row.claimed_at) for row in rows], even_running=True)
+    wanted = set(ids)
+
+    def transition() -> list[int]:
+        while True:
+            rows = operation_sql.RUNNING_AS_SEEN.rows(ids=sorted(wanted), seen_at=seen_at)
+            with transaction.atomic(using=database()):
+                done = requeue([(row.id, row.delivery, row.claimed_at) for row in rows], even_running=True)
+                hooks.on_taken_away(done)
+                if not (refused := unrepeatable(done)):  # An earlier check could miss a run that is just starting.
+                    return done
+                transaction.set_rollback(True, using=database())
+            wanted.difference_update(refused)
+
+    return retrying(transition)
+
+
+def unrepeatable(ids: Collection[int]) -> set[int]:
+    """Return those of the jobs that cannot be requeued, because they have started and may not run again."""
+    return {id for found in hooks.unrepeatable(ids) for id in found}
 
 
 def cancel(ids: Iterable[int], *, force: bool = False, children: bool = True) -> Discarded:

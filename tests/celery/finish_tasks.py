@@ -2,9 +2,11 @@
 
 import os
 import signal
+from pathlib import Path
 
 from celery import Task
 from django.db import connection, transaction
+from django.utils import translation
 
 from tests.celery.app import app
 from tests.celery.run_tasks import seen
@@ -96,3 +98,24 @@ def waits(name):
     native.record(name, "began")
     native.sleep(name, 0)
     return name
+
+
+@app.task
+def inspects(request, error, traceback, order):
+    if during:
+        during.pop(0)(None)
+    seen.append((request.id, type(error).__name__, order, translation.get_language()))
+
+
+@app.task(acks_late=True)
+def fails_late():
+    native.record("task", "began")
+    raise ValueError("no")
+
+
+@app.task
+def dies_once(request, error, traceback, marker):
+    if not Path(marker).exists():
+        Path(marker).touch()
+        os.kill(os.getpid(), signal.SIGKILL)
+    native.record(str(error), "ran")

@@ -9,7 +9,7 @@ from celery.signals import beat_init
 from django.apps import AppConfig
 from django.db.models.signals import post_migrate, pre_migrate
 
-from django_pgbus.contrib.celery import FEATURE, alias
+from django_pgbus.contrib.celery import BACKUPS, FEATURE, alias
 from django_pgbus.queues import requirements
 
 
@@ -24,7 +24,7 @@ class CeleryConfig(AppConfig):
         """Let this process send and claim Celery jobs, or be a `celery beat` process."""
         from django_pgbus.contrib.celery import connecting
 
-        requirements.SUPPORTED |= {FEATURE}
+        requirements.SUPPORTED |= {FEATURE, BACKUPS}
         beat_init.connect(_start_beat)
         connecting.watch()
         pre_migrate.connect(_before_migrate, sender=self)

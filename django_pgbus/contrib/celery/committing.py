@@ -45,6 +45,7 @@ class Commit:
         self.is_atomic = isinstance(backend, DisabledBackend) or (self._reads_own_writes and self.results == database())
         self.held: list[tuple[NewJob, str]] = []
         self.was_dead = False  # The job was taken back from the dead letters, so its failure may have been reported.
+        self.stays_dead = False  # The job's dead letter is final, because its report calls errbacks.
         self.may_repeat = False  # An earlier run may have sent the same messages.
         self.sends_at_once = False
         self.errbacks: Errbacks | None = None  # Those that a transaction has postponed are left to the caller.
@@ -65,7 +66,9 @@ class Commit:
         def step() -> None:
             is_in_doubt = self.delivery.at_most_once and self._is_in_doubt()
             with _atomic(database()) if is_in_doubt else nullcontext():
-                if is_in_doubt:
+                if is_in_doubt and self.stays_dead:
+                    self._require_lock()
+                elif is_in_doubt:
                     self._lock()
                 report()
 
@@ -86,10 +89,10 @@ class Commit:
         def reported() -> None:
             del self.held[before:], errors[:]
             try:
-                is_inside = self.is_atomic or is_own
+                postpones = self.is_atomic or is_own or (self.errbacks and self.errbacks.must_finish)
                 if self.errbacks:
                     self.errbacks.calls.clear()
-                with self.errbacks.postponed() if self.errbacks and is_inside else nullcontext():
+                with self.errbacks.postponed() if self.errbacks and postpones else nullcontext():
                     report()
             except Exception as error:
                 if not keeps_part or is_temporary(error):
@@ -100,6 +103,14 @@ class Commit:
             with _atomic(self.results) if self.results and is_own else nullcontext():
                 reported()
 
+        def back_up() -> None:
+            if self.errbacks:
+                self.errbacks.back_up(self.delivery.queue)
+
+        def atomically() -> None:
+            reported()
+            back_up()
+
         def commit(first: Callable[[], None] = lambda: None) -> None:
             self._patiently(lambda: self._commit(first, lambda: None if errors else outcome))
 
@@ -107,7 +118,7 @@ class Commit:
         try:
             if self.is_atomic:
                 try:
-                    commit(reported)
+                    commit(atomically)
                 except Error as error:
                     if not (keeps_part or isinstance(error, TransactionManagementError | InternalError)):
                         raise
@@ -116,7 +127,11 @@ class Commit:
                 if self._is_in_doubt():
                     self._patiently(_atomic(database())(self._require_lock))
                 self._patiently(separately)
-                commit()
+                if self.sends_at_once:
+                    self._patiently(back_up)
+                    commit()
+                else:
+                    commit(back_up)
         except BaseException:
             del self.held[before:]
             raise
@@ -191,7 +206,7 @@ class Commit:
             return False
         if take_back(delivery, self._worker):
             return True
-        if not sql.TAKE_BACK_DEAD.count(**_claim_of(delivery, self._worker)):
+        if self.stays_dead or not sql.TAKE_BACK_DEAD.count(**_claim_of(delivery, self._worker)):
             return False
         self.was_dead, delivery.batch = True, None  # The batch has counted the failure, as before a redrive.
         return True

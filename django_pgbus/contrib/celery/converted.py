@@ -56,6 +56,7 @@ class RunnableConvertedTask(RunnableTask):
 class Replay(Task):  # type: ignore[misc]
     """Stands in for a converted task in Celery's tracer, and returns or raises what its job has stored."""
 
+    acks_late = True  # A native task runs at least once, and so do its errbacks.
     throws = (Exception,)  # The job has reported its failure, so Celery and Sentry must not.
 
     def __init__(self, job: FoundJobRow) -> None:

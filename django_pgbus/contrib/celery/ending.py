@@ -42,6 +42,7 @@ class Ending:
     def __init__(self, call: Call, request: Any) -> None:
         self._call, self._request = call, request
         self.commit = Commit(call.delivery, request.task.backend, call.worker)
+        self.commit.stays_dead = bool(request.body[2].get("errbacks"))
         self.in_function = False
         self.returned_at = 0.0  # when the task's function ended
         self.will_retry = False  # The task has called retry(), so the job goes on whatever the tracer reports.
@@ -91,8 +92,11 @@ class Ending:
         """Have `mark` store the failure and call the errbacks."""
         call = self._call
 
+        # Until the outcome is stored, a task with `acks_late` may run again and succeed, so its errbacks have to wait.
+        waits = self._request.task.acks_late and not _may_end_chord(context)
+
         def report() -> None:
-            self.commit.sends_at_once = not self.commit.is_atomic
+            self.commit.sends_at_once = not (self.commit.is_atomic or waits)
             mark()
 
         def dead_letter() -> DeadLettered:
@@ -141,7 +145,7 @@ class Ending:
                     time.sleep(0.1)
                 backend.on_chord_part_return(context, states.SUCCESS, value)
 
-        self.commit.may_repeat = True
+        self.commit.may_repeat, self.commit.stays_dead = True, False  # A stored success has called no errback.
         self.succeed(context, value, count)
 
     def _success(self, result: str = "null") -> Success:
@@ -163,7 +167,7 @@ class Ending:
             context.update(own)
             report()
 
-        self._is_reporting, errbacks = True, Errbacks(self._request.app, canvas)
+        self._is_reporting, errbacks = True, Errbacks(self._request, canvas, self._call.delivery.payload)
         self.commit.errbacks = errbacks
         try:
             if outcome is None or not (any(canvas.values()) or self.commit.held):
@@ -177,6 +181,12 @@ class Ending:
             self.commit.errbacks = None
             context.update(canvas)
         errbacks.call()
+
+
+def _may_end_chord(context: Any) -> bool:
+    """Return whether a task's failure counts for a chord. The backend reports the end of a chord only once."""
+    links = context.chain or ()
+    return bool(context.chord) or any("chord" in (one.get("subtask_type"), *one.get("options", ())) for one in links)
 
 
 def _is_claimed(backend: Any, group_id: str) -> bool:

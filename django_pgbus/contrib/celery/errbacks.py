@@ -2,7 +2,8 @@
 Postpone the errbacks that Celery calls directly, instead of sending them, until a task's end is committed.
 
 The result backend calls them while it stores a failure. Inside that transaction, an errback could not handle a database
-error or commit its own work, and it would run again whenever the transaction is repeated.
+error or commit its own work, and it would run again whenever the transaction is repeated. The errbacks of a task with
+`acks_late` also get backups, which survive a kill (`backups.py`).
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from typing import Any, Final
 from celery.app import trace
 from celery.backends import base
 
+from django_pgbus.contrib.celery import backups
 from django_pgbus.contrib.celery.compatibility import unsupported
 
 _collecting: Final[ContextVar[Errbacks | None]] = ContextVar("pgbus_celery_errbacks", default=None)
@@ -24,8 +26,11 @@ _collecting: Final[ContextVar[Errbacks | None]] = ContextVar("pgbus_celery_errba
 class Errbacks:
     """The errbacks of one task's canvas, including those of its later links and of its chord's body."""
 
-    def __init__(self, app: Any, canvas: Any) -> None:
-        self._app, self._canvas = app, canvas
+    def __init__(self, request: Any, canvas: Any, payload: str) -> None:
+        self._app, self._canvas, self._payload = request.app, canvas, payload
+        self._time_limit = request.time_limits[0] or request.task.time_limit
+        self._backups: dict[partial[Any], int] = {}
+        self.must_finish = bool(request.task.acks_late)
         self.names: set[str] = set()
         self.calls: list[partial[Any]] = []
 
@@ -41,14 +46,28 @@ class Errbacks:
         finally:
             _collecting.reset(token)
 
+    def back_up(self, queue: str) -> None:
+        """Store a backup of each postponed call, if it must finish."""
+        if self.must_finish:
+            self._backups = {call: backups.store(call, self._payload, queue, self._time_limit) for call in self.calls}
+
     def call(self) -> None:
-        """Call the postponed errbacks. An error is logged, as Celery does since 5.7."""
-        while self.calls:
-            errback = self.calls.pop(0)
-            try:
-                errback()
-            except Exception:
-                base.logger.exception("Errback %r raised an exception", getattr(errback.func, "name", None))
+        """Call the postponed errbacks."""
+        if not self.calls:
+            return
+        with backups.held_back(list(self._backups.values())):
+            while self.calls:
+                call_logged(errback := self.calls.pop(0))
+                if errback in self._backups:
+                    backups.delete(self._backups[errback])
+
+
+def call_logged(errback: partial[Any]) -> None:
+    """Call an errback. An error is logged, as Celery does since 5.7."""
+    try:
+        errback()
+    except Exception:
+        base.logger.exception("Errback %r raised an exception", getattr(errback.func, "name", None))
 
 
 def _names_in(part: Any, *, is_errback: bool) -> Iterator[str]:

@@ -6,7 +6,7 @@ import contextlib
 import json
 from collections.abc import Collection, Sequence
 from itertools import groupby
-from typing import Final
+from typing import Any, Final
 
 from django_pgbus.compat import TASK_MAX_PRIORITY
 from django_pgbus.conf import get_settings
@@ -35,6 +35,27 @@ def take_back(deliveries: Sequence[Delivery], worker: str) -> None:
     """Restore the leases of running tasks without `acks_late`."""
     for delivery in deliveries:
         committing.take_back(delivery, worker)
+
+
+def unrepeatable(ids: Collection[int]) -> set[int]:
+    """Return the jobs whose tasks lack `acks_late` and have started."""
+    jobs = _celery_jobs(ids)
+    return {row.job_id for row in sql.STARTED.rows(**jobs)} if jobs else set()
+
+
+def on_taken_away(ids: Collection[int]) -> None:
+    """Keep the old runs from recording a start, on which the new runs would fail."""
+    if jobs := _celery_jobs(ids):
+        sql.PREVENT_START.count(**jobs)
+
+
+def _celery_jobs(ids: Collection[int]) -> dict[str, list[Any]] | None:
+    """Return the `ids` and `task_ids` of the Celery jobs among these ready or running jobs, or None if there are none."""
+    found = {}
+    for row in sql.PAYLOADS.rows(ids=sorted(ids)) if ids and get_settings().CELERY_APP else ():
+        with contextlib.suppress(ValueError, LookupError, TypeError):  # The payload has no Celery message.
+            found[row.id] = payloads.task_id(row.payload)
+    return {"ids": list(found), "task_ids": list(found.values())} if found else None
 
 
 def on_end(jobs: Sequence[EndedJob]) -> None:

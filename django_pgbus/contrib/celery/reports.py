@@ -5,7 +5,8 @@ from __future__ import annotations
 import logging
 import signal
 import time
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 from functools import partial
 from types import SimpleNamespace
@@ -19,17 +20,21 @@ from celery.exceptions import NotRegistered, TimeLimitExceeded, WorkerLostError
 from celery.worker import request as worker_request
 from django.db import connections
 
-from django_pgbus.conf import database
+from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import converted, payloads, requests, sql
 from django_pgbus.contrib.celery.committing import Commit
 from django_pgbus.contrib.celery.ending import Ending
 from django_pgbus.contrib.celery.errbacks import Errbacks
 from django_pgbus.contrib.celery.lookup import celery_app
+from django_pgbus.exceptions import GiveUp
 from django_pgbus.execution.runnable import Call
 from django_pgbus.execution.timeouts import Aborted
+from django_pgbus.formats.document import context_in
+from django_pgbus.formats.payload import decode
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.outcomes import EXPIRED, FoundJobRow, Success
 from django_pgbus.queues.message import Delivery, Level
+from django_pgbus.tasks import middleware
 
 _is_repeating: Final = ContextVar("pgbus_celery_is_repeating", default=False)
 
@@ -39,6 +44,33 @@ def report(own: Delivery, id: int, copied: dict[str, Any], *, terminated: bool) 
     job: Any = operations.find(id) or SimpleNamespace(id=id, **copied)
     if job.state not in {"dead", "discarded", "succeeded"} or job.delivery != copied["delivery"]:
         return  # It has been redriven or taken back, and its next end has a report of its own.
+    with ExitStack() as stack:
+        try:
+            stack.enter_context(in_context_of(job, own.queue))
+        except Exception as error:
+            # No errback may run without the context, but a caller who waits for the result must get an answer.
+            if job.state != "succeeded" and (isinstance(error, GiveUp) or own.attempts >= get_settings().MAX_ATTEMPTS):
+                _tell_unreadable(job, error)
+            raise
+        _report(own, job, terminated=terminated)
+
+
+@contextmanager
+def in_context_of(job: Delivery | FoundJobRow, queue: str) -> Iterator[None]:
+    """Enter the middleware with a job's context. The worker does not do that for pgbus's own jobs."""
+    with ExitStack() as stack:
+        if installed := middleware.installed():
+            stored, (args, kwargs) = context_in(job.payload), decode(job.payload)
+            attempt = max(1, getattr(job, "attempts", 1))  # The copy of a deleted job lacks it.
+            info = middleware.JobInfo(
+                id=job.id, kind="task", path=job.task, queue=queue, attempt=attempt, args=args, kwargs=kwargs
+            )
+            for name, one in installed.items():
+                stack.enter_context(one.wrap(stored.get(name), info))
+        yield
+
+
+def _report(own: Delivery, job: FoundJobRow, *, terminated: bool) -> None:
     errbacks, needs_transaction = None, True
     try:
         request = requests.request_of(job, converted.replay_of(job))
@@ -50,7 +82,7 @@ def report(own: Delivery, id: int, copied: dict[str, Any], *, terminated: bool) 
         backend, tell = request.task.backend, partial(_tell, job, own, terminated=terminated)
         if _resumed(job, request):
             return
-        errbacks = Errbacks(request.app, request.body[2])
+        errbacks = Errbacks(request, request.body[2], job.payload)
         # The task's hooks are part of the report, so use a transaction only for a canvas, or against a run that returns.
         needs_transaction = any(request.body[2].values()) or requests.last_error(job)[0] == sql.WORKER_LOST
     commit = Commit(own, backend)
@@ -59,8 +91,8 @@ def report(own: Delivery, id: int, copied: dict[str, Any], *, terminated: bool) 
 
     def unless_taken_back() -> None:
         if job.state == "dead" and connections[database()].in_atomic_block:
-            sql.LOCK_DEAD.count(id=id)
-            if (now := operations.find(id)) and (now.state, now.delivery) != (job.state, job.delivery):
+            sql.LOCK_DEAD.count(id=job.id)
+            if (now := operations.find(job.id)) and (now.state, now.delivery) != (job.state, job.delivery):
                 return
         commit.sends_at_once = not commit.is_atomic
         tell()

@@ -28,11 +28,14 @@ from django.db import DatabaseError, connections
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import (
+    BACKUPS,
     FEATURE,
     REPORT_ENDS,
     arguments,
+    backups,
     converted,
     ending,
+    errbacks,
     payloads,
     process,
     reports,
@@ -329,8 +332,17 @@ def report_ends(id: int, terminated: bool, copied: str) -> None:  # noqa: FBT001
     reports.report(own, id, json.loads(copied), terminated=terminated)
 
 
+@task
+def call_errback(name: str, packed: list[str]) -> None:
+    """Call an errback that a killed worker has not finished. Rows store this function's path. See `backups.py`."""
+    own = current_job.get()
+    assert own is not None
+    with reports.in_context_of(own, own.queue):
+        errbacks.call_logged(backups.load(name, packed))
+
+
 def _load(name: str) -> Runnable:
     return RunnableTask(report_ends) if name == REPORT_ENDS else converted.runnable_of(name) or RunnableCeleryTask(name)
 
 
-LOADERS: Final = {FEATURE: _load}
+LOADERS: Final = {FEATURE: _load, BACKUPS: lambda name: RunnableTask(call_errback)}

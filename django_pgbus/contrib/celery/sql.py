@@ -175,6 +175,29 @@ FORGET_START = Statement(
     locks=("celery_ids",),
 )
 
+_OF_JOBS = "(task_id, job_id) IN (SELECT * FROM unnest(%(task_ids)s::text[], %(ids)s::bigint[]))"
+STARTED = Statement(sql=f"SELECT job_id FROM pgbus_celery_ids WHERE {_OF_JOBS} AND started > 0")
+
+# Makes START fail for the runs whose jobs this transaction has requeued, unless they have started already.
+PREVENT_START = Statement(
+    sql=f"""
+    UPDATE pgbus_celery_ids AS ids
+    SET started = 1 - (SELECT delivery FROM pgbus_messages WHERE id = ids.job_id)
+    WHERE {_OF_JOBS} AND coalesce(started, 0) <= 0
+    """,
+    locks=("celery_ids",),
+)
+
+POSTPONE_BACKUPS = Statement(
+    sql="""
+    UPDATE pgbus_delayed
+    SET due_at = statement_timestamp() + %(delay)s::interval
+    WHERE id = ANY (ARRAY(SELECT id FROM pgbus_delayed WHERE id = ANY (%(ids)s::bigint[]) ORDER BY id FOR UPDATE))
+    """,
+    locks=("delayed",),
+)
+DELETE_BACKUP = Statement(sql="DELETE FROM pgbus_delayed WHERE id = %(id)s::bigint", locks=("delayed",))
+
 # Returns whether the job still has this claim, or no row if it is neither ready nor running.
 LOCK_JOB = Statement(
     sql="""

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
+from django_pgbus.jobs.operations import unrepeatable
 from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.rate.policy import BoundRate
@@ -267,7 +268,7 @@ def _suggested_actions(context: JobFacts) -> Iterator[SuggestedAction]:
         yield from _actions_for_key(context)
     if job.due_at is not None and job.due_at > job.now:
         yield RUN_NOW
-    if job.state == "running" and not job.discard_requested:
+    if job.state == "running" and not job.discard_requested and not unrepeatable([job.id]):
         yield HAND_BACK
     if job.state in {*WAITING_STATES, "running"}:
         yield DISCARD
