@@ -138,7 +138,8 @@ def test_a_task_whose_context_is_gone_fails_without_its_errbacks(seen, language,
         raise GiveUp("The tenant was deleted.")
 
     monkeypatch.setattr(LanguageMiddleware, "wrap", wrap)
-    result = own.acts.apply_async(link_error=own.inspects.s(7))
+    with translation.override("fr"):
+        result = own.acts.apply_async(link_error=own.inspects.s(7))
     run_all()
     assert (seen, result.state) == ([], "FAILURE")
 

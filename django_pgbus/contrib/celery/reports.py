@@ -57,7 +57,7 @@ def report(own: Delivery, id: int, copied: dict[str, Any], *, terminated: bool) 
 
 @contextmanager
 def in_context_of(job: Delivery | FoundJobRow, queue: str) -> Iterator[None]:
-    """Enter the middleware with a job's context. The worker does not do that for pgbus's own jobs."""
+    """Enter the middleware that has captured a context for a job. The worker does not do that for pgbus's own jobs."""
     with ExitStack() as stack:
         if installed := middleware.installed():
             stored, (args, kwargs) = context_in(job.payload), decode(job.payload)
@@ -66,7 +66,8 @@ def in_context_of(job: Delivery | FoundJobRow, queue: str) -> Iterator[None]:
                 id=job.id, kind="task", path=job.task, queue=queue, attempt=attempt, args=args, kwargs=kwargs
             )
             for name, one in installed.items():
-                stack.enter_context(one.wrap(stored.get(name), info))
+                if stored.get(name) is not None:
+                    stack.enter_context(one.wrap(stored[name], info))
         yield
 
 
