@@ -135,6 +135,15 @@ def _no_release():
     first_names.forget()
 
 
+@pytest.fixture(autouse=True)
+def _no_current_job():
+    """`async_to_sync()` copies a job's context to its caller, which would put all later tests inside that job."""
+    from django_pgbus.queues.message import current_job
+
+    yield
+    current_job.set(None)
+
+
 @pytest.fixture(scope="session", autouse=True)
 def _cheap_flush():
     enter_atomics = TestCase._enter_atomics.__func__

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import contextmanager
-from contextvars import ContextVar
+from contextvars import Context, ContextVar
 
 import pytest
 from asgiref.sync import async_to_sync
@@ -94,7 +94,7 @@ def run_and_store(delivery):
     executor = Executor(worker="w", watch=TimeoutWatch())
     outcome = run = executor.prepare(delivery)
     if isinstance(run, JobRun):
-        outcome = async_to_sync(executor.arun)(run) if run.runnable.is_async else run.sync()
+        outcome = Context().run(async_to_sync(executor.arun), run) if run.runnable.is_async else run.sync()
     held = holding(delivery)
     Completer(held, Reporter(None, held), lambda: None)._settle_plainly(outcome)
     return outcome
