@@ -112,19 +112,25 @@ class Executor:
             return skipped
         threads.job_began(run.delivery)
         try:
-            with tracing.running_delivery(run.delivery) if tracing.hooks else _UNTRACED as trace:
-                self._announce_start(run)
-                try:
-                    returned = self._call_in_middleware(run)
-                except BaseException as error:
-                    outcome = run.decide(deciding.after_exception(run, error))
-                else:
-                    outcome = self._succeed(run, returned)
-                if run.call.send_ending or run.call.observers:
-                    self.conclude(run, outcome)
+            if not tracing.hooks:
+                return self._run_steps(run)
+            with tracing.running_delivery(run.delivery) as trace:
+                outcome = self._run_steps(run)
                 return record_for_tracing(trace, outcome) if trace else outcome
         finally:
             threads.job_ended(run.delivery)
+
+    def _run_steps(self, run: JobRun) -> Outcome:
+        self._announce_start(run)
+        try:
+            returned = self._attempt_in_middleware(run) if run.call.layers else self._attempt(run)
+        except BaseException as error:
+            outcome = run.decide(deciding.after_exception(run, error))
+        else:
+            outcome = self._succeed(run, returned)
+        if run.call.send_ending or run.call.observers:
+            self.conclude(run, outcome)
+        return outcome
 
     async def arun(self, run: JobRun) -> Outcome:
         """Await an async function and return the outcome. Cancellation has no effect once the function has ended."""
@@ -264,10 +270,8 @@ class Executor:
         send_safely(runnable.send_started, run.call)
         run.call.began = time.monotonic()
 
-    def _call_in_middleware(self, run: JobRun) -> tuple[Any, str] | Outcome:
-        if run.call.layers:
-            return wrapping.run_inside(run.call, partial(self._attempt, run), self._watch, self._on_armed)
-        return self._attempt(run)
+    def _attempt_in_middleware(self, run: JobRun) -> tuple[Any, str] | Outcome:
+        return wrapping.run_inside(run.call, partial(self._attempt, run), self._watch, self._on_armed)
 
     def _attempt(self, run: JobRun) -> tuple[Any, str] | Outcome:
         """Call a sync function. Return its value and the value's JSON, or the outcome of a transactional job."""

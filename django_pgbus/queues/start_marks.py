@@ -27,5 +27,5 @@ def is_checked(job: Delivery) -> bool:
 
 def is_marked(job: Delivery) -> bool:
     """Return whether the claim has also recorded the start, which a requeue undoes unless the job has started."""
-    mark = StartMark.find(job) if job.states else None  # Every job gets here, and most have no state.
+    mark = StartMark.find(job)
     return mark is not None and mark.is_stored

@@ -186,7 +186,7 @@ class Reporter(Loop):
         if self._reports is None:
             return
         # The supervisor undoes the start that a claim has marked, unless it knows that the job has really started.
-        if delivery.level.suspect or start_marks.is_marked(delivery):
+        if delivery.level.suspect or (delivery.states and start_marks.is_marked(delivery)):
             self._send("started", [delivery.id])
             return
         self._has_new_starts = True
