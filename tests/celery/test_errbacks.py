@@ -14,13 +14,14 @@ from django.urls import reverse
 from django.utils import translation
 
 from django_pgbus.actions.jobs import UNREPEATABLE
-from django_pgbus.contrib.celery import CALL_ERRBACK, running
+from django_pgbus.contrib.celery import BACKUPS, CALL_ERRBACK, running
 from django_pgbus.exceptions import GiveUp
 from django_pgbus.execution.timeouts import Aborted
 from django_pgbus.middleware import LanguageMiddleware
 from django_pgbus.queues.message import current_job
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
+from django_pgbus.worker import stages
 from tests.celery import finish_tasks as own
 from tests.celery.tasks import add
 from tests.celery.test_finishing import backend, committing, during, fail, lose_lease, redis_url, seen  # noqa: F401
@@ -109,6 +110,20 @@ def test_an_errback_finishes_once(backend, seen, during, acks_late, language, ce
     run_all()
     assert seen == ["run", (result.id, "ChordError" if of == "chord" else "ValueError", 7, "fr")]
     assert value("SELECT count(*) FROM pgbus_archive WHERE task = %s", CALL_ERRBACK) == interruptions
+
+
+def test_a_repeated_errback_that_fails_is_a_dead_letter(seen, during, acks_late):
+    during += [fail, abort, fail]
+    own.acts.apply_async(link_error=own.inspects.s(7))
+    run_all()
+    assert value("SELECT sum(attempts) FROM pgbus_dead_letters WHERE task = %s", CALL_ERRBACK) == 1
+
+
+@pytest.mark.parametrize(("worker_pool", "pool"), [("prefork", "process"), ("threads", "thread")])
+def test_a_repeated_errback_runs_in_the_pool_of_celerys_tasks(celery_conf, monkeypatch, worker_pool, pool):
+    monkeypatch.setattr(stages.Current, "plan", None)
+    celery_conf(worker_pool=worker_pool)
+    assert running.LOADERS[BACKUPS](CALL_ERRBACK).policy.pool == pool
 
 
 @committing

@@ -1,7 +1,9 @@
 """A Celery task that rejects a message's arguments waits for a release that accepts them."""
 
+from functools import partial
+
 import pytest
-from celery import Task
+from celery import Task, signals
 
 from django_pgbus.contrib.celery import arguments, declarations
 from django_pgbus.execution import runnable
@@ -57,6 +59,25 @@ def test_a_new_argument_waits_for_a_new_worker(deploy):
     assert result.result == [1, 2]
 
 
+@pytest.mark.django_db(transaction=True)
+def test_a_keyword_that_receivers_add_and_remove_does_not_wait(deploy, request):
+    def add(body, **named):
+        body[1]["request_id"] = 7
+
+    def remove(kwargs, **named):
+        del kwargs["request_id"]
+
+    for signal, receiver in ((signals.before_task_publish, add), (signals.task_prerun, remove)):
+        signal.connect(receiver)
+        request.addfinalizer(partial(signal.disconnect, receiver))
+    Release.objects.all().delete()
+    deploy(old)
+    with stored.as_worker():
+        accepted, newer = app.tasks[NAME].delay(1), app.send_task(NAME, [1], {"site": 2})
+        run_burst()
+    assert (accepted.result, newer.state, BlockedExecution.objects.count()) == ([1], "PENDING", 1)
+
+
 def test_a_workers_release_stores_the_signature(deploy, monkeypatch):
     deploy(new)
     monkeypatch.setattr(declarations, "is_worker", lambda: True)
@@ -70,7 +91,7 @@ def test_a_workers_release_stores_the_signature(deploy, monkeypatch):
         ({}, {}, False),
         ({"typing": False}, {"site": 2}, True),
         ({"base": Injecting}, {}, True),
-        ({"base": Injecting}, {"site": 2}, False),
+        ({"base": Injecting}, {"site": 2}, True),
     ],
 )
 def test_a_call_that_may_work_waits_only_for_a_known_release(deploy, options, kwargs, may_work):

@@ -7,7 +7,7 @@ from functools import lru_cache
 from types import FunctionType
 from typing import Any, Final
 
-from celery import Task
+from celery import Celery, Task
 
 from django_pgbus.contrib.celery.lookup import celery_app
 from django_pgbus.releases import call_shapes
@@ -16,7 +16,7 @@ from django_pgbus.releases.needs import Need
 _HOOKS: Final = ("__call__", "before_start")  # They can change the arguments before the function gets them.
 
 
-def need_of(name: str, args: Any, kwargs: Any) -> Need | None:
+def need_of(name: str, args: Any, kwargs: Any, kwargsrepr: str | None = None) -> Need | None:
     """Return the signature that a call needs, or None if this task accepts the call or no version could."""
     if not (
         isinstance(args, list | tuple) and isinstance(kwargs, dict) and all(isinstance(key, str) for key in kwargs)
@@ -25,10 +25,16 @@ def need_of(name: str, args: Any, kwargs: Any) -> Need | None:
     task = celery_app().tasks[name]
     if (signature := signature_of(task)) is None or _binds(signature.bind, args, kwargs):
         return None
-    will_fail = bool(task.typing)
-    if any(hook in vars(base) for base in type(task).__mro__ if base not in Task.__mro__ for hook in _HOOKS):
-        # A hook may supply a missing argument. An extra one is new code, because `delay()` checks a decorated function.
-        will_fail = will_fail and hasattr(task, "__wrapped__") and not _binds(signature.bind_partial, args, kwargs)
+    has_hook = any(hook in vars(base) for base in type(task).__mro__ if base not in Task.__mro__ for hook in _HOOKS)
+    # Keywords that were added after the check in `delay()` are meant for a receiver of `task_prerun`, which removes them.
+    # An app's own `send_task()` can add any. Those from `before_task_publish` are missing in the message's `kwargsrepr`.
+    app_adds = any("send_task" in vars(base) for base in type(task.app).__mro__ if base not in Celery.__mro__)
+    checked = {
+        key: value
+        for key, value in kwargs.items()
+        if key in signature.parameters or (not app_adds and (kwargsrepr is None or repr(key) in str(kwargsrepr)))
+    }
+    will_fail = task.typing and not has_hook and not _binds(signature.bind, args, checked)
     return Need(call_shapes.KIND, name, call_shapes.shape_of(len(args), kwargs), only_if_declared=not will_fail)
 
 

@@ -35,7 +35,6 @@ from django_pgbus.contrib.celery import (
     backups,
     converted,
     ending,
-    errbacks,
     payloads,
     process,
     reports,
@@ -52,7 +51,7 @@ from django_pgbus.contrib.celery.requests import (
     request_of,
     stored_state,
 )
-from django_pgbus.exceptions import JobCancelled, Snooze, TaskTimeout, WorkerLost
+from django_pgbus.exceptions import GiveUp, JobCancelled, Snooze, TaskTimeout, WorkerLost
 from django_pgbus.execution import shortages
 from django_pgbus.execution.executor import START_RETRY_SECONDS
 from django_pgbus.execution.outcomes import RetryAs, expires_within
@@ -118,7 +117,9 @@ class RunnableCeleryTask(Runnable):
     def lacks(self, call: Call, error: BaseException | None) -> Need | None:
         """Return the task if its name is not registered, or another signature if this one rejects the arguments."""
         if error is None:
-            return arguments.need_of(call.delivery.task, call.args, call.kwargs)
+            run = call.runnable and call.runnable.func
+            assert isinstance(run, Run)
+            return arguments.need_of(call.delivery.task, call.args, call.kwargs, run.request.kwargsrepr)
         return Need(CELERY_TASKS.name, call.delivery.task) if isinstance(error, NotRegistered) else None
 
     def enter(self, call: Call) -> None:
@@ -338,11 +339,22 @@ def call_errback(name: str, packed: list[str]) -> None:
     own = current_job.get()
     assert own is not None
     with reports.in_context_of(own, own.queue):
-        errbacks.call_logged(backups.load(name, packed))
+        errback = backups.load(name, packed)
+        try:
+            errback()
+        except Exception as error:  # Celery does not retry an errback.
+            raise GiveUp(f"The errback {name} has failed.") from error
+
+
+def _load_backup(name: str) -> Runnable:
+    """Use the pool of Celery's tasks, because the errback itself may be what has killed its process."""
+    runnable = RunnableTask(call_errback)
+    runnable.policy = replace(runnable.policy, pool=process.pool())
+    return runnable
 
 
 def _load(name: str) -> Runnable:
     return RunnableTask(report_ends) if name == REPORT_ENDS else converted.runnable_of(name) or RunnableCeleryTask(name)
 
 
-LOADERS: Final = {FEATURE: _load, BACKUPS: lambda name: RunnableTask(call_errback)}
+LOADERS: Final = {FEATURE: _load, BACKUPS: _load_backup}
