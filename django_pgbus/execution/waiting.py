@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 import traceback
+from typing import Final
 
 from django_pgbus.execution import outcomes
 from django_pgbus.execution.runnable import Call, need_of
@@ -11,6 +12,8 @@ from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
 from django_pgbus.queues.message import Delivery
 from django_pgbus.releases import known, task_modules
 from django_pgbus.releases.needs import Need, describe_import_error
+
+FIRST_IMPORT_RETRY_SECONDS: Final = 60.0
 
 
 def need_after(error: BaseException, delivery: Delivery) -> Need:
@@ -25,13 +28,18 @@ def outcome_if_awaited(sender: type, call: Call, need: Need) -> Rescheduled | De
     """Return the outcome that parks the job, or that ends it if it has expired. Return None if it must not wait."""
     delivery = call.delivery
     if need.import_error and known.has_own_release():
-        need = need._replace(broken_module=task_modules.module_of(delivery.task))
+        # No release lists a module that is imported on first use, but the job shows that it held a task.
+        unlisted = delivery.task.rpartition(".")[0] if need.kind == "task" else ""
+        need = need._replace(broken_module=task_modules.module_of(delivery.task) or unlisted)
     if not need.is_awaited(delivery.enqueued_at):
         return None
     left = outcomes.seconds_left(call)
     if left is not None and left <= 0:
         return outcomes.expire(sender, call)
     delay = known.GRACE.total_seconds()
+    if need.broken_module:  # The cause may pass, so the import is tried again whenever the job's age has doubled.
+        age = delivery.claimed_at / 1e6 - delivery.enqueued_at.timestamp()
+        delay = min(delay, max(FIRST_IMPORT_RETRY_SECONDS, age))
     if until := need.awaited_until(delivery.enqueued_at):
         delay = min(delay, max(1.0, until.timestamp() - delivery.claimed_at / 1e6))
     return Rescheduled(

@@ -26,7 +26,7 @@ class Need(NamedTuple):
     detail: the part of the declaration that is missing, such as a handler's topic or the shape of a call.
     only_if_declared: whether the job waits only for a release that is known to have the code.
     import_error: what the code's module has raised on import, if anything.
-    broken_module: that module, if it held tasks in an earlier release. The job then waits for its repair.
+    broken_module: that module, if it held tasks. The job then waits for its repair.
     """
 
     kind: str

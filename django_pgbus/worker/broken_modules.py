@@ -19,6 +19,7 @@ class BrokenModules:
         self._plan = plan
         self._unchecked = import_errors  # They count as broken until the stored releases show otherwise.
         self._broken: set[str] = set()
+        self._broken_at_start: set[str] = set()  # Only a restart declares their schedules and rules.
 
     def check(self) -> None:
         """Find the task modules that the failed imports affect. If none has failed, this runs no statement."""
@@ -29,6 +30,7 @@ class BrokenModules:
             is_needed = is_in_apps(module, apps) and any(self._plan.serves(queue) for queue in queues)
             # An app's `tasks` may only import the modules that have the tasks.
             if is_needed and (error := self._unchecked.get(module) or _import_error(module)):
+                self._broken_at_start.add(module)
                 self._add(module, describe_import_error(error))
         self._unchecked = {}
 
@@ -36,6 +38,12 @@ class BrokenModules:
         """Learn from a job that waits. Its module may be imported only on first use, or its caller chose the queue."""
         if need is not None and need.broken_module:
             self._add(need.broken_module, need.import_error)
+
+    def note_success(self, task: str) -> None:
+        """Learn from a job that has succeeded that its module can be imported again."""
+        for module in self._broken - self._broken_at_start if self._broken else ():
+            if task.startswith(f"{module}."):
+                self._broken.discard(module)
 
     def troubles(self) -> list[str]:
         """Return the reasons for `/ready`. They omit the errors, because that endpoint is public."""

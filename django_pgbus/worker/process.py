@@ -25,13 +25,14 @@ from django_pgbus.conf import PROCESS, get_settings
 from django_pgbus.events import names as event_names
 from django_pgbus.events import subscriptions
 from django_pgbus.execution.executor import Executor, Outcome
+from django_pgbus.execution.outcomes import Committed
 from django_pgbus.execution.shortages import ConnectionWait, Shortage
 from django_pgbus.execution.stop_signal import Grace, StopSignal
 from django_pgbus.execution.timeouts import LeasedWork as Leased
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.isolation import kept_sessions
 from django_pgbus.joblogs import capturing
-from django_pgbus.jobs.outcomes import Rescheduled
+from django_pgbus.jobs.outcomes import Rescheduled, Success
 from django_pgbus.plugins.loops import Loop, Outage
 from django_pgbus.postgres.listen import Calm
 from django_pgbus.queues.leases import HeldDeliveries
@@ -502,6 +503,8 @@ class WorkerProcess:
                 shortage = Shortage(outcome.shortage)
                 # A refused connection has already lowered the limit, when the job began to wait.
                 self._throttle.on_shortage(shortage, not ConnectionWait.of(outcome.delivery).waited_for)
+        elif isinstance(outcome, (Success, Committed)):
+            self._broken_modules.note_success(outcome.delivery.task)
         self._completer.put(outcome)
 
     def _on_settled(self) -> None:

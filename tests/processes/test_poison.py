@@ -11,10 +11,10 @@ pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, ava
 
 NOTE = "tests.processes.tasks.note"
 GOOD = '{"args": [], "kwargs": {}}'
-# The jobs are older than the worker's release. Otherwise some would first wait for newer code.
+# The jobs are more than a day old. Otherwise some would first wait for newer code.
 INSERT = """
     INSERT INTO pgbus_messages (queue, task, payload, backend, attempts, delivery, enqueued_at)
-    VALUES ('default', %s, %s::json, %s, %s, %s, now() - interval '2 hours')
+    VALUES ('default', %s, %s::json, %s, %s, %s, now() - interval '25 hours')
     RETURNING id
 """
 

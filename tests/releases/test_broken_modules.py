@@ -12,6 +12,7 @@ from django_pgbus.execution import runnable
 from django_pgbus.jobs import missing_code
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Release
 from django_pgbus.releases import known, own, task_modules
+from django_pgbus.releases.needs import Need
 from django_pgbus.tasks import registry
 from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.worker.broken_modules import BrokenModules
@@ -70,6 +71,27 @@ def test_the_jobs_wait_a_day_for_the_repair(deploy, fault):
     deploy(GOOD)
     run_burst()
     assert list(Archived.objects.values_list("outcome", "attempts")) == [("succeeded", 1)]
+
+
+def test_a_job_of_a_module_that_no_release_lists_waits_and_is_tried_again_soon(deploy):
+    Release.objects.all().delete()
+    deploy("raise OSError")
+    MessageFactory(task=f"{MODULE}.send", enqueued_at=timezone.now())
+    run_burst()
+    job = BlockedExecution.objects.get()
+    assert job.attempts == 0
+    assert job.deadline < (job.enqueued_at + known.GRACE / 2).timestamp()
+
+
+@pytest.mark.parametrize("at_start", [{}, {MODULE: OSError()}])
+def test_a_success_makes_the_worker_ready_unless_the_import_failed_at_its_start(at_start):
+    modules = BrokenModules(a_plan("mail"), at_start)
+    modules.check()
+    modules.note(Need("task", f"{MODULE}.send", broken_module=MODULE))
+    modules.note_success(f"{MODULE}ing.send")
+    assert modules.troubles()
+    modules.note_success(f"{MODULE}.send")
+    assert len(modules.troubles()) == len(at_start)
 
 
 @pytest.mark.parametrize("failed", [MODULE, "deployed_app.tasks"])

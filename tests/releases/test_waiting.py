@@ -131,6 +131,7 @@ def test_the_wait_ends_when_the_code_counts_as_removed():
         after = store_as(NEW, old.enqueue("from a web process that was deployed first"))
         expiring = store_as(NEW, old.using(expires=600).enqueue("expiring"))
         broken = store_as(BROKEN, old.enqueue("a fault of this release"))
+        Message.objects.filter(id=broken.id).update(enqueued_at=F("enqueued_at") - MAX_WAIT - MINUTE)
         run_burst()
         assert set(DeadLetter.objects.values_list("id", flat=True)) == {int(before.id), int(broken.id)}
         assert [round((job.deadline - time.time()) / 60) for job in waiting()] == [60, 10]
