@@ -7,9 +7,10 @@ The code that decides an outcome leaves a function of `endings.py` in `Call.send
     the job's thread or child        the run's outcome                        after `fate_of()`, before the write
     the thread of a dead child       the same                                 the same
     the next worker after a crash    a job that has no attempt left           the same
+    the next worker after a crash    a lost attempt that it repeats           after recovery's write
     the supervisor                   a hard timeout                           after the write
     recovery                         a cancelled job whose worker is gone     after the write
-    the completer                    discarded, superseded                    after the write
+    the completer                    discarded, superseded, a refused result  after the write
 
 A job that commits its own success reports it after that commit. A receiver that raises or exits never changes an outcome.
 """
@@ -21,13 +22,16 @@ import math
 import threading
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
 
 from django.db import connections
 
 from django_pgbus import signals
+from django_pgbus.exceptions import WorkerLost
 from django_pgbus.execution import endings, scope, shortages, wrapping
+from django_pgbus.execution.failures import describe
 from django_pgbus.execution.outcomes import Outcome, Superseded
 from django_pgbus.execution.runnable import Call, Fate, load
 from django_pgbus.formats.document import has_chain
@@ -35,7 +39,11 @@ from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import EXPECTED, EXPIRED, Cancelled, DeadLettered, Rescheduled, StoredOutcome, Success
 from django_pgbus.queues import lease_sql
 from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.queue import WORKER_LOST_MESSAGE
 from django_pgbus.signals import call_safely, send_safely
+from django_pgbus.tasks.results import history
+
+T = TypeVar("T")
 
 PART: Final = "report of an ending"
 # How long a loop of the worker or the supervisor waits for the project's receivers and middleware.
@@ -115,26 +123,70 @@ def reopened(delivery: Delivery, worker: str, ran_for: float = 0.0) -> Call:
     return call
 
 
-def conclude_stored(call: Call, outcome: Outcome) -> None:
-    """Report an outcome that a loop has stored. A new thread keeps the project's code off that loop's connection."""
+def call_aside(part: str, call: Call, function: Callable[[], T]) -> T | None:
+    """
+    Return the result of `function`, which runs the project's code, or None if it raises or outlasts `WAIT_SECONDS`.
 
-    def report() -> None:
+    A new thread keeps that code off the connection of the calling loop, which it cannot block for long either.
+    """
+    results: list[T] = []
+
+    def in_job() -> None:
         if call.runnable is not None:
             call.runnable.enter(call)
-        conclude(call, outcome)
+        results.append(function())
 
     def in_thread() -> None:
-        call_safely(PART, scope.fresh_context().run, report)
-        call_safely(PART, connections.close_all)
+        call_safely(part, scope.fresh_context().run, in_job)
+        call_safely(part, connections.close_all)
 
-    call.fate = Fate.STORED
     thread = threading.Thread(target=in_thread, name="pgbus-report", daemon=True)
     try:
         scope.outside_job(thread.start)
     except RuntimeError:  # No thread could be started.
-        call_safely(PART, scope.fresh_context().run, report)
+        call_safely(part, scope.fresh_context().run, in_job)
     else:
         thread.join(WAIT_SECONDS)
+    return results[0] if results else None
+
+
+def conclude_stored(call: Call, outcome: Outcome) -> None:
+    """Report an outcome that is already stored."""
+    call.fate = Fate.STORED
+    call_aside(PART, call, partial(conclude, call, outcome))
+
+
+def result_refused(outcome: StoredOutcome, error: BaseException) -> None:
+    """Report the dead letter that has replaced a success. This corrects the run's own report."""
+    call = reopened(outcome.delivery, "", outcome.ran_for)
+    call.error, failure = error, describe(error)
+    if call.runnable is not None:
+        send_safely(call.runnable.remember, call, failure.path, failure.traceback)
+    call.defer_ending(endings.failed, None, call, error, failure, None, "gave_up")
+    conclude_stored(call, outcome)
+
+
+def lost_attempt(sender: type, delivery: Delivery) -> None:
+    """Report the attempt before this claim if recovery has ended it, and no earlier claim has reported that."""
+    entries = history(delivery.errors).entries
+    last = entries[-1] if entries else {}
+    if last.get("traceback") != WORKER_LOST_MESSAGE or last.get("reported") or not _takes_report(delivery):
+        return
+    lost = replace(delivery, attempts=delivery.attempts - 1)
+    call = reopened(lost, last.get("worker") or "")
+    error = call.error = WorkerLost(WORKER_LOST_MESSAGE)
+    call.defer_ending(endings.failed, sender, call, error, describe(error), 0.0, "retry")
+    conclude_stored(call, Rescheduled(delivery=lost, delay=0.0, reason="retry", error=None, ran_for=0.0, ended=0.0))
+
+
+def _takes_report(delivery: Delivery) -> bool:
+    """Mark the job's last error as reported, and return whether this claim still has the job."""
+    mark = partial(lease_sql.MARK_REPORTED.count, id=delivery.id, delivery=delivery.delivery)
+    try:
+        with shortages.waiting_at_most(0.0):
+            return bool(scope.outside_job(mark))
+    except Exception:  # A second report is better than none.
+        return True
 
 
 def discarded(sender: type, outcome: StoredOutcome) -> None:

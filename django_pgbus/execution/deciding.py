@@ -176,11 +176,17 @@ def after_earlier_attempts(run: JobRun) -> DeadLettered | None:
     """
     Return a dead letter if the job had used all its attempts before this claim, otherwise None.
 
-    Recovery requeues the jobs of a lost worker without knowing their limits, so the next worker ends them here.
+    Recovery requeues the jobs of a lost worker without knowing their limits, so the next worker ends them here, or
+    reports the lost attempt. Recovery must not load a job, because that may be what has crashed the worker.
     """
     delivery = run.delivery
     earlier_attempts = delivery.attempts - 1  # `attempts` includes the one that is about to start.
-    if earlier_attempts == 0 or next_step(earlier_attempts, run.max_attempts) == "retry":
+    if earlier_attempts == 0:
+        return None
+    if next_step(earlier_attempts, run.max_attempts) == "retry":
+        # A task that runs at most once is not repeated. This claim reports its final failure instead.
+        if run.call.runnable is not None and not run.call.runnable.policy.at_most_once:
+            concluding.lost_attempt(run.sender, delivery)
         return None
     if run.call.runnable is not None and _was_never_loaded(delivery):
         return None
@@ -201,19 +207,27 @@ def after_worker_killed(
     """
     Return the outcome of a job whose worker process was killed at the job's hard time limit. The caller reports it.
 
-    The supervisor calls no backoff function, which could block it.
+    The project's code must not block the supervisor. A breaker or backoff function that takes too long is ignored.
     """
     delivery, runnable = call.delivery, call.runnable
-    stored = json.dumps(outcomes.error_entry(delivery, error, str(error), worker))
     # A Celery task's options come with its message. If the supervisor could not decode that, the next worker decides.
     is_unread = runnable is not None and runnable.may_commit_outcome and runnable.policy.timeout is None
     is_forbidden = runnable is not None and not is_unread and not runnable.policy.retries(error)
     limit = options_in(delivery.payload).max_attempts or max_attempts
     step = next_step(delivery.attempts, limit, is_forbidden=is_forbidden)
-    if step != "retry":
-        return DeadLettered(delivery=delivery, reason=step, error=stored, ran_for=ran_for, ended=0.0)
-    delay = backoff.default_delay(delivery.attempts)
-    return Rescheduled(delivery=delivery, delay=delay, reason=step, error=stored, ran_for=ran_for, ended=0.0)
+
+    def ask_project() -> tuple[float | None, str]:
+        if excuse := _excuse_for(delivery, error, may_retry=not is_forbidden, is_last=step == "exhausted"):
+            return excuse.delay, "snoozed"
+        return _after_backoff(call, error, step)
+
+    by_default = (backoff.default_delay(delivery.attempts) if step == "retry" else None, step)
+    delay, reason = concluding.call_aside("handling of a failed attempt", call, ask_project) or by_default
+    entry = outcomes.error_entry(delivery, error, str(error), worker)
+    stored = json.dumps(entry | {"excused": True} if reason == "snoozed" else entry)
+    if delay is None:
+        return DeadLettered(delivery=delivery, reason=reason, error=stored, ran_for=ran_for, ended=0.0)
+    return Rescheduled(delivery=delivery, delay=delay, reason=reason, error=stored, ran_for=ran_for, ended=0.0)
 
 
 # --- Fail an attempt ----------------------------------------------------------------------------------------
@@ -270,9 +284,7 @@ def _fail_by_policy(run: JobRun, error: BaseException, failure: FailureDescripti
         return outcome_of_failure(call, entry, excuse.delay, "snoozed", ended)
 
     # The attempt counts. The backoff function or the job's deadline may still prevent a retry.
-    delay = _retry_delay(run, error) if step == "retry" else None
-    if step == "retry" and delay is None:
-        step = "gave_up"
+    delay, step = _after_backoff(call, error, step)
     entry = _error_entry(run, error, failure)
     if delay is not None and outcomes.expires_within(call, delay):
         return outcomes.expire(run.sender, call, failure, entry)
@@ -334,9 +346,15 @@ def _ask_for_excuse(
     run: JobRun, error: BaseException, *, may_retry: bool = True, is_last: bool = False
 ) -> Excuse | None:
     """Tell the features that the job's function has raised `error`, and return their excuse, if any."""
-    if run.excuse or run.delivery.constraints is None or not run.call.started or run.returned:
+    if run.excuse or not run.call.started or run.returned:
         return run.excuse
-    return next(filter(None, hooks.excuses(run.delivery, error, may_retry=may_retry, is_last=is_last)), None)
+    return _excuse_for(run.delivery, error, may_retry=may_retry, is_last=is_last)
+
+
+def _excuse_for(delivery: Delivery, error: BaseException, *, may_retry: bool, is_last: bool) -> Excuse | None:
+    if delivery.constraints is None:
+        return None
+    return next(filter(None, hooks.excuses(delivery, error, may_retry=may_retry, is_last=is_last)), None)
 
 
 def _postponed(run: JobRun, shortage: shortages.Shortage, entry: dict[str, Any]) -> Outcome:
@@ -348,13 +366,21 @@ def _postponed(run: JobRun, shortage: shortages.Shortage, entry: dict[str, Any])
     return replace(outcome, error=json.dumps(entry | {"shortages": count}), shortage=shortage.value)
 
 
-def _retry_delay(run: JobRun, error: BaseException) -> float | None:
-    runnable = run.call.runnable
+def _after_backoff(call: Call, error: BaseException, step: NextStep) -> tuple[float | None, NextStep]:
+    """Return the delay before the retry, if there is one, and the step. A backoff function may give up."""
+    if step != "retry":
+        return None, step
+    delay = _retry_delay(call, error)
+    return delay, "gave_up" if delay is None else step
+
+
+def _retry_delay(call: Call, error: BaseException) -> float | None:
+    runnable = call.runnable
     declared = runnable.policy.backoff if runnable is not None else None
-    failures = run.delivery.attempts
+    failures = call.delivery.attempts
     try:
-        subject = runnable.subject_of(run.call) if declared is not None and runnable is not None else None
-        return backoff.delay(declared, error, subject, failures, path=run.delivery.task, scrub=run.call.scrub)
+        subject = runnable.subject_of(call) if declared is not None and runnable is not None else None
+        return backoff.delay(declared, error, subject, failures, path=call.delivery.task, scrub=call.scrub)
     except BaseException as receiver_error:  # A receiver of the `backoff_broken` signal raised SystemExit.
         report_error(signals.RECEIVER, receiver_error)
         return backoff.default_delay(failures)

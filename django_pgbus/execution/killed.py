@@ -39,6 +39,9 @@ def fail_timed_out(
         return None
     call = concluding.reopened(held, worker, ran_for)
     error = call.error = timeout_error(ran_for)
+    failure = describe(error)
+    if call.runnable is not None:
+        send_safely(call.runnable.remember, call, failure.path, failure.traceback)
     outcome = deciding.after_worker_killed(call, error, max_attempts=max_attempts, ran_for=ran_for, worker=worker)
     store = end.transition_for(outcome)
     discarded_by_id = store([outcome], outcome.ended)
@@ -49,9 +52,6 @@ def fail_timed_out(
         call.defer_ending(endings.discarded, None, held)
         concluding.conclude_stored(call, Cancelled(delivery=held, ran_for=ran_for))
         return None
-    failure = describe(error)
-    if call.runnable is not None:
-        send_safely(call.runnable.remember, call, failure.path, failure.traceback)
     delay = outcome.delay if isinstance(outcome, Rescheduled) else None
     call.defer_ending(endings.failed, None, call, error, failure, delay, outcome.reason)
     concluding.conclude_stored(call, outcome)

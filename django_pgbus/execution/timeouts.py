@@ -7,7 +7,7 @@ also published to the supervisor, because a C call that holds the GIL blocks the
 
 A timeout is a failed attempt, recorded as `TaskTimeout`. As after any other failure, the job is retried after its
 backoff, or becomes a dead letter if it has no attempts left. If the process had to be ended, the supervisor records the
-failure, and uses the default backoff instead of the task's own.
+failure (`killed.py`).
 """
 
 from __future__ import annotations

@@ -145,6 +145,18 @@ _ERRORS_WITH_WORKER_LOST = errors_with(f"""
         'failed_at', statement_timestamp())
 """)
 
+# Records that a worker has reported the lost attempt before its claim, so that no later claim reports it again.
+MARK_REPORTED = Statement(
+    sql="""
+    UPDATE pgbus_messages
+    SET errors = jsonb_set(errors, ARRAY['-1', 'reported'], 'true'::jsonb)
+    WHERE id = %(id)s::bigint
+      AND delivery = %(delivery)s::int
+      AND leased_until IS NOT NULL
+    """,
+    locks=("messages",),
+)
+
 # Requeues jobs whose claim ended without an outcome. Either the worker gave the job back (no attempt is counted), or its
 # process died (the job may be marked as a suspect, to be rerun in isolation). `claimed_at` may be NULL if the caller has
 # read and locked the row in this transaction.

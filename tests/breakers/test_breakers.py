@@ -31,6 +31,7 @@ from django_pgbus import (
 from django_pgbus.breakers import hooks, state, stats, sweeps
 from django_pgbus.breakers.models import Breaker
 from django_pgbus.compat import InvalidTask
+from django_pgbus.execution import concluding, killed
 from django_pgbus.jobs import end, parked, recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
@@ -847,3 +848,13 @@ def test_only_idle_rows_are_swept():
     execute("UPDATE pgbus_breakers SET next_at = now() - interval '2 hours'")
     assert sweeps.delete_idle() == 2
     assert is_open()
+
+
+def test_a_timeout_that_kills_the_worker_opens_the_breaker_and_keeps_the_last_attempt(monkeypatch):
+    monkeypatch.setattr(concluding, "WAIT_SECONDS", 60)
+    call.using(max_attempts=1).enqueue(name="killed")
+    job = queueing.claim_one()
+    killed.fail_timed_out(job.id, job.delivery, max_attempts=1, ran_for=1, worker="w")
+    run_burst()
+    assert (calls, DeadLetter.objects.count()) == ([], 0)
+    assert BlockedExecution.objects.get().attempts == 0

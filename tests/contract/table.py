@@ -42,8 +42,6 @@ EXPIRY = Row("expired", "JobExpired", attempts=None, not_for={"handler": "An eve
 REQUEUE = Row(
     "succeeded", runs=2, outcomes=("interrupted", "succeeded"), reports=("lost lease", "success"), kept_logs=None
 )
-# The supervisor requeues the jobs of a dead worker process, and reports that process instead of their attempts.
-PROCESS_LOST = {"outcomes": ("succeeded",), "reports": ("success",)}
 # As on Celery's worker, a revoke() without `terminate` does not hide the failure of a running task from Celery.
 FAILS_IN_CELERY = {"celery_end": "failed", "reports": ("cancel and failure",)}
 STOPS_AT_ONCE = {"coroutine": "A cancellation stops a coroutine at its next await."}
@@ -55,12 +53,7 @@ ENDINGS = {
     "timeout": TIMEOUT,
     "ignored_timeout": replace(TIMEOUT, kept_logs=None),
     "crash": replace(FAILURE, error="WorkerLost"),
-    "crash_then_success": replace(
-        RETRY,
-        reports=("lost child", "success"),
-        kept_logs=None,
-        except_for={"thread": PROCESS_LOST, "coroutine": PROCESS_LOST},
-    ),
+    "crash_then_success": replace(RETRY, reports=("lost process", "success"), kept_logs=None),
     "cancel": CANCEL,
     "cancel_before_start": replace(CANCEL, runs=0, outcomes=(), reports=("cancel of a waiting job",), kept_logs=()),
     "cancel_then_exception": replace(CANCEL, except_for={"celery": FAILS_IN_CELERY}, not_for=STOPS_AT_ONCE),
@@ -89,7 +82,7 @@ SIGNALS = {
     "success":                 (None,                 "task_finished:SUCCESSFUL", "event_processed",      "celery:task_success"),
     "failure":                 ("task_dead_lettered", "task_finished:FAILED",     "event_failed",         "celery:task_failure"),
     "retry":                   (None,                 "attempt_failed",           "event_failed:retried", "attempt_failed celery:task_retry"),
-    "lost child":              (None,                 "attempt_failed",           "event_failed:retried", "attempt_failed"),
+    "lost process":            (None,                 "attempt_failed",           "event_failed:retried", "attempt_failed"),
     "timeout":                 ("task_timed_out",     None,                       None,                   None),
     "lost lease":              ("task_superseded",    None,                       None,                   None),
     "cancel":                  ("task_discarded",     None,                       None,                   "celery:task_revoked"),

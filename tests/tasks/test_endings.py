@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import threading
 from contextlib import contextmanager
 from contextvars import Context, ContextVar
 
 import pytest
 from asgiref.sync import async_to_sync
+from django.db import DataError
 
 from django_pgbus import signals, task
 from django_pgbus.compat import task_finished
 from django_pgbus.exceptions import GiveUp, TaskTimeout
-from django_pgbus.execution import deciding, killed
+from django_pgbus.execution import concluding, deciding, killed
 from django_pgbus.execution.executor import Executor, JobRun
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs import operations, recover
@@ -26,6 +28,7 @@ pytestmark = pytest.mark.django_db
 tenant = ContextVar("tenant", default=None)
 reports = []
 timed = []
+unblocked = threading.Event()
 
 DEAD = ["FAILED", "task_dead_lettered", "failed"]
 
@@ -66,6 +69,14 @@ async def awaited(fails):
 
 @task(no_retry_on=(TaskTimeout,))
 def impatient(): ...
+
+
+@task(backoff=lambda error, result: result.args[0])
+def backs_off(seconds): ...
+
+
+@task(backoff=lambda error, result: unblocked.wait(60) and None)
+def undecided(): ...
 
 
 @pytest.fixture(autouse=True)
@@ -160,6 +171,45 @@ def test_the_supervisor_reports_a_hard_timeout(function, limit, stored, expected
     for _ in range(2):
         killed.fail_timed_out(delivery.id, delivery.delivery, max_attempts=limit, ran_for=1, worker="w")
     assert (state(delivery.id), reports) == (stored, in_tenant(expected))
+
+
+@pytest.mark.parametrize(("seconds", "stored"), [(4321, "delayed"), (None, "dead")])
+def test_the_supervisor_uses_the_tasks_backoff(seconds, stored):
+    backs_off.enqueue(seconds)
+    delivery = claim_one()
+    outcome = killed.fail_timed_out(delivery.id, delivery.delivery, max_attempts=2, ran_for=1, worker="w")
+    assert (state(delivery.id), getattr(outcome, "delay", None)) == (stored, seconds)
+
+
+def test_a_backoff_function_that_hangs_does_not_block_the_supervisor(monkeypatch):
+    monkeypatch.setattr(concluding, "WAIT_SECONDS", 0.05)
+    undecided.enqueue()
+    delivery = claim_one()
+    unblocked.clear()
+    killed.fail_timed_out(delivery.id, delivery.delivery, max_attempts=2, ran_for=1, worker="w")
+    unblocked.set()
+    for thread in threading.enumerate():
+        if thread.name == "pgbus-report":
+            thread.join(60)
+    assert state(delivery.id) == "delayed"
+
+
+def test_a_lost_attempt_is_reported_by_one_of_the_later_claims():
+    impatient.enqueue()
+    crash(claim_one())
+    recover.requeue_held([claim_one()])
+    Executor(worker="w", watch=TimeoutWatch()).prepare(delivery := claim_one())
+    recover.requeue_held([delivery])
+    run_and_store(claim_one())
+    assert reports == in_tenant(["attempt_failed", "retrying", "SUCCESSFUL", "succeeded"])
+
+
+def test_a_refused_result_corrects_the_report_of_its_success():
+    plain.enqueue()
+    held = holding(delivery := claim_one())
+    success = Executor(worker="w", watch=TimeoutWatch()).prepare(delivery).sync()
+    Completer(held, Reporter(None, held), lambda: None)._write_substitute(success, DataError(), {})
+    assert (state(delivery.id), reports) == ("dead", in_tenant(["SUCCESSFUL", "succeeded", *DEAD]))
 
 
 def test_the_fallback_gives_the_same_reason(monkeypatch):

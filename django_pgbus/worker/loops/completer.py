@@ -10,7 +10,7 @@ from dataclasses import field
 from typing import Any, Final
 
 from django_pgbus import signals
-from django_pgbus.execution import concluding, endings
+from django_pgbus.execution import concluding
 from django_pgbus.execution import outcomes as unstorable
 from django_pgbus.execution.executor import Committed, Outcome, Requeued, Superseded
 from django_pgbus.insights.counting import Counter
@@ -330,7 +330,7 @@ class Completer(ConnectedLoop):
             discarded = written[outcome.delivery.id]
             overrides[outcome.delivery] = RunOutcome.FAILED if discarded else RunOutcome.DEAD
             if not discarded:
-                endings.dead_lettered_outside_run(outcome.delivery, unstorable.refused_result(refusal), "gave_up")
+                concluding.result_refused(substitute, unstorable.refused_result(refusal))
         return written
 
     def _report_superseded(self, delivery: Delivery) -> None:
