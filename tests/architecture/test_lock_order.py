@@ -6,6 +6,7 @@ import json
 import re
 import uuid
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 from operator import attrgetter
@@ -20,6 +21,7 @@ from django_pgbus import Batch, TryLater, circuit_breaker, limits_concurrency, l
 from django_pgbus.batches import finish
 from django_pgbus.breakers import hooks as breaker_hooks
 from django_pgbus.breakers import state as breaker_state
+from django_pgbus.contrib.celery import committing
 from django_pgbus.events import claiming, subscriptions
 from django_pgbus.execution import killed
 from django_pgbus.jobs import constraints, end, operations, parked, recover
@@ -365,6 +367,10 @@ def key_of_a_silent_run() -> str:
     return "unanswered"
 
 
+def take_back(delivery: Any) -> None:
+    committing.take_back(replace(delivery, payload=json.dumps({"celery": {"headers": {"id": "lost"}}})), None)
+
+
 def time_out(delivery: Any) -> None:
     killed.fail_timed_out(delivery.id, delivery.delivery, max_attempts=5, ran_for=1, worker="w")
 
@@ -446,6 +452,7 @@ CASES: dict[str, list[Case]] = {
     "batches.finish.reopen": [lambda w: partial(finish.reopen, w.deserted)],
     "batches.finish.finish_batches": [lambda w: partial(finish.finish_batches, [w.ended])],
     "batches.finish.repair_batches": [lambda w: partial(finish.repair_batches, [w.deserted])],
+    "contrib.celery.committing.take_back": [lambda w: partial(take_back, w.lapsed)],
     "events.claiming.acquire": [lambda w: partial(claiming.acquire, claim_events())],
     "limits.acquiring.acquire": [lambda w: partial(acquiring.acquire, claim())],
     "limits.concurrency.slots.promote": [lambda w: w.make_room() or partial(slots.promote_until_full, ["limit-gone"])],

@@ -853,7 +853,7 @@ def test_only_idle_rows_are_swept():
 def test_a_timeout_that_kills_the_worker_opens_the_breaker_and_keeps_the_last_attempt(monkeypatch):
     monkeypatch.setattr(concluding, "WAIT_SECONDS", 60)
     call.using(max_attempts=1).enqueue(name="killed")
-    job = queueing.claim_one()
+    (job,) = pick_up(claim()).taken
     killed.fail_timed_out(job.id, job.delivery, max_attempts=1, ran_for=1, worker="w")
     run_burst()
     assert (calls, DeadLetter.objects.count()) == ([], 0)

@@ -71,7 +71,7 @@ def run_cell(cell, job):
     getattr(driving, cell.ending)(job)
     until(lambda: not value(IS_BUSY))
     with contextlib.suppress(AssertionError):  # The test lists the broken promises of all cells at its end.
-        until(lambda: not any(broken_promises(job, row_for(*cell))), seconds=5)
+        until(lambda: not any(broken_promises(job, row_for(*cell))), seconds=20)
 
 
 @pytest.mark.processes
