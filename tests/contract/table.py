@@ -76,6 +76,7 @@ ENDINGS = {
 }
 
 # The signals of each report. A workflow sends those of a task.
+# ruff: noqa: E501
 # fmt: off
 SIGNALS = {
     #                           every kind            task                        handler                 Celery task

@@ -37,6 +37,6 @@ def run(name):
 
 async def arun(name):
     order = begin(name, "coroutine")
-    while not order.exists():
+    while not order.exists():  # noqa: ASYNC110 (the order comes from another process)
         await asyncio.sleep(PAUSE_SECONDS)
     getattr(orders, order.read_text())(name)
