@@ -43,6 +43,7 @@ from django_pgbus.reporting import keys as key_names
 from django_pgbus.reporting.job_status import Text, stop_kind
 
 MAX_KEY_CHARACTERS: Final = 120  # The tables truncate longer keys. Confirmation pages show the whole key.
+MAX_LISTED_HOLDERS: Final = 3  # per key, to keep its row short. A search lists more.
 HOLDER_STATES: Final[dict[str, tuple[type[Model] | None, Text]]] = {
     "running": (Message, _("running")),
     "line": (Message, _("ready")),
@@ -93,16 +94,17 @@ class LocksAdmin(ObjectActionAdmin):
 
     def cancel_links(self, request: HttpRequest, ids: Sequence[int]) -> list[dict[str, Any]]:
         """Return the ways in which the user may cancel each of the jobs."""
+        labels = {CANCEL: gettext("Cancel job %(id)s"), FORCE_CANCEL: gettext("Force cancel job %(id)s")}
         links = []
         for job in sorted(job_stats.jobs(ids), key=lambda job: job.id):
             page = jobs_page(self, MODELS[job.place])
             buttons = [
-                {"label": action.label, "url": page.url(action.name, quote(job.id))}
-                for action in (CANCEL, FORCE_CANCEL)
+                {"label": label % {"id": job.id}, "url": page.url(action.name, quote(job.id))}
+                for action, label in labels.items()
                 if page and job.state in permitted_states(page, request, action) and not action.objection(job)
             ]
             if buttons:
-                links.append({"job": job.id, "task": formatting.printable(job.task), "buttons": buttons})
+                links.append({"task": formatting.printable(job.task), "buttons": buttons})
         return links
 
     def _stopped(self, request: HttpRequest, search: key_names.Search) -> dict[str, Any]:
@@ -150,10 +152,10 @@ class LocksAdmin(ObjectActionAdmin):
         }
 
     def _limited(self, request: HttpRequest, search: key_names.Search, totals: ConcurrencyTotals) -> dict[str, Any]:
-        rows = [self._limited_row(request, key) for key in key_names.concurrency_keys(search)]
+        rows = [self._limited_row(request, key, search) for key in key_names.concurrency_keys(search)]
         return {
             "cards": self._cards(request, totals),
-            "discard_url": self.url(DISCARD_PARKED.name) if sum(bool(row["discard_url"]) for row in rows) > 1 else "",
+            "any_discard": any(row["discard_url"] for row in rows),
             "may_decide": any(self.may(request, action) for action in (RELEASE, DISCARD_PARKED, SET_LIMIT)),
             **formatting.table(rows, key_names.MAX_KEYS),
         }
@@ -179,13 +181,15 @@ class LocksAdmin(ObjectActionAdmin):
             },
         ]
 
-    def _limited_row(self, request: HttpRequest, key: KeyStats) -> dict[str, Any]:
+    def _limited_row(self, request: HttpRequest, key: KeyStats, search: key_names.Search) -> dict[str, Any]:
         """Return the template row for a concurrency key."""
-        more = key.slots.number - len(key.holders)
+        holders = key.holders if search.text else key.holders[:MAX_LISTED_HOLDERS]
+        more = key.slots.number - len(holders)
         limit, note = limit_texts(key)
         return {
             "key": formatting.shortened(key.label, MAX_KEY_CHARACTERS),
-            "reference": key.reference,
+            "stale": bool(key.silent or key.halted_by),
+            "bar": {"value": key.slots.number, "max": key.limit or 1},
             "slots": formatting.count(key.slots),
             "capacity": limit or "?",
             "declared": note,
@@ -202,7 +206,7 @@ class LocksAdmin(ObjectActionAdmin):
                         quote(holder.message),
                     ),
                 }
-                for holder in key.holders
+                for holder in holders
             ],
             "more": formatting.number(more) if more > 0 else "",
             "locked": _locked(key),
@@ -244,11 +248,11 @@ def _leases(key: KeyStats) -> Iterator[dict[str, Any]]:
     if key.halted_by:
         yield {"kind": "lost", "text": gettext("key halted")}
         return
-    number = {"number": formatting.number(key.beating), "time": formatting.clock(key.beating_until)}
-    if key.beating == 1:
-        yield {"kind": "running", "text": gettext("running, leased until %(time)s") % number}
-    elif key.beating:
-        yield {"kind": "running", "text": gettext("%(number)s running, leased until %(time)s") % number}
+    if key.beating:
+        counted = ngettext("%(number)s running", "%(number)s running", key.beating)
+        text = counted if key.beating > 1 else gettext("running")
+        until = gettext("leased until %(time)s") % {"time": formatting.clock(key.beating_until)}
+        yield {"kind": "running", "text": text % {"number": formatting.number(key.beating)}, "detail": until}
     if key.waiting:
         text = ngettext("waiting", "%(number)s waiting", key.waiting)
         yield {"kind": "waiting", "text": text % {"number": formatting.number(key.waiting)}}

@@ -44,7 +44,7 @@ def unique_rows(client: Client, **query: Any) -> dict[str, dict[str, Any]]:
 
 
 def leases(client: Client, key: str = "a") -> list[str]:
-    return [lease["text"].split(" until ")[0].split(" since ")[0] for lease in limited(client)[key]["leases"]]
+    return [lease["text"].split(" since ")[0] for lease in limited(client)[key]["leases"]]
 
 
 def cut(key: str) -> str:
@@ -99,7 +99,7 @@ def test_the_concurrency_section_shows_holders_and_parked_jobs(admin_client: Cli
     row = found["a"]
     assert (row["slots"], row["capacity"], row["at_limit"], row["parked"]) == ("2", "2", True, "3")
     assert [holder["job"] for holder in row["holders"]] == ids[:2]
-    assert leases(admin_client) == ["running, leased", "waiting"]
+    assert leases(admin_client) == ["running", "waiting"]
     assert leases(admin_client, "b") == ["waiting"]
     cards = {str(card["label"]): card["number"] for card in shown(admin_client)["limited"]["cards"]}
     assert (cards["parked jobs"], cards["slots held"], cards["keys at their limit"]) == ("3", "3", "2")
@@ -113,8 +113,10 @@ def test_the_concurrency_section_shows_holders_and_parked_jobs(admin_client: Cli
 def test_leases_show_their_status(admin_client: Client) -> None:
     enqueue(one, "a")
     delivery = run()
-    assert leases(admin_client) == ["running, leased"]
+    assert leases(admin_client) == ["running"]
+    assert not limited(admin_client)["a"]["stale"]
     expire_leases(delivery.id)
+    assert limited(admin_client)["a"]["stale"]
     assert leases(admin_client) == ["unresponsive"]
     Slot.objects.all().delete()
     BlockedExecutionFactory(key="a")

@@ -98,7 +98,7 @@ def test_the_command_discards_parked_jobs():
 
 def test_discarding_for_several_keys_needs_the_typed_number(admin_client):
     ids = [enqueue(one, key) for key in "abcabc"]
-    url = f"{shown(admin_client)['limited']['discard_url']}?key=a&key=b"
+    url = address("discard_parked", key=["a", "b"])
     asked = ask(admin_client, url).context
     posted = {"post": "yes", **dict(asked["hidden"]), "number_shown": asked["type_number"]}
 
