@@ -12,11 +12,12 @@ from pathlib import Path
 from django.conf import settings
 from django.core.management import call_command
 from django.core.management.base import OutputWrapper
+from django.urls import reverse
 
 from django_pgbus import Batch
 from shop import reports, streams
 from shop.closing import Summary, close
-from shop.demo import fresh, repeats, site
+from shop.demo import fresh, repeats, site, stuck_orders
 from shop.demo.progress import Progress
 from shop.demo.stalls import STALL_TIMEOUT_SECONDS, StallDetector
 from shop.demo.workers import Workers
@@ -64,7 +65,12 @@ def run(plan: Plan, out: OutputWrapper) -> bool:
         gateway = stack.enter_context(Gateway())
         progress.print_line(f"Payment gateway: {gateway.url} (2% of requests fail on purpose)")
         imported, again = enqueue(plan, progress)
-        workers = Workers(plan.workers, logs=logs(), environment={"SHOP_GATEWAY_URL": gateway.url})
+        workers = Workers(
+            plan.workers,
+            logs=logs(),
+            environment={"SHOP_GATEWAY_URL": gateway.url},
+            excluded_queue=stuck_orders.ANNEX if plan.serve else "",
+        )
         server = open_site(plan, stack, workers.environment, progress) if plan.serve else None
         stack.enter_context(workers)
         progress.print_line(f"Workers: {plan.workers} x manage.py runworker, logging to {logs()}")
@@ -192,16 +198,21 @@ def open_site(plan: Plan, stack: ExitStack, environment: dict[str, str], progres
 
 
 def keep_serving(plan: Plan, server: subprocess.Popen[bytes], workers: Workers, progress: Progress) -> None:
-    """Keep the web server, the workers and the gateway running until Ctrl-C."""
-    try:
-        progress.print_line(f"\nUpload an order file and watch it arrive: http://{plan.address}/imports/")
-        progress.print_line(f"The admin is still at http://{plan.address}/admin/   (Ctrl-C stops the demo)")
-        while server.poll() is None:
-            for line in workers.restart_exited():
+    """Get two orders stuck, and keep the web server, the workers and the gateway running until Ctrl-C."""
+    with stuck_orders.StuckOrders(logs=logs(), environment=workers.environment) as stuck:
+        try:
+            progress.print_line("\nPreparing the Locks page: killing a worker and waiting for its lease to expire.")
+            stuck.create()
+            for line in stuck_orders.instructions(f"http://{plan.address}{reverse('admin:pgbus_semaphore_changelist')}"):
                 progress.print_line(line)
-            time.sleep(1)
-    except KeyboardInterrupt:
-        progress.print_line("Stopping.")
+            progress.print_line(f"\nUpload an order file and watch it arrive: http://{plan.address}/imports/")
+            progress.print_line(f"The admin is still at http://{plan.address}/admin/   (Ctrl-C stops the demo)")
+            while server.poll() is None:
+                for line in (*workers.restart_exited(), *stuck.restart_annex_if_released()):
+                    progress.print_line(line)
+                time.sleep(1)
+        except KeyboardInterrupt:
+            progress.print_line("Stopping.")
 
 
 def logs() -> Path:

@@ -7,6 +7,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 from django_pgbus.conf import EVERYTHING
@@ -27,7 +28,11 @@ class WorkersError(Exception):
 class Workers:
     """Runs `count` instances of `runworker`, each with one worker process and a log file in `logs`."""
 
-    def __init__(self, count: int, *, logs: Path, environment: dict[str, str]) -> None:
+    def __init__(
+        self, count: int, *, logs: Path, environment: dict[str, str], name: str = "shop", excluded_queue: str = ""
+    ) -> None:
+        self.name = name
+        self.excluded_queue = excluded_queue
         self.count = count
         self.logs = logs
         self.environment = {**os.environ, **environment}
@@ -38,8 +43,9 @@ class Workers:
         self._options: dict[int, tuple[str, ...]] = {}
 
     def __enter__(self) -> Workers:
+        exclusion = ("--exclude-queues", self.excluded_queue) if self.excluded_queue else ()
         for _ in range(self.count):
-            self.begin("--queues", EVERYTHING, "--streams", f"{ledger.name}/{TOTALS}")
+            self.begin("--queues", EVERYTHING, *exclusion, "--streams", f"{ledger.name}/{TOTALS}")
         return self
 
     def __exit__(self, *exc: object) -> None:
@@ -64,6 +70,14 @@ class Workers:
             return None
         self.killed += 1
         return f"kill -9 {pid} (a worker process; kill number {self.killed})"
+
+    def kill_all(self) -> None:
+        """Send SIGKILL to every process. The supervisors go first, so that they cannot requeue their workers' jobs."""
+        for pid in [*(process.pid for process in self._supervisors.values()), *self._working()]:
+            with suppress(ProcessLookupError):
+                os.kill(pid, KILL)
+        for process in self._supervisors.values():
+            process.wait()
 
     def restart_exited(self) -> list[str]:
         """
@@ -95,7 +109,7 @@ class Workers:
             self._supervisors[number] = subprocess.Popen(
                 [
                     *(sys.executable, str(MANAGE), "runworker"),
-                    *("--worker-id", f"shop-{number}", *self._options[number]),
+                    *("--worker-id", f"{self.name}-{number}", *self._options[number]),
                 ],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
