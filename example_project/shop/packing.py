@@ -9,9 +9,12 @@ from __future__ import annotations
 import logging
 import time
 from datetime import timedelta
+from pathlib import Path
 from typing import Final
 
-from django_pgbus import current_job, is_cancelled, limits_concurrency, report_progress, task
+from django.conf import settings
+
+from django_pgbus import is_cancelled, limits_concurrency, task
 
 logger = logging.getLogger(__name__)
 
@@ -24,14 +27,18 @@ def order_key(order_id: int, document: str = "") -> str:
     return f"order-{order_id}"
 
 
+def jam_marker(order_id: int) -> Path:
+    """Return the file whose presence makes the printer jam once on this order's label."""
+    return Path(settings.SHOP_HOME) / "var" / f"jam-{order_id}"
+
+
 @limits_concurrency(to=1, key=order_key, duration=SLOT_DURATION)
 @task(queue_name="packing")
 def print_label(order_id: int) -> None:
-    """Print an order's shipping label. The printer jams on the first attempt, which never finishes by itself."""
-    job = current_job()
-    if job is not None and job.attempt == 1:
+    """Print an order's shipping label. A run in which the printer jams never finishes by itself."""
+    if jam_marker(order_id).exists():
+        jam_marker(order_id).unlink()
         logger.warning("The printer has jammed on the label of order %s.", order_id)
-        report_progress(0, 1, "Waiting for the printer")
         while not is_cancelled():
             time.sleep(0.2)
         return

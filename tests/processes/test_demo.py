@@ -9,11 +9,16 @@ import signal
 import socket
 import subprocess
 import sys
+from collections.abc import Callable
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
+import psycopg
 import pytest
+
+from django_pgbus.embedded import EmbeddedPostgres
+from tests.waiting import poll
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "example_project"
 REAL = os.environ.get("PGBUS_TEST_ORDERS")  # the file of 6,919 orders; some 65,000 jobs, up to twenty minutes
@@ -41,7 +46,7 @@ def demo(home: Path, *arguments: str, seconds: float, code: int = 0) -> str:
     return done.stdout + done.stderr
 
 
-def watched(home: Path) -> str:
+def watched(home: Path, *arguments: str, while_serving: Callable[[], None] = lambda: None) -> str:
     """Return what a person at a terminal reads who opens the admin, presses Enter, and at the end Ctrl-C."""
     with socket.create_server(("127.0.0.1", 0)) as free:
         address = f"127.0.0.1:{free.getsockname()[1]}"
@@ -50,7 +55,7 @@ def watched(home: Path) -> str:
     with (
         open(ours, encoding="utf-8") as terminal,
         subprocess.Popen(
-            **launch(home, "-v2", "--serve", "--address", address),
+            **launch(home, "-v2", "--serve", "--address", address, *arguments),
             stdin=theirs,
             stdout=theirs,
             stderr=theirs,
@@ -68,6 +73,7 @@ def watched(home: Path) -> str:
                             assert browser.getresponse().status == 200
                         os.write(ours, b"signed in\n")
                     elif "Ctrl-C stops" in line:
+                        while_serving()
                         running.send_signal(signal.SIGINT)
                     elif "Stopping." in line:
                         break
@@ -152,6 +158,37 @@ def test_the_ending_fits_one_screen_however_many_rows_are_invalid(tmp_path: Path
 def test_the_demo_passes_again_in_the_same_folder_while_serving_the_admin(tmp_path: Path) -> None:
     assert_adds_up(demo(tmp_path, "-v2", seconds=440))
     assert_adds_up(watched(tmp_path))
+
+
+@pytest.mark.release
+@pytest.mark.timeout(600)
+def test_the_stuck_orders_can_be_released_and_discarded(tmp_path: Path) -> None:
+    postgres = EmbeddedPostgres(tmp_path / ".pgdata")
+
+    def count(table: str, by: str) -> dict[str, int]:
+        with psycopg.connect(**postgres.dsn) as connection:
+            query = f"SELECT {by}, count(*) FROM {table} WHERE task LIKE 'shop.packing.%' GROUP BY 1"
+            return dict(connection.execute(query).fetchall())
+
+    def pgbus(*arguments: str) -> str:
+        command = {**launch(tmp_path), "args": [sys.executable, "manage.py", "pgbus", *arguments]}
+        return str(subprocess.check_output(**command))
+
+    def release_and_discard() -> None:
+        assert count("pgbus_blocked_executions", "key") == {"order-4711": 3, "order-4712": 3}
+        assert count("pgbus_messages", "queue") == {"annex": 1, "packing": 1}
+
+        pgbus("release", "order-4711", "--yes")
+        poll(lambda: count("pgbus_archive", "outcome") == {"succeeded": 4}, seconds=120, pause=0.5)
+        assert count("pgbus_blocked_executions", "key") == {"order-4712": 3}
+
+        pgbus("release", "order-4712", "--discard-parked", "--yes")
+        assert count("pgbus_archive", "outcome") == {"succeeded": 4, "discarded": 3}
+        assert count("pgbus_messages", "queue") == {"packing": 1}
+
+    watched(tmp_path, "--file", twelve_orders(tmp_path), while_serving=release_and_discard)
+
+    poll(lambda: not postgres.answers(), seconds=60, pause=0.5)  # The server stops once no process uses it.
 
 
 @pytest.mark.release

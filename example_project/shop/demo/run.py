@@ -203,7 +203,8 @@ def keep_serving(plan: Plan, server: subprocess.Popen[bytes], workers: Workers, 
         try:
             progress.print_line("\nPreparing the Locks page: killing a worker and waiting for its lease to expire.")
             stuck.create()
-            for line in stuck_orders.instructions(f"http://{plan.address}{reverse('admin:pgbus_semaphore_changelist')}"):
+            locks_page = reverse("admin:pgbus_semaphore_changelist")
+            for line in stuck_orders.instructions(f"http://{plan.address}{locks_page}"):
                 progress.print_line(line)
             progress.print_line(f"\nUpload an order file and watch it arrive: http://{plan.address}/imports/")
             progress.print_line(f"The admin is still at http://{plan.address}/admin/   (Ctrl-C stops the demo)")

@@ -14,11 +14,11 @@ from typing import Final
 
 from django.db import connection
 
-from django_pgbus import cancel, get_progress
+from django_pgbus import cancel
 from django_pgbus.limits.concurrency import stats
 from shop.demo.stalls import STALL_TIMEOUT_SECONDS
 from shop.demo.workers import Workers, WorkersError
-from shop.packing import add_document, order_key, print_label
+from shop.packing import add_document, jam_marker, order_key, print_label
 
 UNRESPONSIVE_ORDER: Final = 4711
 RUNNING_ORDER: Final = 4712
@@ -62,15 +62,10 @@ class StuckOrders:
         return [f"{order_key(UNRESPONSIVE_ORDER)} is no longer stuck. Restarted the worker of the queue {ANNEX}."]
 
     def _jam(self, order_id: int, queue: str) -> None:
-        holder = print_label.using(queue_name=queue).enqueue(order_id)
-        self._job_ids.append(holder.id)
+        jam_marker(order_id).touch()
+        self._job_ids.append(print_label.using(queue_name=queue).enqueue(order_id).id)
         self._job_ids += [add_document.enqueue(order_id, document).id for document in DOCUMENTS]
-
-        def has_started() -> bool:
-            holder.refresh()
-            return holder.is_finished or get_progress(holder) is not None
-
-        self._wait(has_started)
+        self._wait(lambda: not jam_marker(order_id).exists())
 
     def _wait(self, is_done: Callable[[], bool]) -> None:
         deadline = time.monotonic() + STALL_TIMEOUT_SECONDS
