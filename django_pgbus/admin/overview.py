@@ -307,10 +307,10 @@ def _table(
     }
 
 
-def _urgency(view: QueueView) -> tuple[bool, float, int]:
+def _urgency(view: QueueView) -> tuple[bool, float, int, int]:
     """Sort the queues whose jobs no worker will take first, then those whose jobs have waited longest."""
     blocked = view.has_jobs and view.status in {"paused", "no_worker"}
-    return not blocked, -(view.stats.oldest_ready or 0.0), -view.stats.ready.number
+    return not blocked, -(view.stats.oldest_ready or 0.0), -view.stats.ready.number, -view.stats.parked.number
 
 
 def _lag_seconds(stream: StreamState) -> float:
@@ -318,7 +318,7 @@ def _lag_seconds(stream: StreamState) -> float:
 
 
 def _queue(pages: Pages, view: QueueView, rates: Mapping[str, float]) -> dict[str, Any]:
-    queue, jobs = view.stats, pages.get("message")
+    queue, jobs, parked_jobs = view.stats, pages.get("message"), pages.get("blockedexecution")
     actions = f"{pages['queuestate']}{quote(to_segment(queue.name), safe='*')}"
     left = view.drain_seconds(rates)
     return {
@@ -333,6 +333,8 @@ def _queue(pages: Pages, view: QueueView, rates: Mapping[str, float]) -> dict[st
         "running_url": f"{jobs}?{urlencode({'queue': queue.name, 'state': 'running'})}"
         if jobs and queue.running
         else "",
+        "parked": formatting.count(queue.parked),
+        "parked_url": f"{parked_jobs}?{urlencode({'queue': queue.name})}" if parked_jobs and queue.parked else "",
         "workers": formatting.number(len(view.workers)),
         "paused": queue.paused,
         "switch_url": f"{actions}/{'resume' if queue.paused else 'pause'}/",

@@ -41,6 +41,7 @@ STATUS_LABELS: Final[dict[QueueStatus, tuple[str, Text, Text]]] = {
     "no_worker": ("lost", _("no worker"), _("its jobs will wait until a worker serves this queue")),
     "empty_no_worker": ("quiet", _("empty, no worker"), ""),
     "working": ("running", _("working"), ""),
+    "parked": ("waiting", _("jobs parked"), ""),
     "idle": ("ready", _("idle"), ""),
 }
 # Browsers remove "." and ".." from URL paths, so these queue names get a "*" prefix. No queue name contains "*".
@@ -101,6 +102,7 @@ class QueueAdmin(SinglePageAdmin):
                 {"text": "" if queue.oldest_ready is None else formatting.age(queue.oldest_ready), "url": ""},
                 self._cell(request, queue.running, Message, queue=queue.name, state="running"),
                 self._cell(request, queue.delayed, Delayed, queue=queue.name),
+                self._cell(request, queue.parked, BlockedExecution, queue=queue.name),
                 self._cell(request, queue.dead, DeadLetter, queue=queue.name),
                 {"text": formatting.number(len(view.workers)), "url": ""},
             ],

@@ -63,6 +63,13 @@ OF_QUEUES: Final = (
         bounded=True,
         value=lambda queue: queue.delayed,
     ),
+    Metric(
+        "pgbus_queue_parked",
+        "Jobs of the queue that are parked, for example behind a limit or a uniqueness key.",
+        QUEUE,
+        bounded=True,
+        value=lambda queue: queue.parked,
+    ),
     DEAD,
     OLDEST_READY,
     Metric(

@@ -275,6 +275,10 @@ class BlockedExecution(Work):
                 name="pgbus_blocked_turns",
                 condition=~Q(waits_for__in=["semaphore", "key", "rate", "feature"]),
             ),
+            # Counts the jobs of each queue. The condition is always true, and keeps other statements from using the index.
+            models.Index(
+                fields=["queue"], name="pgbus_blocked_queue", condition=Q(GreaterThan(Length("waits_for"), 0))
+            ),
             models.Index(fields=["queue", "due_at"], name="pgbus_blocked_due", condition=Q(due_at__isnull=False)),
             models.Index(fields=["parked_at"], name="pgbus_blocked_parked"),
             members_index("pgbus_blocked_batch"),

@@ -59,6 +59,7 @@ class QueueStats:
     ready: Count
     running: Count
     delayed: Count
+    parked: Count
     dead: Count
     oldest_ready: float | None
     next_due: float | None
@@ -201,6 +202,7 @@ def _queue_stats(row: Any) -> QueueStats:
         ready=Count.capped(row.placed - row.running, row.of_level, more=row.more),
         running=Count(row.running, row.more_running),
         delayed=Count.capped(row.delayed, row.of_queue),
+        parked=Count.capped(row.parked, row.of_queue),
         dead=Count.capped(row.dead, row.of_queue),
         oldest_ready=row.oldest_ready,
         next_due=row.next_due,

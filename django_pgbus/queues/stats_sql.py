@@ -8,36 +8,44 @@ there are. The row budget (`budget`) is divided among the queues, so that a hund
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import PAUSED
 
+# The queue of each parked job. The condition is always true, and selects the index `pgbus_blocked_queue`.
+_PARKED = "parked AS NOT MATERIALIZED (SELECT queue FROM pgbus_blocked_executions WHERE length(waits_for) > 0)"
+
 
 def distinct_queues(name: str, table: str) -> str:
     """
     Return a recursive CTE, called `name`, that lists the queues in a table with a loose index scan.
 
-    Keep it short: `QUEUES` contains it twice, and psycopg does not cache statements of more than 4,096 characters.
+    Keep it short: `QUEUES` contains it three times, and psycopg does not cache statements of more than 4,096 characters.
     """
     return f"""{name} AS (
-        (
-            SELECT queue
-            FROM {table}
-            ORDER BY queue
-            LIMIT 1
-        )
+        (SELECT queue FROM {table} ORDER BY queue LIMIT 1)
         UNION ALL
-        SELECT following.queue
-        FROM {name}
-        CROSS JOIN LATERAL (
-            SELECT queue
-            FROM {table}
-            WHERE queue > {name}.queue
-            ORDER BY queue
-            LIMIT 1
-        ) AS following
+        SELECT next.queue
+        FROM {name}, LATERAL (SELECT queue FROM {table} WHERE queue > {name}.queue ORDER BY queue LIMIT 1) AS next
     )"""
 
 
-# Counts the ready, running, delayed and dead jobs of each queue. The index does not show whether a job is running.
+# The CTE `known` lists the queues that any table names. It needs the CTE `line`, with the queues of `pgbus_messages`.
+_KNOWN = f"""{_PARKED},
+    {distinct_queues("later", "pgbus_delayed")},
+    {distinct_queues("held", "parked")},
+    {distinct_queues("dead", "pgbus_dead_letters")},
+    known AS (
+        (SELECT queue FROM line LIMIT %(most)s::int)
+        UNION (SELECT queue FROM pgbus_levels ORDER BY queue LIMIT %(most)s::int)
+        UNION (SELECT queue FROM pgbus_queue_states ORDER BY queue LIMIT %(most)s::int)
+        UNION (SELECT queue FROM later LIMIT %(most)s::int)
+        UNION (SELECT queue FROM held LIMIT %(most)s::int)
+        UNION (SELECT queue FROM dead LIMIT %(most)s::int)
+        ORDER BY queue
+        LIMIT %(most)s::int
+    )"""
+
+# Counts the jobs of each queue in each state. The index does not show whether a job is running.
 # But workers claim jobs in index order and a requeued job goes to the back, so running jobs are always at the front. The
 # statement reads only those rows from the table, and counts the others in the index.
+# Parked jobs are selected with BETWEEN, because with `=` the planner would drop the ORDER BY and could scan the table.
 QUEUES = Statement(
     sql=f"""
     WITH RECURSIVE line AS (
@@ -48,34 +56,16 @@ QUEUES = Statement(
             LIMIT 1
         )
         UNION ALL
-        SELECT following.queue, following.priority, following.suspect
-        FROM line
-        CROSS JOIN LATERAL (
+        SELECT next.*
+        FROM line, LATERAL (
             SELECT queue, priority, suspect
             FROM pgbus_messages
             WHERE (queue, priority, suspect) > (line.queue, line.priority, line.suspect)
             ORDER BY queue, priority, suspect
             LIMIT 1
-        ) AS following
-    ), {distinct_queues("later", "pgbus_delayed")}, {distinct_queues("graves", "pgbus_dead_letters")}, levels AS (
-        SELECT queue, priority, suspect
-        FROM line
-        LIMIT %(most)s::int
-    ), known AS (
-        SELECT named.queue
-        FROM (
-            SELECT queue FROM levels
-            UNION
-            SELECT queue FROM (SELECT queue FROM pgbus_levels ORDER BY queue LIMIT %(most)s::int) AS used
-            UNION
-            SELECT queue FROM (SELECT queue FROM pgbus_queue_states ORDER BY queue LIMIT %(most)s::int) AS decided
-            UNION
-            SELECT queue FROM (SELECT queue FROM later LIMIT %(most)s::int) AS waiting
-            UNION
-            SELECT queue FROM (SELECT queue FROM graves LIMIT %(most)s::int) AS dead
-        ) AS named
-        ORDER BY named.queue
-        LIMIT %(most)s::int
+        ) AS next
+    ), {_KNOWN}, levels AS (
+        SELECT * FROM line LIMIT %(most)s::int
     ), share AS (
         SELECT least(%(limit)s::bigint, greatest(100, %(budget)s::bigint / greatest(1, (SELECT count(*) FROM levels))))
                    AS of_level,
@@ -103,60 +93,67 @@ QUEUES = Statement(
         ) AS placed
         CROSS JOIN LATERAL (
             SELECT count(*) AS number,
-                   count(message.leased_until) AS running,
-                   min(message.ready_at) FILTER (WHERE message.leased_until IS NULL) AS oldest
+                   count(leased_until) AS running,
+                   min(ready_at) FILTER (WHERE leased_until IS NULL) AS oldest
             FROM (
-                SELECT read.leased_until, read.ready_at
-                FROM pgbus_messages AS read
-                WHERE read.queue = level.queue
-                  AND read.priority = level.priority
-                  AND read.suspect = level.suspect
-                ORDER BY read.position
+                SELECT leased_until, ready_at
+                FROM pgbus_messages
+                WHERE queue = level.queue
+                  AND priority = level.priority
+                  AND suspect = level.suspect
+                ORDER BY position
                 LIMIT (SELECT greatest(100, of_level / 5) FROM share)
             ) AS message
         ) AS first
         GROUP BY level.queue
     )
     SELECT known.queue,
-           (SELECT of_level FROM share) AS of_level,
-           (SELECT of_queue FROM share) AS of_queue,
-           coalesce(front.placed, 0) AS placed,
-           coalesce(front.more, false) AS more,
-           coalesce(front.running, 0) AS running,
-           coalesce(front.more_running, false) AS more_running,
-           extract(epoch FROM statement_timestamp() - front.oldest)::float8 AS oldest_ready,
+           (SELECT of_level FROM share),
+           (SELECT of_queue FROM share),
+           coalesce(placed, 0) AS placed,
+           coalesce(more, false) AS more,
+           coalesce(running, 0) AS running,
+           coalesce(more_running, false) AS more_running,
+           extract(epoch FROM statement_timestamp() - oldest)::float8 AS oldest_ready,
            (
                SELECT count(*)
                FROM (
-                   SELECT waiting.due_at
-                   FROM pgbus_delayed AS waiting
-                   WHERE waiting.queue = known.queue
-                   ORDER BY waiting.due_at
+                   SELECT FROM pgbus_delayed
+                   WHERE queue = known.queue
+                   ORDER BY due_at
                    LIMIT (SELECT of_queue FROM share) + 1
                ) AS counted
            ) AS delayed,
            (
-               SELECT extract(epoch FROM soonest.due_at - statement_timestamp())::float8
-               FROM pgbus_delayed AS soonest
-               WHERE soonest.queue = known.queue
-               ORDER BY soonest.due_at
+               SELECT count(*)
+               FROM (
+                   SELECT FROM parked
+                   WHERE queue BETWEEN known.queue AND known.queue
+                   ORDER BY queue
+                   LIMIT (SELECT of_queue FROM share) + 1
+               ) AS counted
+           ) AS parked,
+           (
+               SELECT extract(epoch FROM due_at - statement_timestamp())::float8
+               FROM pgbus_delayed
+               WHERE queue = known.queue
+               ORDER BY due_at
                LIMIT 1
            ) AS next_due,
            (
                SELECT count(*)
                FROM (
-                   SELECT letter.died_at
-                   FROM pgbus_dead_letters AS letter
-                   WHERE letter.queue = known.queue
-                   ORDER BY letter.died_at
+                   SELECT FROM pgbus_dead_letters
+                   WHERE queue = known.queue
+                   ORDER BY died_at
                    LIMIT (SELECT of_queue FROM share) + 1
                ) AS counted
            ) AS dead,
-           coalesce(state.paused_at, state.timed_pause_at) AS paused_at,
-           CASE WHEN state.paused_at IS NULL THEN state.paused_until END AS paused_until,
-           coalesce(state.paused_by, '') AS paused_by
+           coalesce(paused_at, timed_pause_at) AS paused_at,
+           CASE WHEN paused_at IS NULL THEN paused_until END AS paused_until,
+           coalesce(paused_by, '') AS paused_by
     FROM known
-    LEFT JOIN front ON front.queue = known.queue
+    LEFT JOIN front USING (queue)
     LEFT JOIN pgbus_queue_states AS state ON state.queue = known.queue
         AND {PAUSED}
     ORDER BY known.queue
@@ -165,23 +162,8 @@ QUEUES = Statement(
 
 NAMES = Statement(
     sql=f"""
-    WITH RECURSIVE {distinct_queues("line", "pgbus_messages")},
-    {distinct_queues("later", "pgbus_delayed")},
-    {distinct_queues("graves", "pgbus_dead_letters")}
-    SELECT named.queue
-    FROM (
-        SELECT queue FROM (SELECT queue FROM line LIMIT %(most)s::int) AS standing
-        UNION
-        SELECT queue FROM (SELECT queue FROM pgbus_levels ORDER BY queue LIMIT %(most)s::int) AS used
-        UNION
-        SELECT queue FROM (SELECT queue FROM pgbus_queue_states ORDER BY queue LIMIT %(most)s::int) AS decided
-        UNION
-        SELECT queue FROM (SELECT queue FROM later LIMIT %(most)s::int) AS waiting
-        UNION
-        SELECT queue FROM (SELECT queue FROM graves LIMIT %(most)s::int) AS dead
-    ) AS named
-    ORDER BY named.queue
-    LIMIT %(most)s::int
+    WITH RECURSIVE {distinct_queues("line", "pgbus_messages")}, {_KNOWN}
+    SELECT queue FROM known ORDER BY queue
     """
 )
 

@@ -9,7 +9,7 @@ from typing import Literal
 from django_pgbus.queues.stats import QueueStats
 from django_pgbus.worker.stats import WorkerStats, serving
 
-QueueStatus = Literal["paused", "no_worker", "empty_no_worker", "working", "idle"]
+QueueStatus = Literal["paused", "no_worker", "empty_no_worker", "working", "parked", "idle"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,7 +22,7 @@ class QueueView:
     @property
     def has_jobs(self) -> bool:
         """Return whether the queue has unfinished jobs. A running job counts, since a retry would need a worker."""
-        return bool(self.stats.ready or self.stats.running or self.stats.delayed)
+        return bool(self.stats.ready or self.stats.running or self.stats.delayed or self.stats.parked)
 
     @property
     def status(self) -> QueueStatus:
@@ -31,7 +31,9 @@ class QueueView:
             return "paused"
         if not self.workers:
             return "no_worker" if self.has_jobs else "empty_no_worker"
-        return "working" if self.stats.ready or self.stats.running else "idle"
+        if self.stats.ready or self.stats.running:
+            return "working"
+        return "parked" if self.stats.parked else "idle"
 
     def drain_seconds(self, rates: Mapping[str, float]) -> float | None:
         """Return how long the jobs that are ready now will take at the current rate, or None if none is being run."""

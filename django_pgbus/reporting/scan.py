@@ -245,7 +245,7 @@ class Scan:
             found = sql.OF_EVENTS.row(places=self.places, limit=limit)
         elif filter.kind:
             found = sql.OF_WORKFLOWS.row(limit=limit)
-        elif filter.queue and {PARKED, DONE}.isdisjoint(self.places):
+        elif filter.queue and DONE not in self.places:
             found = sql.OF_QUEUE.row(places=self.places, value=filter.queue, limit=limit)
         return None if found is None else found.ids
 

@@ -76,11 +76,11 @@ _TABLES = {
 }
 
 
-def _indexed(condition: str, order: str) -> Statement:
+def _indexed(condition: str, order: str, **of_place: str) -> Statement:
     """Return a statement for the ids of up to `limit` jobs per table that meet the condition. `order` picks the index."""
     parts = (
         f"""ARRAY(SELECT id FROM {table} WHERE '{place}' = ANY (%(places)s::text[]) AND {condition}
-                  ORDER BY {order} LIMIT %(limit)s::int)"""
+                  AND {of_place.get(place, "true")} ORDER BY {order} LIMIT %(limit)s::int)"""
         for place, table in _TABLES.items()
     )
     return Statement(sql=f"SELECT {' || '.join(parts)} AS ids")
@@ -91,7 +91,8 @@ def _indexed(condition: str, order: str) -> Statement:
 OF_BATCH = _indexed("batch_id BETWEEN %(value)s::bigint AND %(value)s::bigint", "batch_id, id")
 OF_EVENT = _indexed("event_id BETWEEN %(value)s::uuid AND %(value)s::uuid", "event_id, id")
 OF_EVENTS = _indexed("event_id IS NOT NULL", "event_id")
-OF_QUEUE = _indexed("queue BETWEEN %(value)s::text AND %(value)s::text", "queue")  # not for parked or finished jobs
+# The archive has no index on the queue. The condition for parked jobs is that of `pgbus_blocked_queue`.
+OF_QUEUE = _indexed("queue BETWEEN %(value)s::text AND %(value)s::text", "queue", parked="length(waits_for) > 0")
 OF_WORKFLOWS = Statement(
     sql="SELECT ARRAY(SELECT DISTINCT job_id FROM pgbus_steps ORDER BY job_id LIMIT %(limit)s::int) AS ids"
 )

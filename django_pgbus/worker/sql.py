@@ -260,14 +260,12 @@ HIGHEST_ENTRY = LogStatement(
     """
 )
 
-# List the queues that may be empty now, but will get jobs from a schedule, a subscription or the parked jobs. No index has
-# these queues, so the number of rows is limited.
+# List the queues that may be empty now, but will get jobs from a schedule or a subscription. No index has these queues, so
+# the number of rows is limited.
 AWAITED_QUEUES = Statement(
     sql="""
     (SELECT queue FROM pgbus_schedules WHERE queue IS NOT NULL AND removed_at IS NULL LIMIT %(most)s::int)
     UNION
     (SELECT queue FROM pgbus_subscriptions LIMIT %(most)s::int)
-    UNION
-    (SELECT queue FROM pgbus_blocked_executions LIMIT %(most)s::int)
     """
 )

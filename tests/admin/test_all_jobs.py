@@ -431,7 +431,7 @@ def test_the_job_page_lists_the_history_in_order(admin_client: Client) -> None:
     ]
     assert steps(admin_client, BlockedExecutionFactory(key="printer", **history)) == [
         *past,
-        ("Parked", "waiting for key printer"),
+        ("Parked", "waiting for a slot"),
     ]
     assert steps(admin_client, DeadLetterFactory(worker=worker.id, **history)) == [
         *past[:-1],
@@ -451,16 +451,14 @@ def test_a_malformed_history_is_still_shown(failed_at: Any, admin_client: Client
     assert steps(admin_client, job)[-1][0] == "Due"
 
 
-def test_the_job_page_shows_its_locks_and_the_jobs_that_block_it(places: Places, admin_client: Client) -> None:
-    def held(job: Any) -> list[tuple[str, str, str]]:
+def test_the_job_page_shows_the_locks_that_it_holds(places: Places, admin_client: Client) -> None:
+    def held(job: Any) -> list[tuple[str, str]]:
         response = admin_client.get(reverse(f"admin:pgbus_{job._meta.model_name}_change", args=[job.pk]))
-        return [(str(row["what"]), row["key"], row["holder"]) for row in response.context["pgbus_held"]]
+        return [(str(row["what"]), row["key"]) for row in response.context["pgbus_held"]]
 
-    waits = BlockedExecutionFactory(key="order-17", waits_for="key", semaphore=None)
-    assert held(places.ready) == [("Concurrency slot 1", "printer", "")]
-    assert held(places.delayed) == [("Uniqueness key", "order-17", "")]
-    assert held(waits) == [("Uniqueness key", "order-17", str(places.delayed.pk))]
-    assert held(places.parked) == [("Concurrency slot 1", "printer", str(places.ready.pk))]
+    assert held(places.ready) == [("Concurrency slot 1", "printer")]
+    assert held(places.delayed) == [("Uniqueness key", "order-17")]
+    assert held(places.parked) == []
     assert held(places.dead) == []
 
 

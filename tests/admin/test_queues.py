@@ -17,6 +17,7 @@ from tests.admin import rows
 from tests.admin.conftest import Login
 from tests.admin.markup import listed_ids
 from tests.factories import (
+    BlockedExecutionFactory,
     DeadLetterFactory,
     DelayedFactory,
     LevelFactory,
@@ -55,11 +56,13 @@ def test_counts_match_the_stats_and_link_to_their_rows(admin_client: Client) -> 
     RunningMessageFactory(worker=worker.id)
     DelayedFactory()
     DeadLetterFactory()
-    (queue,) = stats.queues()
+    BlockedExecutionFactory.create_batch(2)
+    BlockedExecutionFactory(queue="mail")
+    queue, _ = stats.queues()
     cells = shown(admin_client)["default"]["cells"]
-    numbers = [str(queue.ready), str(queue.running), str(queue.delayed), str(queue.dead)]
-    assert [cells[index]["text"] for index in (0, 2, 3, 4)] == numbers == ["3", "1", "1", "1"]
-    for index, number in ((0, 3), (2, 1), (3, 1), (4, 1)):
+    numbers = [str(queue.ready), str(queue.running), str(queue.delayed), str(queue.parked), str(queue.dead)]
+    assert [cells[index]["text"] for index in (0, 2, 3, 4, 5)] == numbers == ["3", "1", "1", "2", "1"]
+    for index, number in ((0, 3), (2, 1), (3, 1), (4, 2), (5, 1)):
         assert len(listed_ids(admin_client, cells[index]["url"])) == number
 
 

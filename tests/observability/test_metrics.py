@@ -73,6 +73,7 @@ def test_queue_metrics_are_correct() -> None:
     DelayedFactory(queue="mail", reason="retry")
     DeadLetterFactory(queue="mail")
     QueueStateFactory(queue="paused", paused_at=rows.now(), paused_by="anna")
+    BlockedExecutionFactory.create_batch(4, queue="mail")
     found = Scraped()
     expected = {
         "depth": 7,
@@ -81,6 +82,7 @@ def test_queue_metrics_are_correct() -> None:
         "delayed": 3,
         "retrying": 2,
         "due": 1,
+        "parked": 4,
         "dead_letters": 1,
         "paused": 0,
     }

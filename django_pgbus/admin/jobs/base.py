@@ -61,7 +61,6 @@ HELP_TEXTS: Final = {
     "suspicion": _("A job is a suspect if a worker process exited while running it."),
     "lease": _("The worker keeps extending this time. If it passes, the job is requeued."),
     "priority": _("Jobs with a higher priority run first."),
-    "limited_by": _("The concurrency key for which the job needs a free slot."),
 }
 
 
@@ -117,7 +116,6 @@ class BaseJobAdmin(EventCopiesAdmin):
             "pgbus_timeline": job_timeline(self, request, job),
             "pgbus_held": lock_rows(self, request, job) if unfinished else [],
             "pgbus_now": formatting.clock(job.situation.pauses.now) if unfinished else "",
-            "pgbus_waits": isinstance(job, BlockedExecution),
         }
 
     def _overall_standing(self, request: HttpRequest, job: Any) -> DisplayStatus:
@@ -247,8 +245,10 @@ def _rule_field(rule: Bound) -> Any:
     """Return a read-only field that shows one of a job's keys, with the terms that were declared at enqueue."""
 
     @admin.display(description=rule.texts.title)
-    def key(obj: Any) -> SafeString:
+    def key(obj: Any) -> SafeString | str:
         name, description = formatting.printable(rule.label), rule.describe(formatting)
+        if hasattr(obj, "waits_for") and rule.label == obj.view.keys.name_of(obj.key):
+            return description  # A parked job's banner names this key.
         return format_html('<code class="pgbus-key">{}</code> <span class="pgbus-quiet">{}</span>', name, description)
 
     return key

@@ -6,14 +6,13 @@ from typing import Any
 
 from django.contrib import admin
 from django.http import HttpRequest
-from django.utils.html import format_html
-from django.utils.safestring import SafeString
 from django.utils.translation import gettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
+from django_pgbus.admin.jobs.banner import banner_lines
 from django_pgbus.admin.jobs.pages import TASK_FIELDSET
 from django_pgbus.admin.jobs.search_form import awaited
 from django_pgbus.jobs.stats import PARKED
@@ -28,7 +27,7 @@ class ParkedAdmin(AllJobsAdmin):
     place = PARKED
     fieldsets = (
         TASK_FIELDSET,
-        (_("Parked"), {"fields": ("what", "key_text", "limited_by", "since", "due", "enqueued")}),
+        (_("Parked"), {"fields": ("what", "since", "due", "enqueued")}),
         (
             pgettext_lazy("noun: the execution of a job", "Run"),
             {"fields": ("queue", "priority", "attempts", "delivery")},
@@ -42,8 +41,9 @@ class ParkedAdmin(AllJobsAdmin):
         )
 
     def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Add a button that opens the locks page for the job's key."""
+        """Add the banner's lines, and a button that opens the locks page for the job's key."""
         super().extend_detail_context(request, context)
+        context["pgbus_banner"] = list(banner_lines(self, request, context["original"]))
         key = job_labels.key_reference(context["original"].key, context["original"])
         if url := self.link(request, Semaphore, q=key):
             context["pgbus_buttons"] = [{"label": _("Locks"), "url": url}, *context["pgbus_buttons"]]
@@ -52,16 +52,6 @@ class ParkedAdmin(AllJobsAdmin):
     def what(self, obj: Any) -> str:
         """Return what the job waits for."""
         return awaited(obj.waits_for)
-
-    @admin.display(description=_("key"))
-    def key_text(self, obj: Any) -> SafeString:
-        """Return the full key that the job waits for."""
-        return _code(job_labels.key_name(obj.key, obj))
-
-    @admin.display(description=_("semaphore"))
-    def limited_by(self, obj: Any) -> SafeString | str:
-        """Return the concurrency key for which the job needs a slot."""
-        return _code(job_labels.key_name(obj.semaphore, obj)) if obj.semaphore else self.get_empty_value_display()
 
     @admin.display(description=_("parked since"))
     def since(self, obj: Any) -> str:
@@ -74,7 +64,3 @@ class ParkedAdmin(AllJobsAdmin):
         if obj.situation.waits_without_timeout(obj):
             return gettext("no timeout")
         return formatting.clock(obj.due_at) or self.get_empty_value_display()
-
-
-def _code(text: str) -> SafeString:
-    return format_html('<code class="pgbus-key">{}</code>', text)

@@ -14,6 +14,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.timeline.chart import Row
 from django_pgbus.formats.document import options_in
+from django_pgbus.jobs.constraints import texts_for
 from django_pgbus.jobs.outcomes import EXPIRED
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting.filters import aware
@@ -105,13 +106,12 @@ def _delayed(job: Any) -> Iterator[Row]:
 
 
 def _parked(job: Any) -> Iterator[Row]:
-    key = job_labels.key(job)
     yield Row(
         start=job.parked_at,
         end=job.situation.pauses.now,
         waits=True,
         text=_("Parked"),
-        detail=gettext("waiting for key %(key)s") % {"key": key},
+        detail=str(texts_for(job.waits_for).state),
         kind="waiting",
     )
     if job.due_at is not None and not job.situation.waits_without_timeout(job):

@@ -108,6 +108,7 @@ def _queue(view: QueueView, rates: Mapping[str, float]) -> Document:
         "ready": queue.ready,
         "running": queue.running,
         "delayed": queue.delayed,
+        "parked": queue.parked,
         "dead": queue.dead,
         "oldest_ready_seconds": queue.oldest_ready,
         "finished_per_second": rates.get(queue.name, 0.0),
@@ -139,6 +140,7 @@ def _render(terminal: Terminal, status: Document) -> None:
                 ">ready",
                 ">running",
                 ">delayed",
+                ">parked",
                 ">dead",
                 ">longest wait",
                 ">per minute",
@@ -148,7 +150,7 @@ def _render(terminal: Terminal, status: Document) -> None:
             ),
             (
                 (
-                    *(queue[field] for field in ("name", "ready", "running", "delayed", "dead")),
+                    *(queue[field] for field in ("name", "ready", "running", "delayed", "parked", "dead")),
                     console.duration(queue["oldest_ready_seconds"]),
                     f"{queue['finished_per_second'] * 60:,.0f}" if queue["finished_per_second"] else "",
                     console.duration(queue["drain_seconds"])

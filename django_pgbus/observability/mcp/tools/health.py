@@ -23,6 +23,7 @@ QUEUE_STATES: Final[dict[QueueStatus, str]] = {
     "no_worker": "no worker serves it",
     "empty_no_worker": "empty, no worker serves it",
     "working": "working",
+    "parked": "jobs parked",
     "idle": "idle",
 }
 
@@ -98,6 +99,7 @@ class Queue:
     ready: Count
     running: Count
     delayed: Count
+    parked: Count
     dead_letters: Count
     oldest_ready_seconds: float | None
     next_due_seconds: float | None
@@ -119,7 +121,7 @@ def pgbus_queues(
     text: Annotated[inputs.Text, Field(description="Only queues whose name contains this string. Empty for all.")] = "",
     limit: inputs.Limit = 50,
 ) -> Queues:
-    """List queues with their numbers of ready, running, delayed and dead jobs, their longest wait and their workers."""
+    """List queues with their numbers of ready, running, delayed, parked and dead jobs, their longest wait and workers."""
     found = [queue for queue in stats.queues() if text.lower() in queue.name.lower()]
     return Queues(
         queues=[_queue(view) for view in queue_views(found[:limit], worker_stats.workers())], more=len(found) > limit
@@ -148,6 +150,7 @@ def _queue(view: QueueView) -> Queue:
         ready=queue.ready,
         running=queue.running,
         delayed=queue.delayed,
+        parked=queue.parked,
         dead_letters=queue.dead,
         oldest_ready_seconds=formatting.rounded(queue.oldest_ready),
         next_due_seconds=formatting.rounded(queue.next_due),
