@@ -42,9 +42,9 @@ def a_locked_shop() -> LockedShop:
     worker = WorkerFactory(running=6)
     QueueStateFactory(queue="reports", paused_at=now() - timedelta(hours=3), paused_by="anna")
     for number in range(1, 4):
-        _held(f"customer-{4700 + number}", number, running=number, worker=worker.id, parked=12 * number)
-        _held(f"gateway-{number}", 4, waiting=4 - number, parked=0)
-        _held(f"printer-{number}", 2, silent=number % 2 + 1, parked=number)
+        held_key(f"customer-{4700 + number}", number, running=number, worker=worker.id, parked=12 * number)
+        held_key(f"gateway-{number}", 4, waiting=4 - number, parked=0)
+        held_key(f"printer-{number}", 2, silent=number % 2 + 1, parked=number)
         SemaphoreFactory(key=f"closing-{number}", capacity=1)
         _parked(f"closing-{number}", 2, queue="reports")
         _unique(
@@ -61,7 +61,7 @@ def a_locked_shop() -> LockedShop:
     for ordinal in range(1, 26):
         SlotFactory(message_id=MessageFactory(queue="imports").pk, key=stored(LONG), ordinal=ordinal)
     _parked(stored(LONG), 3)
-    _held(ODD, 1, running=1, worker=worker.id, parked=1)
+    held_key(ODD, 1, running=1, worker=worker.id, parked=1)
     _unique(ODD, MessageFactory(), minutes=1)
     for _ in range(3):
         BlockedExecutionFactory(key="import-2026-11-01", waits_for="key", semaphore=None)
@@ -70,7 +70,7 @@ def a_locked_shop() -> LockedShop:
     return LockedShop(first, lock, "customer-4703", "gateway-1", "closing-1")
 
 
-def _held(
+def held_key(
     key: str, capacity: int, *, parked: int, running: int = 0, waiting: int = 0, silent: int = 0, worker: Any = None
 ) -> None:
     SemaphoreFactory(key=key, capacity=capacity)

@@ -12,21 +12,24 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from django.db.models.functions import Now
 from django.urls import reverse
 from shop import uploads
 
+from django_pgbus.limits.concurrency import stats
 from django_pgbus.models import BlockedExecution, DeadLetter, Message, Semaphore, Slot, UniquenessKey
 from tests.admin.histories import a_clock, a_fulfilled_order
 from tests.browser.batched import some_batches
 from tests.browser.checks import NARROW
 from tests.browser.incident import an_incident
-from tests.browser.locked import ODD, a_locked_shop
+from tests.browser.locked import ODD, a_locked_shop, held_key
 from tests.browser.measured import a_week_of_runs
 from tests.browser.published import published_events
 from tests.browser.shop import a_busy_shop
 from tests.browser.streamed import some_streams
 from tests.browser.test_shop_import import import_until_the_invalid_row
-from tests.factories import BlockedExecutionFactory, StoredLogFactory
+from tests.factories import BlockedExecutionFactory, StoredLogFactory, WorkerFactory
+from tests.waiting import poll
 
 pytestmark = [pytest.mark.browser, pytest.mark.django_db(transaction=True, databases="__all__")]
 
@@ -91,7 +94,16 @@ def workers() -> str:
 
 
 def locks() -> str:
-    a_locked_shop()
+    worker = WorkerFactory(running=8).id
+    held_key("order-4711", 1, silent=1, parked=3)
+    held_key("gateway", 4, running=4, worker=worker, parked=2)
+    held_key("order-4712", 1, running=1, worker=worker, parked=1)
+    held_key("exports", 5, running=3, worker=worker, parked=0)
+    held_key("label-printer", 2, waiting=1, parked=0)
+    BlockedExecution.objects.exclude(due_at=None).delete()
+    # No lease expires just after PostgreSQL has started.
+    poll(lambda: stats.describe_keys(["order-4711"])[0].silent, seconds=120, pause=0.5)
+    Message.objects.filter(worker=worker).update(leased_until=Now() + timedelta(minutes=1))
     return reverse("admin:pgbus_semaphore_changelist")
 
 
@@ -147,8 +159,8 @@ def test_take(name: str, admin_user: Any, opened: Any, page: Any, settings: Any)
     shown.evaluate(REMOVE_SIDEBAR)
     height = shown.evaluate("() => document.documentElement.scrollHeight")
     height = min(height, MAX_HEIGHT_PIXELS)
-    if (timeline := shown.locator(".pgbus-timeline")).count():
-        height = timeline.evaluate("node => node.getBoundingClientRect().bottom + 16")
+    if (last := shown.locator("#content table" if name == "locks" else ".pgbus-timeline").first).count():
+        height = last.evaluate("node => node.getBoundingClientRect().bottom + 16")
     FOLDER.mkdir(exist_ok=True)
     box = {"x": 0, "y": 0, "width": page.viewport_size["width"], "height": height}
     shown.screenshot(path=FOLDER / f"{name}.png", full_page=True, clip=box)
