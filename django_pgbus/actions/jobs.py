@@ -15,17 +15,18 @@ from functools import partial
 from typing import Any, Final
 
 from django.db import transaction
-from django.utils.translation import gettext, ngettext_lazy
+from django.utils.translation import gettext, ngettext, ngettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.conf import database
 from django_pgbus.jobs import operations, stats
 from django_pgbus.jobs.outcomes import KeyConflict, LimitReached
 from django_pgbus.jobs.stats import ListedJob
+from django_pgbus.limits.concurrency.stats import parked_among
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.keys import stored
-from django_pgbus.queues.stats import MAX_COUNT, interrupted_ids
-from django_pgbus.reporting import keys
+from django_pgbus.queues.stats import MAX_COUNT, Count, interrupted_ids
+from django_pgbus.reporting import formatting, keys
 from django_pgbus.reporting.filters import JobFilter, aware
 from django_pgbus.reporting.formatting import counted
 from django_pgbus.reporting.job_status import Text
@@ -139,6 +140,20 @@ class JobAction:
             elif reason := self.objection(job):
                 tally.unchanged[id] = str(reason)
         return [job for id, job in jobs.items() if id not in tally.unchanged]
+
+    def parked_notes(self, ids: Sequence[int], terms: Terms, uncounted: JobFilter | None = None) -> list[str]:
+        """Return a sentence on how many parked jobs would be lost. Pass the filter if it matches more than `ids`."""
+        if not (self.destroys and "parked" in terms.states):
+            return []
+        if uncounted and len(uncounted.states) > 1:  # The parked jobs may all be older than those in `ids`.
+            found, more = first_matches(replace(uncounted, states=("parked",)))
+            parked = Count(len(found), more)
+        else:
+            parked = Count(len(ids), more=True) if uncounted else parked_among(ids)
+        if not parked.number:
+            return [gettext("The jobs that were not counted may include parked jobs.")] if parked.more else []
+        text = ngettext("This includes %(number)s parked job.", "This includes %(number)s parked jobs.", parked.number)
+        return [text % {"number": formatting.count(parked)}]
 
     def carry_out(self, ids: Collection[int], terms: Terms, tally: Tally, record: Record | None = None) -> None:
         """Change a batch of jobs. `record` is called inside each transaction, so that a log always matches the changes."""

@@ -65,19 +65,22 @@ class LocksAdmin(ObjectActionAdmin):
         return self.has_all(request, VIEW_LIMITED) or self.has_all(request, VIEW_UNIQUE)
 
     def page_context(self, request: HttpRequest) -> dict[str, Any]:
-        """Return the context for the locks page, restricted to the searched key if there is one."""
-        search = replace(key_names.Search.of(request.GET.get("q", "")), by_wait=request.GET.get("order") == "wait")
+        """Return the context for the locks page, restricted to the keys that match the search if there is one."""
+        search = key_names.Search.of(request.GET.get("q", ""), any_part=True)
+        search = replace(search, by_wait=request.GET.get("order") == "wait")
         context: dict[str, Any] = {"stopped": None, "limited": None, "unique": None, "rates": None}
         sections = ["concurrency", "uniqueness", "rates"]
         if self.has_all(request, VIEW_UNIQUE):
             context["unique"] = self._unique(request, search)
         if self.has_all(request, VIEW_LIMITED):
-            totals = concurrency_stats.totals(concurrency_stats.MAX_SCAN_ROWS)
             context |= {
                 "stopped": self._stopped(request, search),
-                "limited": self._limited(request, search, totals),
+                "limited": self._limited(request, search),
                 "rates": self._rates(request, search),
             }
+        if context["limited"] and not search.text:
+            totals = concurrency_stats.totals(concurrency_stats.MAX_SCAN_ROWS)
+            context["limited"]["cards"] = self._cards(request, totals)
             waits = dict(zip(sections, (totals.parked, totals.parked_for_keys, totals.parked_for_rates), strict=True))
             sections.sort(key=lambda name: (not waits[name].number, -(waits[name].oldest or 0)))
             if not search.by_wait:
@@ -86,6 +89,7 @@ class LocksAdmin(ObjectActionAdmin):
             "title": _("Locks"),
             "search": formatting.printable(search.text),
             "no_match": search.text and not any(section and section["rows"] for section in context.values()),
+            "cut_short": search.cut_short,
             "by_wait": search.by_wait,
             "all_url": self.url("changelist"),
             "sections": [f"admin/pgbus/locks/{name}.html" for name in sections],
@@ -127,11 +131,12 @@ class LocksAdmin(ObjectActionAdmin):
     def _unique(self, request: HttpRequest, search: key_names.Search) -> dict[str, Any]:
         rows = [self._unique_row(request, lock, waiting) for lock, waiting in key_names.unique_keys(search)]
         total = uniqueness_stats.total()
+        more = len(rows) >= key_names.MAX_KEYS if search.text else total.number > len(rows)
         return {
             "total": formatting.count(total),
             "rows": rows,
             "may_discard": self.may(request, DISCARD_LOCK),
-            "most": formatting.number(len(rows)) if not search.text and total.number > len(rows) else "",
+            "most": formatting.number(len(rows)) if more else "",
         }
 
     def _unique_row(self, request: HttpRequest, lock: LockStats, waiting: Count) -> dict[str, Any]:
@@ -151,10 +156,9 @@ class LocksAdmin(ObjectActionAdmin):
             "discard_url": self._action_url(request, DISCARD_LOCK, lock, job=lock.message),
         }
 
-    def _limited(self, request: HttpRequest, search: key_names.Search, totals: ConcurrencyTotals) -> dict[str, Any]:
+    def _limited(self, request: HttpRequest, search: key_names.Search) -> dict[str, Any]:
         rows = [self._limited_row(request, key, search) for key in key_names.concurrency_keys(search)]
         return {
-            "cards": self._cards(request, totals),
             "any_discard": any(row["discard_url"] for row in rows),
             "may_decide": any(self.may(request, action) for action in (RELEASE, DISCARD_PARKED, SET_LIMIT)),
             **formatting.table(rows, key_names.MAX_KEYS),

@@ -34,6 +34,7 @@ from django_pgbus.limits.stats import Override, StoppedKey, all_stopped_keys, ov
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.limits.uniqueness.stats import LockStats
 from django_pgbus.postgres.keys import StoredKey, key_problem, stored
+from django_pgbus.postgres.values import first_missing
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import sql
 from django_pgbus.reprs import escaped
@@ -124,6 +125,7 @@ MAX_SEARCHED_KEYS: Final = 50_000  # of each kind, for a key that is not typed e
 MAX_SEARCH_LENGTH: Final = 2_000
 # What a page may show in place of other characters, and the characters that are special in a LIKE pattern.
 _INEXACT: Final = re.compile(rf"(?:\s|{re.escape(MASK)}|\\(?:x..|u.{{4}}|U.{{8}}|.?)|[%_…])+")
+_TRUNCATED: Final = re.compile("(…|[.]{3})$")
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,17 +139,31 @@ class Search:
     text: str = ""
     similar: Sequence[str] = ()  # Stored keys, which match if their masked name reads like `text`.
     by_wait: bool = False  # List the longest wait first, instead of the most parked jobs.
+    any_part: bool = False  # `text` may be any part of the masked name.
+    cut_short: bool = False  # There were too many keys to compare them all.
 
     @classmethod
-    def of(cls, text: str) -> Search:
+    def of(cls, text: str, *, any_part: bool = False) -> Search:
         """Also find the key in another case, with other spaces, or as a page shows it: masked, escaped or truncated."""
         if not (plain := text.strip()) or key_problem(text) or len(text) > MAX_SEARCH_LENGTH:
             return cls(text)
         if secret_keys.resolve(plain) != plain:
             return cls(plain)
-        pattern = _INEXACT.sub("%", f" {re.sub('[.]{3}$', '…', plain)} ")
-        rows = sql.SIMILAR_KEYS.rows(pattern=pattern, mask=MASK, reach=MAX_SEARCHED_KEYS, most=MAX_KEYS)
-        return cls(text, [plain, stored(plain), *(row.key for row in rows)])
+        part = _TRUNCATED.sub("", plain)
+        capitals = [
+            letter
+            for letter in sorted({*part, *part.upper()})
+            if not letter.isascii() and len(letter.lower()) == 1 and first_missing(letter + letter.lower()) is None
+        ]
+        found = sql.SIMILAR_KEYS.row(
+            part=part,
+            pattern=_INEXACT.sub("%", f" {part} "),
+            capitals="".join(capitals),
+            small="".join(map(str.lower, capitals)),
+            reach=MAX_SEARCHED_KEYS,
+            most=MAX_KEYS,
+        )
+        return cls(text, [plain, stored(plain), *found.keys], any_part=any_part, cut_short=found.cut_short)
 
     @property
     def keys(self) -> list[str] | None:
@@ -159,8 +175,17 @@ class Search:
         if not self.text or (key.key in _stored_forms(self.text) and not confirms_guess(self.text, key.name)):
             return True
         wanted, label = _folded(self.text), _folded(key.label)
-        start = re.sub("(…|[.]{3})$", "", wanted)
-        return label == wanted or (start != wanted and label.startswith(start))
+        part = _TRUNCATED.sub("", wanted)
+        if self.any_part:
+            return part in label
+        return label == wanted or (part != wanted and label.startswith(part))
+
+    def best(self, keys: list[K], weight: Callable[[K], float], limit: int) -> list[K]:
+        """Return up to `limit` of the accepted keys. A search puts the whole key first, and then the greatest weight."""
+        if self.text:
+            exact, wanted = _stored_forms(self.text), _folded(self.text)
+            keys = sorted(keys, key=lambda key: (key.key not in exact, _folded(key.label) != wanted, -weight(key)))
+        return keys[:limit]
 
 
 ALL: Final = Search()
@@ -179,8 +204,10 @@ def unique_keys(search: Search = ALL, limit: int = MAX_KEYS) -> list[tuple[LockS
             *uniqueness_stats.oldest(limit),
         ]
     held = {lock.key: lock for lock in uniqueness_stats.describe_keys(wanted)}
-    locks = _masked_keys([held[key] for key in dict.fromkeys(wanted) if key in held][:limit], _holder, search)
+    locks = [held[key] for key in dict.fromkeys(wanted) if key in held]
+    locks = _masked_keys(locks if search.text else locks[:limit], _holder, search)
     waiting = concurrency_stats.waiting_for([lock.key for lock in locks])
+    locks = search.best(locks, lambda lock: waiting.get(lock.key, Count(0)).number, limit)
     return [(lock, waiting.get(lock.key, Count(0))) for lock in locks]
 
 
@@ -194,13 +221,15 @@ def concurrency_keys(search: Search = ALL, limit: int = MAX_KEYS) -> list[KeySta
     )
     found = [key for key in found if key.slots or key.parked]
     overridden, listed = overrides("semaphore", wanted, limit), {key.key for key in found}
-    if idle := [key for key in overridden if key not in listed][: max(0, limit - len(found))]:
+    room = None if search.text else max(0, limit - len(found))
+    if idle := [key for key in overridden if key not in listed][:room]:
         found += [replace(key, name=overridden[key.key].name) for key in concurrency_stats.describe_keys(idle)]
     # A key that was paused before its first job has no semaphore row, so ask a job for the declared limit.
     unknown = [key.highest for key in found if key.highest and key.capacity is None and key.override is not None]
     rules = {id: constraints.readable(text).get(BoundLimit) for id, text in _columns(unknown, "id", "constraints")}
     found = [replace(key, capacity=rule.to) if (rule := rules.get(key.highest)) else key for key in found]
-    return _masked_keys(found, _first_and_last, search)
+    found = _masked_keys(found, _first_and_last, search)
+    return search.best(found, lambda key: (key.oldest or 0) if search.by_wait else key.parked.number, limit)
 
 
 def rate_keys(search: Search = ALL) -> list[RateStats]:
@@ -219,7 +248,8 @@ def rate_keys(search: Search = ALL) -> list[RateStats]:
         found |= _overridden_rates(overridden, found)
     used = [key for key in found.values() if key.rate or key.waiting or key.override]
     used.sort(key=lambda key: blocked.index(key.key) if key.key in blocked else MAX_KEYS + (not key.waiting))
-    return _masked_keys(used[:MAX_KEYS], lambda key: [key.sample], search)
+    used = _masked_keys(used, lambda key: [key.sample], search)
+    return search.best(used, lambda key: key.waiting.number, MAX_KEYS)
 
 
 def _overridden_rates(overridden: dict[str, Override], stored_rows: dict[str, RateStats]) -> dict[str, RateStats]:

@@ -550,27 +550,68 @@ EMPTY_FEATURES = Statement(
     """
 )
 
-# Find the keys whose name matches a LIKE pattern in any case, among the first `reach` keys of each kind. Masked names
-# come first, because a pattern for one also matches many plain names.
-_NAMED_KEYS = " UNION ALL ".join(
-    f"(SELECT key, name FROM pgbus_{table} ORDER BY {order} LIMIT %(reach)s::int)"
-    for table, order in (
-        ("uniqueness_keys", "key"),
-        ("semaphores", "key"),
-        ("rate_limits", "key"),
-        ("breakers", "key"),
-        ("limit_overrides", "kind, key"),
-    )
+# The tables that give keys their names, each with the order of its index.
+_KEY_TABLES = {
+    "pgbus_uniqueness_keys": "key",
+    "pgbus_semaphores": "key",
+    "pgbus_rate_limits": "key",
+    "pgbus_breakers": "key",
+    "pgbus_limit_overrides": "kind, key",
+}
+
+
+def _lowered(text: str) -> str:
+    """In the C locale, lower() changes only ASCII letters, so the caller lists the others that it searches for."""
+    translated = f"translate({text}, %(capitals)s::text, %(small)s::text)"
+    return f"lower(CASE WHEN %(capitals)s::text = '' THEN {text} ELSE {translated} END)"
+
+
+def _named_keys(table: str, order: str) -> str:
+    """Select the keys whose name matches `pattern`. It also matches names that lack `part`, so those come last."""
+    return f"""(
+        SELECT key
+        FROM (
+            SELECT key, {_lowered("coalesce(nullif(name, ''), key)")} AS label
+            FROM {table} ORDER BY {order} LIMIT %(reach)s::int
+        ) AS named
+        WHERE label LIKE {_lowered("%(pattern)s::text")}
+        ORDER BY strpos(label, {_lowered("%(part)s::text")}) = 0, length(label), key
+        LIMIT %(most)s::int
+    )"""
+
+
+def _busy_keys(rows: str, table: str) -> str:
+    """Select the keys of `rows` that contain `part`, unless their name in `table` masks it."""
+    part, name = _lowered("%(part)s::text"), f"(SELECT nullif(name, '') FROM {table} WHERE key = busy.key)"
+    return f"""(
+        SELECT key
+        FROM (
+            SELECT key FROM (SELECT key FROM {rows} LIMIT %(reach)s::int) AS used GROUP BY key ORDER BY key OFFSET 0
+        ) AS busy
+        WHERE strpos({_lowered("key")}, {part}) > 0 AND coalesce(strpos({_lowered(name)}, {part}) > 0, true)
+        ORDER BY key
+        LIMIT %(most)s::int
+    )"""
+
+
+def _waiters(waits_for: str) -> str:
+    return f"pgbus_blocked_executions WHERE waits_for = '{waits_for}' ORDER BY key, due_at, priority DESC, id"
+
+
+# Find keys by a part of their name in any case, among the first `reach` keys of each kind. The first `reach` slots and
+# parked jobs are read too, so that a mass of idle keys does not hide those that hold up work.
+_KEY_SOURCES = [
+    *(_named_keys(table, order) for table, order in _KEY_TABLES.items()),
+    _busy_keys("pgbus_semaphore_slots ORDER BY key, ordinal", "pgbus_semaphores"),
+    _busy_keys(_waiters("semaphore"), "pgbus_semaphores"),
+    _busy_keys(_waiters("key"), "pgbus_uniqueness_keys"),
+    _busy_keys(_waiters("rate"), "pgbus_rate_limits"),
+]
+_UNREAD_KEYS = " OR ".join(
+    f"EXISTS (SELECT FROM {table} ORDER BY {order} LIMIT 1 OFFSET %(reach)s::int)"
+    for table, order in _KEY_TABLES.items()
 )
-SIMILAR_KEYS = Statement(
-    sql=f"""
-    SELECT named.key
-    FROM ({_NAMED_KEYS}) AS named
-    WHERE lower(coalesce(nullif(named.name, ''), named.key)) LIKE lower(%(pattern)s::text)
-    ORDER BY strpos(named.name, %(mask)s::text) = 0, named.key
-    LIMIT %(most)s::int
-    """
-)
+SIMILAR_KEYS = Statement(sql=f"SELECT ARRAY({' UNION '.join(_KEY_SOURCES)}) AS keys, {_UNREAD_KEYS} AS cut_short")
 
 
 # --- The read-only statement behind `health.py` -------------------------------------------------------------

@@ -61,6 +61,10 @@ def test_jobs_without_masked_names_are_masked_and_share_locks_with_new_ones(admi
     assert len(ask("pgbus_locks", key=lock["stored_key"])["locks"]) == 1
     assert len(ask("pgbus_concurrency", key=limit["stored_key"])["keys"]) == 1
 
+    for text, number in ((TOKEN[:6], 0), ("-", 1)):
+        locks = admin_client.get(reverse("admin:pgbus_semaphore_changelist"), {"q": text}).context
+        assert len(locks["limited"]["rows"]) == len(locks["unique"]["rows"]) == number
+
     pages = crawl(admin_client, "semaphore", "blockedexecution", "deadletter", "message")
     assert [address for address, text in pages.items() if TOKEN in address + text] == []
     assert all(MASK in text for address, text in pages.items() if "masked%3A" in address)

@@ -1,4 +1,4 @@
-"""Actions on locks and parked jobs work with the keyboard."""
+"""Actions on locks and parked jobs work with the mouse and the keyboard."""
 
 from __future__ import annotations
 
@@ -8,11 +8,13 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus.models import Archived, BlockedExecution, Slot, UniquenessKey
+from django_pgbus.testing import run_enqueued
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.browser.checks import reach
 from tests.browser.locked import ODD, LockedShop
 from tests.browser.states import locks
-from tests.queueing import long_server_uptime  # noqa: F401
+from tests.limits.constrained import enqueue, one, run
+from tests.queueing import long_server_uptime, state  # noqa: F401
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [
@@ -91,3 +93,39 @@ def test_on_call_free_a_stuck_lock(shop: LockedShop, opened: Any) -> None:
     page.locator(".pgbus-confirm input[type=submit]").click()
     page.wait_for_selector(".messagelist .success")
     assert not Slot.objects.filter(key=shop.running, leased_until__isnull=False).exists()
+
+
+def test_an_order_number_leads_to_the_holder_whose_release_lets_the_parked_jobs_run(opened: Any) -> None:
+    holder, *waiting = (enqueue(one, "ProcessOrder-4711") for _ in range(3))
+    run()
+    enqueue(one, "ProcessOrder-4712")
+    page = opened(reverse("admin:app_list", args=["pgbus"]))
+    page.locator(".pgbus-all-pages").get_by_role("link", name="Locks", exact=True).click()
+    page.get_by_label("Find a key").fill("4711")
+    page.keyboard.press("Enter")
+    page.wait_for_url("**/semaphore/?q=4711")
+    page.locator(".pgbus-holders a").click()
+    page.wait_for_url(f"**/message/{holder}/change/")
+
+    page.go_back()
+    page.get_by_role("link", name="Release ProcessOrder-4711").click()
+    assert [state(id) for id in waiting] == ["parked"] * 2
+    page.locator(".pgbus-confirm input[type=submit]").click()
+    page.wait_for_selector(".messagelist .success")
+    run_enqueued()
+
+    page = opened(reverse("admin:pgbus_message_changelist", query={"q": "Order-4711", "state": "succeeded"}))
+    assert {int(id) for id in page.locator(".field-job").all_inner_texts()} >= set(waiting)
+
+
+def test_discarding_one_key_leaves_the_other_untouched(opened: Any) -> None:
+    jobs = {key: [enqueue(one, key) for _ in range(3)] for key in ("order-471", "order-4711")}
+    page = opened(locks(q="471"))
+    assert page.get_by_role("checkbox").count() == 0
+    page.get_by_role("link", name="Discard parked jobs of order-471", exact=True).click()
+    page.locator(".pgbus-confirm input[type=submit]").click()
+    page.wait_for_selector(".messagelist .success")
+
+    assert page.get_by_role("link", name="2 parked for order-4711").inner_text() == "2"
+    assert [state(id) for id in jobs["order-471"]] == ["ready", "discarded", "discarded"]
+    assert [state(id) for id in jobs["order-4711"]] == ["ready", "parked", "parked"]

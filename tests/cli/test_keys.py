@@ -8,6 +8,7 @@ import pytest
 from django.contrib.admin.models import LogEntry
 from django.urls import reverse
 
+from django_pgbus.actions import jobs as job_actions
 from django_pgbus.admin.jobs import selection
 from django_pgbus.jobs import operations
 from django_pgbus.limits.concurrency import stats
@@ -16,10 +17,11 @@ from django_pgbus.reporting import keys as key_names
 from django_pgbus.reporting import scan
 from django_pgbus.tasks.masking import MASK
 from tests.admin import rows
+from tests.admin.markup import listed_ids
 from tests.admin.test_locks import address, answer, ask, levels, shown
 from tests.admin.test_stopped_keys import TOKEN, call, secretive
 from tests.cli.terminal import Keyboard, document, pgbus
-from tests.factories import BlockedExecutionFactory, MessageFactory, SlotFactory, UniquenessKeyFactory
+from tests.factories import BlockedExecutionFactory, MessageFactory, SemaphoreFactory, SlotFactory, UniquenessKeyFactory
 from tests.limits.constrained import enqueue, keys, one, parked, run, slots, unique
 from tests.queueing import complete, dead_letter, state
 
@@ -146,14 +148,76 @@ def test_the_search_accepts_a_key_as_it_is_typed_or_shown():
         ("inv...", "Invoice-7"),
     ]:
         assert found(text) == [key], text
-    assert found("%") == found("invoice") == found("\\") == []
+    assert found("%") == found("_") == ["100%_"]
+    assert found("inv%7") == found("invoice_7") == []
+
+
+def test_any_part_of_a_key_finds_it_but_does_not_change_it(admin_client):
+    key = "ProcessÖrder-4711"
+    holder = enqueue(one, key)
+    waiting = BlockedExecutionFactory(key=key)
+    enqueue(one, "other"), enqueue(one, "other")
+
+    for text in ("4711", "processörder", "ÖRDER-47"):
+        assert found(text) == [row["key"] for row in shown(admin_client, q=text)["limited"]["rows"]] == [key]
+        assert listed_ids(admin_client, reverse("admin:pgbus_blockedexecution_changelist"), q=text) == [waiting.pk]
+    for command in (["release", "--yes"], ["release", "--yes", "--discard-parked"], ["pause", "--key"]):
+        assert pgbus(*command, "4711").code == 1
+    assert (slots(key), state(waiting.pk)) == ({holder: 1}, "parked")
+
+
+def test_the_whole_key_comes_first_and_then_the_most_parked_jobs():
+    for key in ("a-k1", "k1", "k12", "k12"):
+        enqueue(one, key)
+
+    assert found("K1") == ["k1", "k12", "a-k1"]
+
+
+def test_a_search_says_when_it_was_cut_short_and_still_finds_exact_and_busy_keys(admin_client, monkeypatch):
+    for key in ("a-1", "b-1", "c-1"):
+        enqueue(unique, key)
+    BlockedExecutionFactory(key="c-1", waits_for="key", semaphore=None)
+    SemaphoreFactory(key="idle-1")
+    enqueue(one, "used-1")
+
+    for reach, cut_short in ((3, False), (1, True)):
+        monkeypatch.setattr(key_names, "MAX_SEARCHED_KEYS", reach)
+        assert shown(admin_client, q="1")["cut_short"] is document("locks", "--key", "1")["more"] is cut_short
+    assert (found("1"), found("b-1")) == (["c-1", "a-1", "used-1"], ["b-1"])
+
+
+def test_parked_jobs_offer_cancel_all_only_for_one_key(admin_client):
+    for key in ("key-a", "key-b") * 2:
+        enqueue(one, key)
+
+    def offered(**query):
+        page = admin_client.get(reverse("admin:pgbus_blockedexecution_changelist"), query, follow=True)
+        return "discard" in dict(page.context["matching_actions"])
+
+    assert [offered(), offered(q="key-"), offered(q="key-a"), offered(key="key-a")] == [False, False, True, True]
+
+
+def test_a_wider_cancellation_gives_the_number_of_parked_jobs(admin_client, monkeypatch):
+    ids = [enqueue(one, key) for key in "aaabbcdef"]
+    url = reverse("admin:pgbus_message_changelist", query={"task": one.module_path})
+
+    def note(**chosen):
+        return admin_client.post(url, {"action": "discard", **chosen}).context["notes"][0]
+
+    assert "3 parked" in note(select_across=1)
+    assert "2 parked" in note(_selected_action=ids[:3])
+    monkeypatch.setattr(job_actions, "MAX_COUNTED", 4)  # The count ends before the first parked job.
+    assert "3 parked" in note(select_across=1)
+    monkeypatch.setattr(stats, "MAX_SCAN_ROWS", 2)
+    for flags in (["--dry-run"], ["--force"], []):
+        assert "3 parked" in pgbus("cancel", "--all", *flags).err
 
 
 def test_the_search_finds_a_masked_name_and_confirms_no_guess():
     secretive.enqueue(TOKEN)
 
-    assert found(f"API-{MASK} ") == found("api-...") == [f"api-{MASK}"]
-    for guess in (f"api-{TOKEN}", f" api-{TOKEN} ", f"API-{TOKEN}", "api-s3...", f"api-s{MASK}"):
+    assert found(f"API-{MASK} ") == found("api-...") == found("PI-") == [f"api-{MASK}"]
+    for guess in (TOKEN, TOKEN[2:6], f"api-{TOKEN}", f" api-{TOKEN} ", f"API-{TOKEN}", "api-s3...", f"api-s{MASK}"):
         assert pgbus("locks", "--key", guess) == pgbus("locks", "--key", "no such")
 
 

@@ -90,12 +90,14 @@ class JobActionAdmin(PgbusAdmin):
     ) -> list[tuple[str, Text]]:
         """Return the actions on all matches. `matches` holds all of them, or is None if there may be more."""
         states = set(wanted.states if wanted else ()) if matches is None else {job.state for job in matches}
+        one_key = (wanted and wanted.key) or len({(job.waits_for, job.key) for job in matches or ()}) == 1
         return [
             (action.name, label)
             for action, label in MATCHING_LABELS.items()
             if wanted
             and states.intersection(permitted_states(self, request, action))
             and (action is not RUN_NOW or "delayed" in states)
+            and (action is not CANCEL or states != {"parked"} or one_key)  # Parked work is discarded key by key.
         ]
 
     def act_on_list(self, request: HttpRequest, search: JobSearch, place: str) -> HttpResponse:

@@ -217,6 +217,9 @@ class AllJobsAdmin(BaseJobAdmin):
         page.cut_short = bool(found.cursor) and len(found.jobs) < PER_PAGE
         if page.cut_short:
             page.coverage = _coverage_text(found)
+            # Keys are far fewer than jobs, so Locks may find what the scan has not reached.
+            if search.text and "parked" in wanted.states and (url := self.link(request, Semaphore, q=search.text)):
+                page.notes.append({"text": _("Look for this text in the keys on Locks."), "url": url})
         elif not found.cursor and (search.text or cursor):
             page.coverage = gettext("The search is complete: no older job matches.")
         if not cursor and (page.cut_short or not found.cursor):

@@ -163,13 +163,14 @@ class Selection:
                 return self._report(tally)
             rows = selected_jobs(stats.jobs(ids[:MAX_LISTED_JOBS], self.terms.places))
             number, action = len(ids), self.action
+            parked = action.parked_notes(ids, self.terms, self.filter if more else None) if self.terms.bulk else []
             context = {
                 "title": gettext("%(action)s: all matching jobs?") % {"action": action.label}
                 if more
                 else counted(action.question)(number),
                 "crumb": action.label,
                 "warning": action.warning,
-                "notes": action.notes(ids, partial=more),
+                "notes": [*parked, *action.notes(ids, partial=more)],
                 "button": action.label if more else counted(action.button)(number),
                 "destroys": action.destroys,
                 "aside": counted(NOT_APPLICABLE)(len(tally.unchanged)) if tally.unchanged else "",

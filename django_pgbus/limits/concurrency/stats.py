@@ -232,6 +232,12 @@ def waiters(awaited: Sequence[tuple[str, str]]) -> dict[tuple[str, str], tuple[C
     return {(row.waits_for, row.key): (Count.capped(row.number, MAX_WAITERS), row.sample) for row in rows}
 
 
+def parked_among(ids: Sequence[int]) -> Count:
+    """Return how many of these jobs are parked. As an exception, this takes one query for every `MAX_SCAN_ROWS` ids."""
+    parts = (ids[start : start + MAX_SCAN_ROWS] for start in range(0, len(ids), MAX_SCAN_ROWS))
+    return Count(sum(stats_sql.PARKED_AMONG.row(ids=list(part)).number for part in parts))
+
+
 def slot_of(message: int) -> SlotStats | None:
     """Return the slot that a job holds, or None if the job has no slot."""
     row = stats_sql.SLOT.row(message=message)

@@ -407,6 +407,10 @@ WAITING_FOR = Statement(
     """
 )
 
+PARKED_AMONG = Statement(
+    sql="SELECT count(*) AS number FROM pgbus_blocked_executions WHERE id = ANY (%(ids)s::bigint[])"
+)
+
 # Read the slot that a job holds, if any.
 SLOT = Statement(
     sql="""

@@ -36,7 +36,8 @@ class RateStats(ListedKey):
 
 def keys(wanted: Sequence[str] | None = None) -> list[RateStats]:
     """Return the given rate keys, or up to `MAX_KEYS` keys in use. Those with the most waiting jobs come first."""
-    rows = sql.KEYS.rows(keys=None if wanted is None else list(wanted), limit=MAX_KEYS, each=MAX_COUNTED_PER_KEY)
+    limit = MAX_KEYS if wanted is None else len(wanted)
+    rows = sql.KEYS.rows(keys=None if wanted is None else list(wanted), limit=limit, each=MAX_COUNTED_PER_KEY)
     return [_rate_stats(row) for row in rows]
 
 

@@ -79,8 +79,9 @@ def _run(verb: str, action: JobAction, default_states: tuple[str, ...], terminal
         terms = replace(terms, states=filter.states, seen=pauses().now)
     selection = count_with_noun(len(ids), "job") + ("" if by_id else f" ({', '.join(terms.states)})")
     asks = not options["yes"] and (len(ids) > 1 or not by_id)
-    for note in action.notes(ids) if ids and (asks or options["dry_run"]) else ():
-        terminal.note(note)
+    if ids and (asks or options["dry_run"]):
+        for note in [*action.parked_notes(ids, terms), *action.notes(ids)]:
+            terminal.note(note)
     if ids and not options["dry_run"]:
         if asks:
             terminal.confirm(f"{verb.capitalize()} {selection}?")

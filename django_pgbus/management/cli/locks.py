@@ -28,9 +28,7 @@ HOLDERS_SHOWN: Final = 5
 
 
 def _declare(parser: ArgumentParser) -> None:
-    parser.add_argument(
-        "--key", help="Only this key, in any case. End it with ... to find the keys that start with it."
-    )
+    parser.add_argument("--key", help="Only the keys that contain this text, in any case. An exact match comes first.")
     parser.add_argument(
         "--order",
         choices=("parked", "wait"),
@@ -40,7 +38,7 @@ def _declare(parser: ArgumentParser) -> None:
 
 
 def _run(terminal: Terminal, options: Options) -> None:
-    search = replace(Search.of(shared.string(options, "key")), by_wait=options["order"] == "wait")
+    search = replace(Search.of(shared.string(options, "key"), any_part=True), by_wait=options["order"] == "wait")
     found: dict[str, list[Document]] = {
         "stopped": [
             {
@@ -94,12 +92,16 @@ def _run(terminal: Terminal, options: Options) -> None:
             for one in key_names.rate_keys(search)
         ],
     }
-    terminal.result({**found, "more": any(len(rows) >= MAX_KEYS for rows in found.values())}, _render)
-    if search.text and not any(found.values()):
+    full = any(len(rows) >= MAX_KEYS for rows in found.values())
+    terminal.result({**found, "more": full or search.cut_short}, _render)
+    if full and not terminal.as_json:
+        terminal.note(f"At most {MAX_KEYS} keys of each kind are listed. Use --key to look up another.")
+    if search.cut_short:
         terminal.note(
-            "Give the whole key, or its beginning followed by three dots. A key that contains a sensitive argument is "
-            "found by its masked name, not by the value."
+            "The search was cut short, so more keys may match. A whole key, spelled exactly, is always found."
         )
+    elif search.text and not any(found.values()):
+        terminal.note("A key that contains a sensitive argument is found by its masked name, not by the value.")
 
 
 def _render(terminal: Terminal, locks: Document) -> None:
@@ -146,8 +148,6 @@ def _render(terminal: Terminal, locks: Document) -> None:
         terminal.table(head, rows)
     if not filled:
         terminal.note("No keys found.")
-    if locks["more"]:
-        terminal.note(f"At most {MAX_KEYS} keys of each kind are listed. Use --key to look up another.")
 
 
 def _limit(key: Document) -> str:
@@ -175,7 +175,7 @@ def _reference(options: Options) -> str:
     if options.get("force"):
         return reference
     # A misspelt key must fail, or the operator would believe that the real key changed.
-    hint = inputs.suggestion(text, (key.reference for key in _in_use(Search.of(text))))
+    hint = inputs.suggestion(text, (key.reference for key in _in_use(Search.of(text, any_part=True))))
     raise CommandError(
         f"This key is not in use. {hint or '`pgbus locks --json` lists the keys and their references.'}"
         + (" Pass --force to change it anyway." if "force" in options else "")
