@@ -209,7 +209,7 @@ def keep_serving(plan: Plan, server: subprocess.Popen[bytes], workers: Workers, 
             progress.print_line(f"\nUpload an order file and watch it arrive: http://{plan.address}/imports/")
             progress.print_line(f"The admin is still at http://{plan.address}/admin/   (Ctrl-C stops the demo)")
             while server.poll() is None:
-                for line in (*workers.restart_exited(), *stuck.restart_annex_if_released()):
+                for line in (*workers.restart_exited(), *stuck.restart_annex_if_needed()):
                     progress.print_line(line)
                 time.sleep(1)
         except KeyboardInterrupt:

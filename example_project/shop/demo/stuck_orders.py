@@ -16,6 +16,7 @@ from django.db import connection
 
 from django_pgbus import cancel
 from django_pgbus.limits.concurrency import stats
+from django_pgbus.models import Message
 from shop.demo.stalls import STALL_TIMEOUT_SECONDS
 from shop.demo.workers import Workers, WorkersError
 from shop.packing import add_document, jam_marker, order_key, print_label
@@ -55,9 +56,11 @@ class StuckOrders:
         self._annex.kill_all()
         self._wait(lambda: stats.Lease.BEATING not in _annex_leases())
 
-    def restart_annex_if_released(self) -> list[str]:
-        """Restart the annex's worker once its job has lost the slot, so that the job can finish. Return any messages."""
-        if stats.Lease.SILENT in _annex_leases() or not self._annex.restart_exited():
+    def restart_annex_if_needed(self) -> list[str]:
+        """Restart the annex's worker once its job was released or cancelled, so that it can end. Return any messages."""
+        is_cancelled = Message.objects.filter(queue=ANNEX, discard_requested=True).exists()
+        is_stuck = stats.Lease.SILENT in _annex_leases() and not is_cancelled
+        if is_stuck or not self._annex.restart_exited():
             return []
         return [f"{order_key(UNRESPONSIVE_ORDER)} is no longer stuck. Restarted the worker of the queue {ANNEX}."]
 
