@@ -55,6 +55,7 @@ if TYPE_CHECKING:
         TaskTimeout,
         TryLater,
     )
+    from django_pgbus.joblogs.commands import run_command
     from django_pgbus.limits.concurrency.policy import Limit
     from django_pgbus.limits.debounce.policy import Debounce
     from django_pgbus.limits.overrides.operations import (
@@ -173,6 +174,7 @@ __all__ = [
     "report_progress",
     "resume_queue",
     "resume_schedule",
+    "run_command",
     "run_schedule",
     "schedule",
     "set_concurrency_limit",
@@ -261,6 +263,7 @@ _MODULE_BY_NAME = {
     "aunschedule": "schedules.operations",
     "pause_schedule": "schedules.operations",
     "resume_schedule": "schedules.operations",
+    "run_command": "joblogs.commands",
     "run_schedule": "schedules.operations",
     "schedule": "schedules.operations",
     "unschedule": "schedules.operations",

@@ -80,7 +80,7 @@ PAGES = {
         `enqueue()` returned, or its id as a string or an integer.
         """,
         [
-            *names("cancel is_cancelled wait_for_result report_progress get_progress"),
+            *names("cancel is_cancelled wait_for_result report_progress get_progress run_command"),
             received("JobProgress", "percent"),
             Name("current_job"),
             received("JobInfo", aliases="middleware.JobInfo middleware.WrappedJob"),

@@ -28,7 +28,7 @@ class CircuitBreaker(Rule):
     A circuit breaker: the jobs of a key wait while the service that they call is down, and one at a time tests it.
 
     on: the exception class, or a tuple of them, that shows that the service is down.
-    key: a function that takes the task's arguments, as the worker will receive them, and returns the key as a string. It
+    key: a string, or a function that builds one from the task's arguments, as the worker will receive them. A function
         is called once, when the job is enqueued. With None, all jobs of the task share one key.
     after: how many consecutive failures open the breaker, at least 1.
     at_most: the longest wait between two tests, in seconds or as a timedelta.

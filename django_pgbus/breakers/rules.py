@@ -29,7 +29,7 @@ def circuit_breaker(
     releases the other jobs. One that fails uses no attempt, until the waits after that job's failures add up to 12 times
     `at_most`.
 
-    `on` is required. `key` is a function that takes the task's arguments and returns a string. Without it, all jobs of the
+    `on` is required. `key` is a string, or a function that builds one from the task's arguments. Without it, all jobs of the
     task share one breaker. Invalid options raise InvalidTask when the task is declared.
     """
     if bare:

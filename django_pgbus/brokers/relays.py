@@ -35,7 +35,7 @@ from django_pgbus.exceptions import (
 )
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.reprs import short_repr
-from django_pgbus.streams.consumers import Key, Start, _checked_function, consume, consumers
+from django_pgbus.streams.consumers import Key, Start, _checked_function, checked_key, consume, consumers
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.groups import RELAY_HANDLER
 from django_pgbus.streams.stream import Stream, check_stream_name
@@ -86,7 +86,7 @@ def relay(
     broker: str = "default",
     group: str = "relay",
     topic: PerEntry | None = None,
-    key: Key | None = None,
+    key: Key | str | None = None,
     batch_size: int = DEFAULT_BATCH_SIZE,
     start: Start = "beginning",
     sensitive: Iterable[str] = (),
@@ -99,7 +99,7 @@ def relay(
     - `broker`: a key of `PGBUS["BROKERS"]`.
     - `group`: the group's name. It is part of each message's id, so a renamed relay delivers its entries again.
     - `topic`: a topic, or a function that returns one for each entry. The receiver then publishes an event.
-    - `key`: a function that returns the key of an entry. Entries with the same key reach the broker in order, because
+    - `key`: a constant string or a function of the entry. Entries with the same key reach the broker in order, because
       each is sent only after the previous one was stored.
     - `batch_size`, `start` and `sensitive`: as for `consume()`. `sensitive` masks nothing in the broker.
 
@@ -118,7 +118,7 @@ def relay(
         to=None if to is None else _checked_name("to", to),
         subject=subject if isinstance(subject, str) else _checked_function("subject", subject),
         topic=check_topic(topic) if isinstance(topic, str) else _checked_function("topic", topic),
-        key=key,
+        key=checked_key(key),
     )
     module = sys._getframe(1).f_globals.get("__name__", __name__)
     register(declaration, module, batch_size=batch_size, start=start, sensitive=sensitive)

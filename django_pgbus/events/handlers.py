@@ -88,7 +88,7 @@ def subscribe(
     priority: int = 0,
     idempotent: bool = False,
     max_attempts: int | None = None,
-    backoff: Backoff | None = None,
+    backoff: Backoff | float | timedelta | None = None,
     retry_on: ExceptionClasses | None = None,
     no_retry_on: ExceptionClasses | None = None,
     timeout: float | timedelta | None = None,
@@ -105,8 +105,8 @@ def subscribe(
     priority: the priority of the handler's jobs, from -100 to 100, unless publish() sets one.
     idempotent: if True, the handler completes at most once per event id, even if the event is published again.
     max_attempts, retry_on, no_retry_on, timeout, transactional: the same as for tasks.
-    backoff: a function `backoff(exception, event)` that returns the delay before the next attempt, or None to stop
-        retrying.
+    backoff: the delay before each retry, in seconds or as a timedelta. It can also be a function `(exception, event)`
+        that returns the delay, or None to stop retrying.
     sensitive: the payload keys whose values are masked wherever the event is displayed.
 
     Invalid arguments raise InvalidTopic or InvalidHandler.

@@ -6,10 +6,11 @@ The topic, the payload and the headers are validated before any SQL runs.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
 from typing import Any, Final
-from uuid import UUID
+from uuid import UUID, uuid5
 
 from asgiref.sync import sync_to_async
 from django.db import transaction
@@ -27,11 +28,14 @@ from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import middleware, tracing
+from django_pgbus.tasks import middleware, tenant_keys, tracing
 from django_pgbus.tasks.policy import checked_priority
 
 MAX_EVENTS_PER_STATEMENT: Final = 500
 MAX_DELAY_SECONDS: Final = 1e9
+_ID_NAMESPACE: Final = UUID("c1d5a7e2-3f48-4b96-8a0d-6e27b94f51c3")  # Changing it lets handled events run again.
+# UUID() alone also accepts misplaced hyphens, and would give different strings one id.
+_UUID_TEXT: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{32}", re.IGNORECASE)
 
 
 def publish(
@@ -42,7 +46,7 @@ def publish(
     correlation_id: str | None = None,
     priority: int | None = None,
     delay: float | timedelta | None = None,
-    event_id: UUID | None = None,
+    event_id: UUID | str | None = None,
 ) -> int:
     """
     Publish an event to every handler that subscribes to its topic, and return the number of handlers.
@@ -53,7 +57,8 @@ def publish(
     correlation_id: links related events. Inside a handler, it defaults to the correlation id of the event being handled.
     priority: from -100 to 100. It defaults to the priority of each subscription.
     delay: how long to wait before the handlers run, in seconds or as a timedelta.
-    event_id: pass the same UUID when you publish an event again, so that idempotent handlers process it only once.
+    event_id: pass the same id when you publish an event again, so that idempotent handlers process it only once. It is
+        a UUID or any non-empty string, such as a webhook's id. Handlers receive a UUID that is derived from the string.
 
     Invalid arguments raise InvalidTopic, InvalidPayload, TypeError or ValueError before any SQL runs. InvalidPayload
     names the value that cannot be stored.
@@ -69,7 +74,7 @@ def publish_many(
     correlation_id: str | None = None,
     priority: int | None = None,
     delay: float | timedelta | None = None,
-    event_ids: Sequence[UUID] | None = None,
+    event_ids: Sequence[UUID | str] | None = None,
 ) -> list[int]:
     """
     Publish (topic, payload) pairs atomically, and return the number of handlers for each event.
@@ -77,6 +82,8 @@ def publish_many(
     Each SQL statement stores up to 500 events. `event_ids`, if given, must contain one id per event. The other options
     are the same as for `publish()` and apply to all of the events.
     """
+    if isinstance(event_ids, str):
+        raise TypeError(f"event_ids must be a list with one id per event, got the string {short_repr(event_ids)}.")
     pairs = [_checked_pair(index, pair) for index, pair in enumerate(events)]
     return _publish(pairs, event_ids, headers, correlation_id, priority, delay)
 
@@ -89,7 +96,7 @@ async def apublish(
     correlation_id: str | None = None,
     priority: int | None = None,
     delay: float | timedelta | None = None,
-    event_id: UUID | None = None,
+    event_id: UUID | str | None = None,
 ) -> int:
     """See publish()."""
     return await sync_to_async(publish, thread_sensitive=True)(
@@ -110,7 +117,7 @@ async def apublish_many(
     correlation_id: str | None = None,
     priority: int | None = None,
     delay: float | timedelta | None = None,
-    event_ids: Sequence[UUID] | None = None,
+    event_ids: Sequence[UUID | str] | None = None,
 ) -> list[int]:
     """See publish_many()."""
     return await sync_to_async(publish_many, thread_sensitive=True)(
@@ -125,7 +132,7 @@ def publish_encoded(topics: Sequence[str], bodies: Sequence[str]) -> list[int]:
 
 def _publish(
     pairs: Sequence[tuple[str, str]],
-    event_ids: Sequence[UUID] | None,
+    event_ids: Sequence[UUID | str] | None,
     headers: Mapping[str, Any] | None,
     correlation_id: str | None,
     priority: int | None,
@@ -273,6 +280,13 @@ def _checked_delay(value: object) -> timedelta | None:
 
 
 def _checked_id(value: object) -> UUID:
-    if not isinstance(value, UUID):
-        raise TypeError(f"event_id must be a uuid.UUID, got {short_repr(value)}.")
-    return value
+    if isinstance(value, UUID):
+        return value
+    if not isinstance(value, str):
+        raise TypeError(f"event_id must be a string or a uuid.UUID, got {short_repr(value)}.")
+    if not value:
+        raise ValueError("event_id must identify the event, got an empty string. Pass None to get a new id.")
+    if _UUID_TEXT.fullmatch(value):
+        return UUID(value)
+    # Tenants have their own ids, so "order-1" is a different event in each. The escapes let any string be encoded.
+    return uuid5(_ID_NAMESPACE, tenant_keys.prefixed(value).encode("unicode_escape").decode())

@@ -10,10 +10,8 @@ from django_pgbus.conf import get_settings
 from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import GiveUp, Snooze, TryLater
 from django_pgbus.execution.failures import Scrub, describe
-from django_pgbus.tasks.policy import Backoff
+from django_pgbus.tasks.policy import MAX_BACKOFF_SECONDS, Backoff
 
-# The longest retry delay, about thirty years. A longer delay is a mistake, and could overflow a datetime.
-_MAX_DELAY_SECONDS: Final = 1e9
 # The waits after consecutive TryLater exceptions without a `delay`. The last one repeats. Jitter shortens each by up to a
 # quarter.
 TRY_LATER_SECONDS: Final = (1.0, 2.0, 4.0, 8.0, 16.0, 30.0)
@@ -90,6 +88,6 @@ def _seconds(returned: object) -> float:
     seconds = as_seconds(returned)
     if seconds is None:
         raise TypeError(f"backoff must return seconds, a timedelta or None, got {type(returned).__name__}.")
-    if not 0 <= seconds <= _MAX_DELAY_SECONDS:
-        raise ValueError(f"backoff must return between 0 and {_MAX_DELAY_SECONDS:.0f} seconds, got {seconds!r}.")
+    if not 0 <= seconds <= MAX_BACKOFF_SECONDS:
+        raise ValueError(f"backoff must return between 0 and {MAX_BACKOFF_SECONDS:.0f} seconds, got {seconds!r}.")
     return float(seconds)

@@ -36,7 +36,7 @@ from django_pgbus import signals
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout, WorkerLost
 from django_pgbus.execution import backoff, concluding, endings, outcomes, shortages, stop_signal
-from django_pgbus.execution.failures import FailureDescription, describe, path_of, while_handling
+from django_pgbus.execution.failures import FailureDescription, describe, explain_exit, path_of, while_handling
 from django_pgbus.execution.job_run import JobRun
 from django_pgbus.execution.outcomes import (
     Outcome,
@@ -239,6 +239,7 @@ def _fail(run: JobRun, error: BaseException) -> Outcome:
     if run.call.observers:
         run.call.error = error
     try:
+        explain_exit(error)
         failure = describe(error, *_OWN_MODULES, scrub=run.call.scrub)
         # An error in a backoff function or a hook must not have the unmasked failure as its context.
         return while_handling(failure.exc_info, partial(_fail_by_policy, run, error, failure))

@@ -62,6 +62,13 @@ def describe(error: BaseException, *skipped: str, scrub: Scrub | None = None) ->
     return FailureDescription(path_of(error), text, error if scrub is None else copy)
 
 
+def explain_exit(error: BaseException) -> None:
+    """Add advice to a SystemExit that fails an attempt. It usually comes from a management command."""
+    note = "sys.exit() fails a job, even with code 0. To run a management command, use django_pgbus.run_command()."
+    if isinstance(error, SystemExit) and note not in _notes_of(error):
+        error.add_note(note)
+
+
 def path_of(error: BaseException) -> str:
     """Return the dotted path of the exception's class."""
     kind = type(error)

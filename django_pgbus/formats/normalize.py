@@ -10,6 +10,7 @@ from __future__ import annotations
 import datetime
 import decimal
 import enum
+import io
 import math
 import pathlib
 import re
@@ -217,6 +218,7 @@ def _type_with_article(value: Any) -> str:
 def _remedy_for(value: Any) -> str:
     """Return advice on what to pass instead of this value, which is not JSON serializable."""
     # Imported here, since a module with tasks may be imported before Django is set up.
+    from django.core.files import File
     from django.db.models import Model, QuerySet
     from django.utils.functional import Promise
 
@@ -225,6 +227,8 @@ def _remedy_for(value: Any) -> str:
             return "Pass its primary key (value.pk) and load it where it is used."
         case QuerySet():
             return 'Pass the keys: list(value.values_list("pk", flat=True)).'
+        case File() | io.IOBase():
+            return "Save the file first, for example in a model's FileField, and pass that row's id."
         case Promise():
             return "Pass str(value), or translate it where it is shown."
         case datetime.datetime() | datetime.date() | datetime.time():

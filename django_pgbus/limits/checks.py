@@ -100,6 +100,8 @@ def _constant_key(path: str, limit: Limit | Rate) -> str | None:
     """Return the key of the task's limit if it is the same for all arguments, otherwise None."""
     if limit.key is None:
         return path
+    if isinstance(limit.key, str):
+        return limit.key
     if not isinstance(limit.key, FunctionType) or limit.key.__code__.co_flags & GENERATOR_OR_ASYNC_FLAGS:
         return None
     if any(name in step.opname for step in dis.get_instructions(limit.key) for name in NON_CONSTANT_OPCODES):

@@ -2,7 +2,7 @@
 The rules of this feature, and the decorators that declare them. The decorators work above or below `@task`.
 
     @ensures_uniqueness(key=lambda order_id: f"import-order-{order_id}")
-    @limits_concurrency(to=4, key=lambda order_id: "gateway")
+    @limits_concurrency(to=4, key="gateway")
     @task
     def import_order(order_id): ...
 """
@@ -37,7 +37,7 @@ def ensures_uniqueness(
     """
     Prevent duplicate jobs: only one job at a time can hold a given key.
 
-    `key` is a function that takes the task's arguments and returns a string. It is required if the task takes arguments.
+    `key` is a string, or a function that builds one from the task's arguments. It is required if the task takes arguments.
     `strategy` sets how long a job holds the key, and `on_conflict` sets what happens to a duplicate; see `Unique`.
 
     Invalid options raise InvalidTask when the task is declared.
@@ -58,7 +58,7 @@ def limits_concurrency(
     """
     Allow at most `to` jobs with the same key to run at the same time, across all workers.
 
-    `key` is a function that takes the task's arguments and returns a string. Without it, all jobs of the task share one
+    `key` is a string, or a function that builds one from the task's arguments. Without it, all jobs of the task share one
     limit. See `Limit` for `duration`, `on_conflict`, `ordered` and `on_dead_letter`.
 
     A task can have only one limit. Invalid options raise InvalidTask when the task is declared.
@@ -80,7 +80,7 @@ def debounce(
     The job is due `wait` after the last call, but no later than `at_most` after the first. Both are seconds or timedeltas.
     Once the job has moved to its queue, the next call creates a new job.
 
-    `key` is a function that takes the task's arguments and returns a string. It is required if the task takes arguments.
+    `key` is a string, or a function that builds one from the task's arguments. It is required if the task takes arguments.
 
     Invalid options raise InvalidTask when the task is declared.
     """
@@ -94,7 +94,7 @@ def limits_rate(
     """
     Start at most `to` jobs with the same key in any period of length `per`, across all workers.
 
-    `per` is in seconds or a timedelta. `key` is a function that takes the task's arguments and returns a string. Without
+    `per` is in seconds or a timedelta. `key` is a string, or a function that builds one from the task's arguments. Without
     it, all jobs of the task share one limit. Starts are evenly spaced, but `burst` jobs may start at once after an idle
     time. Every attempt counts as a start, and the other jobs wait in order.
 

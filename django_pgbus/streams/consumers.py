@@ -23,6 +23,7 @@ from typing import Any, Final, TypeVar
 from django_pgbus.compat import InvalidTask, Task
 from django_pgbus.conf import EVENT_QUEUE, get_settings
 from django_pgbus.exceptions import InvalidHandler, InvalidQueue
+from django_pgbus.postgres.keys import key_problem
 from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams.entry import Entry
@@ -115,11 +116,11 @@ def consume(
     group: str,
     batch_size: int | None = None,
     start: Start = "beginning",
-    key: Key | None = None,
+    key: Key | str | None = None,
     route_to: Route | None = None,
     transactional: bool = False,
     max_attempts: int | None = None,
-    backoff: Backoff | None = None,
+    backoff: Backoff | float | timedelta | None = None,
     timeout: float | timedelta | None = None,
     sensitive: Iterable[str] = (),
 ) -> Callable[[F], F]:
@@ -132,14 +133,14 @@ def consume(
         per call, and the worker claims 100 at a time.
     start: where a new group starts reading: "beginning", "end", a position (1 or higher), or an aware datetime.
     key: a function that returns the key of an entry. Entries with the same key are handled in order. Entries whose key is
-        None are not ordered.
+        None are not ordered. A string gives all entries the same key; it does not name a field.
     route_to: a queue name, or a function that returns one for each entry (or None to skip the entry). The handler then
         runs as a job in that queue, once for each entry. It cannot be combined with `batch_size`, `key` or
         `transactional`.
     transactional: run the handler in the same transaction that records its entries as handled. The handler must be sync.
     max_attempts: the number of attempts before an entry becomes a dead letter. It defaults to the `MAX_ATTEMPTS` setting.
-    backoff: a function `backoff(exception, entry)` that returns the seconds until the next attempt, or None to make the
-        entry a dead letter.
+    backoff: the delay before each retry, in seconds or as a timedelta. It can also be a function `(exception, entry)`
+        that returns the delay, or None to make the entry a dead letter.
     timeout: the time limit for one call, in seconds or as a timedelta. With `batch_size`, it covers the whole list.
     sensitive: the payload keys, at any depth, whose values are masked wherever pgbus shows them.
 
@@ -159,7 +160,7 @@ def consume(
                 group=name,
                 batch_size=_checked_batch_size(batch_size),
                 start=_checked_start(start),
-                key=_checked_function("key", key),
+                key=checked_key(key),
                 route_to=_checked_route(route_to),
                 transactional=checked_transactional(transactional, func),
                 max_attempts=checked_max_attempts(max_attempts),
@@ -276,6 +277,16 @@ def _checked_function(name: str, value: Any) -> Any:
     if error:
         raise InvalidHandler(f"{name} must be callable with one argument, the entry: {error}.")
     return value
+
+
+def checked_key(value: Key | str | None) -> Key | None:
+    """Return the `key` option as a function, or None if it is not set."""
+    if not isinstance(value, str):
+        _checked_function("key", value)
+        return value
+    if problem := key_problem(value):
+        raise InvalidHandler(f"key {problem}. Pass a non-empty string, or a function that takes an entry.")
+    return lambda entry: value
 
 
 def _checked_route(value: Any) -> Any:

@@ -71,7 +71,7 @@ def secrets_of(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) ->
     shown_args, shown_kwargs = masked(task, args, kwargs)
     pairs = [*zip(shown_args, args, strict=True), *((shown_kwargs[name], kwargs[name]) for name in kwargs)]
     secrets = [value for shown, value in pairs if shown is MASK]
-    for func in (task.func, *(rule.key for rule in getattr(task, "rules", ()) if rule.key)):
+    for func in (task.func, *(rule.key for rule in getattr(task, "rules", ()) if callable(rule.key))):
         secrets += [value for name, value in _defaults_of(func) if name in hidden]
     return secrets
 

@@ -21,6 +21,8 @@ OPTIONS_ATTRIBUTE: Final = "_pgbus_declared"
 
 # A function that returns the retry delay. It takes the exception, and the task's TaskResult or the handler's Event.
 Backoff = Callable[[BaseException, Any], float | timedelta | None]
+# The longest retry delay, about thirty years. A longer delay is a mistake, and could overflow a datetime.
+MAX_BACKOFF_SECONDS: Final = 1e9
 
 ExceptionClasses = type[BaseException] | tuple[type[BaseException], ...]
 
@@ -141,15 +143,28 @@ def checked_exceptions(value: object, name: str) -> tuple[type[BaseException], .
     return classes
 
 
+@dataclass(frozen=True, slots=True)
+class FixedBackoff:
+    """The backoff function for a number or a timedelta. Unlike a closure, it can be compared and pickled."""
+
+    seconds: float
+
+    def __call__(self, exception: BaseException, subject: Any) -> float:
+        """Return the same delay after every failure."""
+        return self.seconds
+
+
 def checked_backoff(value: object, second: str = "task_result") -> Backoff | None:
-    """Validate a backoff function (None for the default). `second` names its second parameter in error messages."""
+    """Return `backoff` as a function (None for the default). `second` names its second parameter in error messages."""
     if value is None:
         return None
+    if (seconds := as_seconds(value)) is not None:
+        if not 0 <= seconds <= MAX_BACKOFF_SECONDS:
+            raise InvalidTask(f"backoff must be from 0 to {MAX_BACKOFF_SECONDS:,.0f} seconds, got {short_repr(value)}.")
+        return FixedBackoff(float(seconds))
     expected = f"backoff must be a function (exception, {second}) that returns seconds, a timedelta or None"
     if not callable(value) or isinstance(value, Task):
-        raise InvalidTask(
-            f"{expected}, got {short_repr(value)}. For a fixed delay, write `lambda exception, {second}: 10`."
-        )
+        raise InvalidTask(f"{expected}, got {short_repr(value)}. For a fixed delay, pass a number or a timedelta.")
     if inspect.iscoroutinefunction(value):
         raise InvalidTask(f"{expected}, got an async function.")
     try:

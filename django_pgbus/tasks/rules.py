@@ -8,6 +8,7 @@ defines the rule enforces it through its hooks. Other code uses these two classe
 from __future__ import annotations
 
 import inspect
+import re
 import traceback
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
@@ -27,7 +28,7 @@ from django_pgbus.tasks.masking import Masked, scrubbed, secrets_of
 from django_pgbus.tasks.registry import task_rules
 from django_pgbus.tasks.scrubbing import masked_key
 
-Key = Callable[..., str]
+Key = Callable[..., str] | str
 _Name = tuple[str, str]  # the kind and the name of a declaration
 
 # The paths of the tasks in this process that have sensitive arguments. Those may be in the keys of any task that they reach.
@@ -89,18 +90,23 @@ class Rule:
     def validate(self) -> None:
         """Raise InvalidTask if the key function or the terms are invalid."""
         key: Any = self.key
-        if key is not None and not callable(key):
+        if isinstance(key, str):
+            if problem := key_problem(key):
+                raise InvalidTask(f"{self.decorator}: key {problem}. Pass a non-empty string or a function.")
+        elif key is not None and not callable(key):
             raise InvalidTask(
-                f"{self.decorator}: key must be a function that takes the task's arguments and returns a string, "
+                f"{self.decorator}: key must be a string, or a function that takes the task's arguments and returns one, "
                 f"got {short_repr(key)}."
             )
         if problem := self.problem():
             raise InvalidTask(f"{self.decorator}: {problem}.")
 
     def key_of(self, task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
-        """Return the key of a call, or the task's path if there is no key function. Raise InvalidKey if that fails."""
+        """Return the key of a call, or the task's path if the rule has no key. Raise InvalidKey if that fails."""
         if self.key is None:
             return task.module_path
+        if isinstance(self.key, str):
+            return self.key
         try:
             with tenant_keys.key_context(task, args, kwargs):
                 key = self.key(*args, **kwargs)
@@ -142,7 +148,7 @@ def declare(task: AnyTask, option: str, rule: object) -> None:
         kind = next(kind for module in features.modules("rules") for kind in module.RULES if kind.option == option)
         raise InvalidTask(f"{option} must be a {kind.__name__}, such as {kind.example}, got {short_repr(rule)}.")
     rule.validate()
-    if problem := _missing_key(rule, task) or rule.conflict(task):
+    if problem := _missing_key(rule, task) or _misleading_key(rule, task) or rule.conflict(task):
         raise InvalidTask(f"{rule.decorator} on {task.func.__name__}() {problem}.")
     task_rules[option][task.module_path] = rule
 
@@ -158,6 +164,18 @@ def _missing_key(rule: Rule, task: AnyTask) -> str | None:
     return (
         f"has no key, but the task takes arguments: {rule.needs_key_because}. Pass a key that identifies duplicates, "
         f'such as key=lambda {arguments}: f"{task.func.__name__}-{{{parameters[0].name}}}"'
+    )
+
+
+def _misleading_key(rule: Rule, task: AnyTask) -> str | None:
+    """Refuse a constant such as "order_id" or "order-{order_id}", which would make unrelated jobs duplicates."""
+    if not isinstance(rule.key, str):
+        return None
+    if rule.key not in inspect.signature(task.func).parameters and not re.search(r"\{.*\}|%s|%d|%\(", rule.key):
+        return None
+    return (
+        f"has the key {short_repr(rule.key)}, which seems to refer to an argument, but a string is the same key for all "
+        'jobs. Choose another string, or pass a function, such as key=lambda order_id: f"order-{order_id}"'
     )
 
 

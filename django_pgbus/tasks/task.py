@@ -395,7 +395,7 @@ def task(
     backend: str = ...,
     takes_context: Literal[True],
     max_attempts: int | None = ...,
-    backoff: Backoff | None = ...,
+    backoff: Backoff | float | timedelta | None = ...,
     retry_on: ExceptionClasses | None = ...,
     no_retry_on: ExceptionClasses | None = ...,
     expires: float | timedelta | None = ...,
@@ -420,7 +420,7 @@ def task(
     backend: str = ...,
     takes_context: Literal[False] = ...,
     max_attempts: int | None = ...,
-    backoff: Backoff | None = ...,
+    backoff: Backoff | float | timedelta | None = ...,
     retry_on: ExceptionClasses | None = ...,
     no_retry_on: ExceptionClasses | None = ...,
     expires: float | timedelta | None = ...,
@@ -452,8 +452,8 @@ def task(
     `priority`, `queue_name`, `backend` and `takes_context` work as in Django's `@task`. The other options are:
 
     - `max_attempts`: how many times a job may run, including the first attempt. Defaults to the `MAX_ATTEMPTS` setting.
-    - `backoff`: a function `(exception, task_result)` that returns the delay before the next attempt, in seconds or as a
-      timedelta, or None to stop retrying.
+    - `backoff`: the delay before each retry, in seconds or as a timedelta. It can also be a function
+      `(exception, task_result)` that returns the delay, or None to stop retrying.
     - `retry_on`, `no_retry_on`: an exception class or a tuple of them. An exception is retried if it matches `retry_on`
       (by default all do) and does not match `no_retry_on`.
     - `expires`: how long after it is first due a job may still start, in seconds or as a timedelta.

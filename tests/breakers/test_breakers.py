@@ -280,7 +280,7 @@ def run(delivery):
         {"at_most": 0.5},
         {"at_most": float("nan")},
         {"at_most": timedelta(days=2)},
-        {"key": "a"},
+        {"key": 7},
     ],
 )
 def test_invalid_terms_are_refused(terms):

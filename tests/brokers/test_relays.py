@@ -271,7 +271,7 @@ def test_an_entry_carries_the_relays_span_and_a_job_its_callers(broker, traced):
         {"subject": 7},
         {"to": "east", "group": "my relay"},
         {"to": "east", "batch_size": None},
-        {"to": "east", "key": "order"},
+        {"to": "east", "key": ""},
         {"to": "west", "group": "taken"},
     ],
 )

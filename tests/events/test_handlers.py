@@ -178,7 +178,7 @@ def test_an_invalid_pattern_is_refused(pattern, sentence):
         ({"timeout": 0}, "timeout must be a positive number of seconds"),
         ({"timeout": "5"}, "timeout must be"),
         ({"timeout": timedelta(0)}, "timeout must be"),
-        ({"backoff": 5}, r"backoff must be a function \(exception, event\)"),
+        ({"backoff": "5"}, r"backoff must be a function \(exception, event\)"),
         ({"backoff": lambda: 5}, r"\(exception, event\).* cannot be called with two arguments"),
         ({"transactional": 1}, "transactional must be True or False"),
         ({"sensitive": "token"}, r"sensitive must be a tuple of payload keys, such as \('token',\)"),

@@ -201,7 +201,7 @@ def test_bad_calls_are_rejected_before_any_sql(django_assert_num_queries):
         {"wait": timedelta(days=367)},
         {"wait": 5, "at_most": 4},
         {"wait": 5, "at_most": float("inf")},
-        {"wait": 5, "key": "a"},
+        {"wait": 5, "key": 7},
     ],
 )
 def test_invalid_options_are_rejected(options):

@@ -131,7 +131,7 @@ def held(delivery):
         {"to": 1, "per": float("nan")},
         {"to": 1, "per": 10**400},
         {"to": 1, "per": 1, "burst": 2},
-        {"to": 1, "per": 1, "key": "k"},
+        {"to": 1, "per": 1, "key": 7},
     ],
 )
 def test_invalid_options_are_refused(options):

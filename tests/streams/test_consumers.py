@@ -193,7 +193,7 @@ def test_valid_start_positions_are_accepted(start):
     assert consumers["ledger", "totals"].start == start
 
 
-@pytest.mark.parametrize("key", ["account", 7, akey])
+@pytest.mark.parametrize("key", [["account"], 7, akey])
 def test_key_must_be_a_function(key):
     refused("key must be a synchronous function that takes an entry", key=key)
 
@@ -244,7 +244,7 @@ def test_timeout_is_checked(value):
     refused("timeout must be a positive number of seconds or a timedelta", timeout=value)
 
 
-@pytest.mark.parametrize("value", [10, "10", akey, lambda: 10, lambda exception: 10])
+@pytest.mark.parametrize("value", [True, "10", akey, lambda: 10, lambda exception: 10])
 def test_backoff_is_checked_with_an_error_that_names_the_option(value):
     refused(r"backoff must be a function \(exception, entry\)", backoff=value)
 

@@ -171,7 +171,7 @@ def test_options_are_given_by_name():
         ({"timeout": "10"}, "timeout must be a positive number of seconds"),
         ({"timeout": timedelta(-1)}, "timeout must be a positive number of seconds"),
         ({"timeout": float("nan")}, "timeout must be a positive number of seconds"),
-        ({"backoff": 10}, "For a fixed delay, write `lambda exception, task_result: 10`"),
+        ({"backoff": "10"}, "For a fixed delay"),
         ({"backoff": afunction}, "got an async function"),
         ({"backoff": lambda exception: 1}, "too many positional arguments"),
         ({"transactional": 1}, "transactional must be True or False"),

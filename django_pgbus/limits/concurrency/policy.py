@@ -31,7 +31,7 @@ class Limit(Rule):
     A concurrency limit: at most `to` jobs with the same key run at once.
 
     to: the number of slots for each key, an integer of at least 1.
-    key: a function that takes the task's arguments, as the worker will receive them, and returns the key as a string. It
+    key: a string, or a function that builds one from the task's arguments, as the worker will receive them. A function
         is called once, when the job is enqueued. With None, all jobs of the task share one key.
     duration: how long a running job may miss its heartbeats before it loses its slot, in seconds or as a timedelta. The
         effective minimum is `VISIBILITY_TIMEOUT` plus one heartbeat interval.

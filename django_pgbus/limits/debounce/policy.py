@@ -19,7 +19,7 @@ class Debounce(Rule):
     """
     A rule that merges calls with the same key into one job, which runs with the arguments of the last call.
 
-    key: a function that takes the task's arguments, as the worker will receive them, and returns the key as a string.
+    key: a string, or a function that builds one from the task's arguments, as the worker will receive them.
         Each task has its own keys. With None, all calls are merged, and the task must take no arguments.
     wait: how long after the last call the job is due, in seconds or as a timedelta.
     at_most: how long after the first call the job is due at the latest. With None, calls can postpone it indefinitely.

@@ -37,7 +37,7 @@ class Rate(Rule):
 
     to: the number of starts in each period, an integer of at least 1.
     per: the period, in seconds or as a timedelta.
-    key: a function that takes the task's arguments, as the worker will receive them, and returns the key as a string. It
+    key: a string, or a function that builds one from the task's arguments, as the worker will receive them. A function
         is called once, when the job is enqueued. With None, all jobs of the task share one key.
     burst: how many jobs may start at once after an idle time, at least 1. One period can then contain
         `to + burst - 1` starts.

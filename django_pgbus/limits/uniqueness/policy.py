@@ -23,7 +23,7 @@ class Unique(Rule):
     """
     A uniqueness rule: at most one job holds each key at a time.
 
-    key: a function that takes the task's arguments, as the worker will receive them, and returns the key as a string. It
+    key: a string, or a function that builds one from the task's arguments, as the worker will receive them. A function
         is called once, when the job is enqueued. With None, all jobs of the task share one key, and the task must take no
         arguments.
     strategy: how long a job holds its key. "until_executed" holds the key from enqueue until the job ends.

@@ -1,0 +1,78 @@
+"""Run a management command inside a job, and log its output."""
+
+from __future__ import annotations
+
+import io
+import logging
+import re
+import threading
+from contextvars import ContextVar
+from typing import Any, Final
+
+from django.core.management import BaseCommand, CommandError, call_command
+
+from django_pgbus.execution import threads
+from django_pgbus.execution.runnable import without_secrets
+
+MAX_LINE_LENGTH: Final = 20_000  # `dumpdata` writes a whole database as one line.
+
+# A command may add a log handler that writes to its own output, which would otherwise log each line for ever.
+_is_logging: ContextVar[bool] = ContextVar("pgbus_is_logging_output", default=False)
+
+
+def run_command(command: str | BaseCommand, /, *args: Any, **options: Any) -> Any:
+    """
+    Run a management command inside a sync task. The arguments and the result are those of Django's `call_command()`.
+
+    The logger `django_pgbus.commands` gets each line of the command's `self.stdout` at INFO, and of `self.stderr` at
+    WARNING, so the lines appear in the job's log. A line is cut at 20,000 characters. `print()` is not captured.
+
+    If the command exits with code 0, this returns None. Any other exit code raises CommandError.
+    """
+    stdout, stderr = _LoggedOutput(logging.INFO), _LoggedOutput(logging.WARNING)
+    defaults = {"stdout": stdout, "stderr": stderr, "no_color": not options.get("force_color")}
+    try:
+        return call_command(command, *args, **(defaults | options))
+    except CommandError as error:
+        if error.returncode != 0:
+            raise
+    except SystemExit as error:
+        if error.code not in (0, None):
+            name = command if isinstance(command, str) else type(command).__module__.rpartition(".")[2]
+            code, reason = (error.code, ".") if isinstance(error.code, int) else (1, f": {error.code}")
+            raise CommandError(f"The command {name} exited with code {code}{reason}", returncode=code) from error
+    finally:
+        stdout.write("\n")  # Log an unfinished last line.
+        stderr.write("\n")
+    return None
+
+
+class _LoggedOutput(io.TextIOBase):
+    """A text stream that logs each completed line that is not blank."""
+
+    encoding = "utf-8"
+
+    def __init__(self, level: int) -> None:
+        self._level = level
+        self._job = threads.running_task_or_handler()
+        self._unfinished = ""
+        self._lock = threading.RLock()  # A command may write from its threads or from a signal handler.
+
+    def writable(self) -> bool:
+        return True
+
+    def write(self, text: str) -> int:
+        if _is_logging.get():
+            return len(text)
+        # Mask before splitting, because a secret may span several lines.
+        lines = re.split(r"[\r\n]", without_secrets(self._job, text) if self._job else text)
+        with self._lock:
+            lines[0] = self._unfinished + lines[0]
+            self._unfinished = lines.pop()[:MAX_LINE_LENGTH]
+        token = _is_logging.set(True)
+        try:
+            for line in filter(str.strip, lines):
+                logging.getLogger("django_pgbus.commands").log(self._level, "%s", line[:MAX_LINE_LENGTH])
+        finally:
+            _is_logging.reset(token)
+        return len(text)
