@@ -137,7 +137,7 @@ PAGES = {
         `from django_pgbus import workflows`. The argument `name` identifies a step within its job.
         """,
         [
-            *names("step idempotency_key sleep receive send gather", "workflows"),
+            *names("step idempotency_key each sleep receive send gather", "workflows"),
             *names("on_cancel withdraw_on_cancel restart get_steps", "workflows"),
             received("workflows.Step"),
             *names("chain ignore_previous get_chain", "workflows"),

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from django_pgbus.workflows.chain_results import ChainResult, aget_chain, get_chain
     from django_pgbus.workflows.chains import Chain, chain, ignore_previous
     from django_pgbus.workflows.gathering import agather, gather
+    from django_pgbus.workflows.looping import aeach, each
     from django_pgbus.workflows.restarting import arestart, restart
     from django_pgbus.workflows.sending import asend, send
     from django_pgbus.workflows.steps import Step, aget_steps, astep, get_steps, idempotency_key, step
@@ -34,6 +35,7 @@ __all__ = [
     "ReceiveTimeout",
     "Step",
     "WorkflowError",
+    "aeach",
     "agather",
     "aget_chain",
     "aget_steps",
@@ -45,6 +47,7 @@ __all__ = [
     "astep",
     "awithdraw_on_cancel",
     "chain",
+    "each",
     "gather",
     "get_chain",
     "get_steps",
@@ -58,7 +61,7 @@ __all__ = [
     "step",
     "withdraw_on_cancel",
 ]
-_MODULES = ("steps", "waiting", "sending", "gathering", "chains", "chain_results", "cancelling", "restarting")
+_MODULES = ("steps", "waiting", "sending", "gathering", "chains", "chain_results", "cancelling", "restarting", "looping")
 
 
 def __getattr__(name: str) -> Any:

@@ -112,6 +112,11 @@ class WorkflowRun:
         """Return the steps that this run has read or written, without a query."""
         return self._stored or {}
 
+    @property
+    def steps_left(self) -> int:
+        """Return how many more new steps the job may begin. Only valid once a step has begun."""
+        return get_settings().MAX_WORKFLOW_STEPS - self._count
+
     def values_of(self, names: SensitiveSteps) -> list[Any]:
         """Return the values of the known, finished steps with these names. Other threads may add steps meanwhile."""
         return [decode(step) for step in list(self.known_steps.values()) if step.state == DONE and step.name in names]
@@ -588,12 +593,12 @@ def decode(step: Checkpoint) -> Any:
     return payload.decode_result(step.value)
 
 
-def require_name(name: object, what: str) -> None:
+def require_name(name: object, what: str, max_length: int = MAX_NAME_LENGTH) -> None:
     """Raise TypeError or ValueError unless `name` is valid as a step's name or a message key. `what` starts the error."""
     if not isinstance(name, str):
         raise TypeError(f"{what} must be a string, got {type(name).__name__}.")
-    if not 0 < len(name) <= MAX_NAME_LENGTH:
-        raise ValueError(f"{what} must have 1 to {MAX_NAME_LENGTH} characters, got {len(name):,}.")
+    if not 0 < len(name) <= max_length:
+        raise ValueError(f"{what} must have 1 to {max_length} characters, got {len(name):,}.")
     invalid = "\0" if "\0" in name else None
     if invalid is None and not name.isascii():
         invalid = next((c for c in name if "\ud800" <= c <= "\udfff"), None) or first_missing(name)

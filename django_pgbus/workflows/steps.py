@@ -314,7 +314,7 @@ def _run_atomic(run: WorkflowRun, name: str, func: Callable[[], Any]) -> Checkpo
         stored = None
         try:
             with transaction.atomic(using=database()):
-                with restore_connections(database()), _refusing_uncovered_writes(name):
+                with restore_connections(database()), refusing_uncovered_writes(name, DEFAULT_DB_ALIAS):
                     value = func()
                 stored = _write(run, name, _encoded(run, name, value), atomic=True)
         except INTERRUPTS:
@@ -346,9 +346,9 @@ def _was_committed(run: WorkflowRun, name: str, error: Exception) -> bool:
 
 
 @contextlib.contextmanager
-def _refusing_uncovered_writes(name: str) -> Iterator[None]:
-    """Refuse writes to the default database if pgbus uses another one, because the step's transaction omits them."""
-    if database() == DEFAULT_DB_ALIAS:
+def refusing_uncovered_writes(name: str, alias: str) -> Iterator[None]:
+    """Refuse writes to the database `alias` if pgbus uses another one, because the step's transaction omits them."""
+    if database() == alias:
         yield
         return
 
@@ -356,11 +356,11 @@ def _refusing_uncovered_writes(name: str) -> Iterator[None]:
         if _WRITE.match(str(sql)):
             raise WorkflowError(
                 f"The atomic step {name!r} runs in a transaction on the database {database()!r}, but writes to "
-                f"{DEFAULT_DB_ALIAS!r}. Remove atomic=True, or use the same database for pgbus and the models."
+                f"{alias!r}. Remove atomic=True, or use the same database for pgbus and the models."
             )
         return execute(sql, *rest)
 
-    with connections[DEFAULT_DB_ALIAS].execute_wrapper(refuse):
+    with connections[alias].execute_wrapper(refuse):
         yield
 
 

@@ -1,0 +1,187 @@
+"""
+`each()`: work through a queryset in chunks, each of which is an ordinary step.
+
+The step `name` stores the highest primary key and the number of rows. The steps `name:1`, `name:2` and so on store the
+same for their chunk. No stored value depends on `size`, or on rows that are still there.
+"""
+
+from __future__ import annotations
+
+import inspect
+import math
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from types import SimpleNamespace
+from typing import Any, Final, TypedDict, TypeVar
+
+from django.db.models import Model, QuerySet
+from django.utils.encoding import is_protected_type
+
+from django_pgbus.exceptions import WorkflowError
+from django_pgbus.progress.reporting import report_progress
+from django_pgbus.workflows.run import WorkflowRun, current_run, require_name
+from django_pgbus.workflows.steps import astep, refusing_uncovered_writes, step
+
+M = TypeVar("M", bound=Model)
+
+MAX_NAME_LENGTH: Final = 240  # leaves room for the chunk's number
+MAX_SIZE: Final = 1_000_000
+
+
+def each(
+    name: str, queryset: QuerySet[M], func: Callable[[list[M]], object], /, *, size: int = 1000, atomic: bool = False
+) -> int:
+    """
+    Call `func` with lists of up to `size` rows, in the order of their primary keys, and return the number of rows.
+
+    Each chunk is a step, so the job continues after its last finished chunk. With `atomic=True`, the database writes of
+    `func` happen exactly once. `func` may change or delete its rows. The loop reports the job's progress, and ends at
+    the highest key that matched when it began.
+
+    Raises WorkflowError for a sliced or ordered queryset, or if the chunks would exceed `MAX_WORKFLOW_STEPS`.
+    """
+    _require_arguments(name, queryset, func, size, atomic)
+    if inspect.iscoroutinefunction(func):
+        raise WorkflowError(f"each({name!r}) got an async function. Use `await workflows.aeach()` in an async task.")
+    loop = _Loop(current_run("each"), name, queryset, func, size, atomic)
+    for step_name, work in loop.steps():
+        loop.advance(step(step_name, work, atomic=atomic))
+    return loop.done
+
+
+async def aeach(
+    name: str, queryset: QuerySet[M], func: Callable[[list[M]], object], /, *, size: int = 1000, atomic: bool = False
+) -> int:
+    """See each(). As in astep(), `func` may be sync or async, but must be sync with `atomic=True`."""
+    _require_arguments(name, queryset, func, size, atomic)
+    if atomic and inspect.iscoroutinefunction(func):
+        raise WorkflowError(f"aeach({name!r}, atomic=True) needs a sync function, got an async one.")
+    loop = _Loop(current_run("aeach"), name, queryset, func, size, atomic)
+    for step_name, work in loop.steps():
+        loop.advance(await astep(step_name, work, atomic=atomic))
+    return loop.done
+
+
+class _Span(TypedDict):
+    """The stored value of a step: the highest key of some rows, with one item per column, and their number."""
+
+    last: list[Any] | None
+    rows: int
+
+
+class _Loop:
+    """The position of one loop. Only the values of steps move it, so a replay arrives at the same position."""
+
+    def __init__(
+        self, run: WorkflowRun, name: str, queryset: QuerySet[Any], func: Callable[..., Any], size: int, atomic: bool
+    ) -> None:
+        self.run, self.name, self.func, self.size, self.atomic = run, name, func, size, atomic
+        self.fields = queryset.model._meta.pk_fields
+        self.columns = [field.attname for field in self.fields]
+        # Read from the database for writes, because the loop would never return to a row that a replica lacked.
+        self.queryset = queryset.using(queryset.select_for_update().db).order_by(*self.columns)
+        self.last: list[Any] | None = None
+        self.end: list[Any] | None = None
+        self.done = self.total = 0
+        self.has_checked_limit = False
+
+    def steps(self) -> Iterator[tuple[str, Callable[[], Any]]]:
+        """Yield the name and function of each step. The caller passes the step's value to `advance()`."""
+        yield self.name, self._measure
+        number = 0
+        while self.last != self.end:
+            number += 1
+            yield f"{self.name}:{number}", self._run_chunk
+
+    def advance(self, span: _Span) -> None:
+        """Move past a finished step, and report the progress."""
+        if self.end is None:
+            self.end, self.total = span["last"], span["rows"]
+        else:
+            self.last, self.done = span["last"], self.done + span["rows"]
+        report_progress(self.done, self.done if self.last == self.end else max(self.done, self.total), self.name)
+
+    def _measure(self) -> _Span:
+        key = self.queryset.values_list(*self.columns).last()
+        return _Span(last=None, rows=0) if key is None else _Span(last=self._stored(key), rows=self.queryset.count())
+
+    def _run_chunk(self) -> _Span | Awaitable[_Span]:
+        assert self.end is not None
+        rest = self.queryset.filter(pk__lte=self._key(self.end))
+        if self.last is not None:
+            rest = rest.filter(pk__gt=self._key(self.last))
+        self._require_enough_steps(rest)
+        found = list(rest[: self.size])
+        rows = list({row.pk: row for row in found}.values())  # A join can repeat a row.
+        # `func` may change the list, and delete() clears a row's key, so read both first.
+        span = _Span(last=self.end, rows=len(rows))
+        if len(found) == self.size:
+            span["last"] = self._stored([getattr(rows[-1], column) for column in self.columns])
+        if not rows:
+            return span
+        if self.atomic:
+            with refusing_uncovered_writes(self.name, rest.db):
+                result = self.func(rows)
+        else:
+            result = self.func(rows)
+        return _after(result, span) if inspect.isawaitable(result) else span
+
+    def _require_enough_steps(self, rest: QuerySet[Any]) -> None:
+        """Check at a run's first chunk, since `size` may be new, and at the job's last step, since rows may be new."""
+        steps = self.run.steps_left + 1  # including the running one
+        may_exceed = steps == 1 or (not self.has_checked_limit and self.total - self.done > steps * self.size)
+        self.has_checked_limit = True
+        if may_exceed and (rows := rest.count()) > steps * self.size:
+            raise WorkflowError(
+                f"each({self.name!r}) needs {math.ceil(rows / self.size):,} steps for {rows:,} rows, but "
+                f"PGBUS['MAX_WORKFLOW_STEPS'] leaves this job {steps:,}. Pass size={math.ceil(rows / steps)} or more, "
+                "raise that setting, or split the rows among several jobs."
+            )
+
+    def _stored(self, key: Sequence[Any]) -> list[Any]:
+        """Convert a key as Django's serializers do, which also covers binary and custom fields."""
+        return [_serialized(field, value) for field, value in zip(self.fields, key, strict=True)]
+
+    def _key(self, stored: list[Any]) -> Any:
+        values = tuple(field.to_python(value) for field, value in zip(self.fields, stored, strict=True))
+        return values if len(values) > 1 else values[0]
+
+
+def _serialized(field: Any, value: Any) -> Any:
+    while field.is_relation:
+        field = field.target_field
+    return value if is_protected_type(value) else field.value_to_string(SimpleNamespace(**{field.attname: value}))
+
+
+async def _after(work: Awaitable[object], span: _Span) -> _Span:
+    await work
+    return span
+
+
+def _require_arguments(name: str, queryset: object, func: object, size: object, atomic: bool) -> None:
+    require_name(name, "A loop's name", MAX_NAME_LENGTH)
+    if not isinstance(queryset, QuerySet):
+        raise TypeError(f"each({name!r}) needs a queryset, such as Post.objects.all(), got {type(queryset).__name__}.")
+    if not callable(func):
+        raise TypeError(f"each({name!r}) needs a function that takes a list of rows, got {type(func).__name__}.")
+    if not isinstance(size, int) or isinstance(size, bool):
+        raise TypeError(f"size must be an integer, got {type(size).__name__}.")
+    if not 1 <= size <= MAX_SIZE:
+        raise ValueError(f"size must be between 1 and {MAX_SIZE:,}, got {size:,}.")
+    query = queryset.query
+    has_window = any(getattr(one, "contains_over_clause", False) for one in (query.where, *query.annotations.values()))
+    subquery = "Select the rows with filter(pk__in=...) instead."
+    for is_found, what, remedy in (
+        (query.is_sliced, "a slice", "Limit the rows with filter() instead."),
+        (query.combinator, f"{query.combinator}()", subquery),
+        (query.distinct_fields, "distinct() on fields", subquery),
+        (has_window, "a window function", subquery),
+        (query.order_by or query.extra_order_by, "an ordering", "Clear it by calling order_by() without arguments."),
+        (not query.standard_ordering, "reverse()", "Remove that call."),
+        (not query.default_cols, "values() or values_list()", "Use only() to load fewer columns."),
+        (query.select_for_update and not atomic, "select_for_update() outside a transaction", "Pass atomic=True."),
+    ):
+        if is_found:
+            raise WorkflowError(
+                f"each({name!r}) reads model instances in chunks, ordered by primary key, but the queryset uses {what}. "
+                f"{remedy}"
+            )
