@@ -61,7 +61,17 @@ __all__ = [
     "step",
     "withdraw_on_cancel",
 ]
-_MODULES = ("steps", "waiting", "sending", "gathering", "chains", "chain_results", "cancelling", "restarting", "looping")
+_MODULES = (
+    "steps",
+    "waiting",
+    "sending",
+    "gathering",
+    "chains",
+    "chain_results",
+    "cancelling",
+    "restarting",
+    "looping",
+)
 
 
 def __getattr__(name: str) -> Any:

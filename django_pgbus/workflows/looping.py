@@ -39,10 +39,10 @@ def each(
 
     Raises WorkflowError for a sliced or ordered queryset, or if the chunks would exceed `MAX_WORKFLOW_STEPS`.
     """
-    _require_arguments(name, queryset, func, size, atomic)
+    _require_arguments(name, queryset, func, size, atomic=atomic)
     if inspect.iscoroutinefunction(func):
         raise WorkflowError(f"each({name!r}) got an async function. Use `await workflows.aeach()` in an async task.")
-    loop = _Loop(current_run("each"), name, queryset, func, size, atomic)
+    loop = _Loop(current_run("each"), name, queryset, func, size, atomic=atomic)
     for step_name, work in loop.steps():
         loop.advance(step(step_name, work, atomic=atomic))
     return loop.done
@@ -52,10 +52,10 @@ async def aeach(
     name: str, queryset: QuerySet[M], func: Callable[[list[M]], object], /, *, size: int = 1000, atomic: bool = False
 ) -> int:
     """See each(). As in astep(), `func` may be sync or async, but must be sync with `atomic=True`."""
-    _require_arguments(name, queryset, func, size, atomic)
+    _require_arguments(name, queryset, func, size, atomic=atomic)
     if atomic and inspect.iscoroutinefunction(func):
         raise WorkflowError(f"aeach({name!r}, atomic=True) needs a sync function, got an async one.")
-    loop = _Loop(current_run("aeach"), name, queryset, func, size, atomic)
+    loop = _Loop(current_run("aeach"), name, queryset, func, size, atomic=atomic)
     for step_name, work in loop.steps():
         loop.advance(await astep(step_name, work, atomic=atomic))
     return loop.done
@@ -72,7 +72,7 @@ class _Loop:
     """The position of one loop. Only the values of steps move it, so a replay arrives at the same position."""
 
     def __init__(
-        self, run: WorkflowRun, name: str, queryset: QuerySet[Any], func: Callable[..., Any], size: int, atomic: bool
+        self, run: WorkflowRun, name: str, queryset: QuerySet[Any], func: Callable[..., Any], size: int, *, atomic: bool
     ) -> None:
         self.run, self.name, self.func, self.size, self.atomic = run, name, func, size, atomic
         self.fields = queryset.model._meta.pk_fields
@@ -157,7 +157,7 @@ async def _after(work: Awaitable[object], span: _Span) -> _Span:
     return span
 
 
-def _require_arguments(name: str, queryset: object, func: object, size: object, atomic: bool) -> None:
+def _require_arguments(name: str, queryset: object, func: object, size: object, *, atomic: bool) -> None:
     require_name(name, "A loop's name", MAX_NAME_LENGTH)
     if not isinstance(queryset, QuerySet):
         raise TypeError(f"each({name!r}) needs a queryset, such as Post.objects.all(), got {type(queryset).__name__}.")
