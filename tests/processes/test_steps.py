@@ -8,8 +8,10 @@ import signal
 import pytest
 
 from django_pgbus import workflows
+from django_pgbus.testing import run_workflow
+from tests.factories import QueueStateFactory
 from tests.processes.harness import execute, finished, row, runs, until
-from tests.processes.workflow_tasks import three_steps
+from tests.processes.workflow_tasks import backfill, three_steps
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
@@ -48,3 +50,21 @@ def test_finished_steps_survive_a_kill_and_a_sigterm_requeues_before_the_next_st
     assert (left["attempts"], left["leased_until"], left["errors"], left["suspect"]) == (0, None, None, False)
     assert [step.name for step in workflows.get_steps(stopped)] == ["one", "two"]
     assert counts("stopped") == [1, 1, 0]
+
+
+def test_a_loop_changes_each_row_once_through_a_kill_and_a_stop(runworker, holding):
+    names = [QueueStateFactory(queue=f"row{n}").queue for n in range(7)]
+    worker = runworker("--threads=1", logs_drain=True)
+    (child,) = worker.ready()
+
+    with holding("backfill in row5"):
+        with holding("backfill in row3"):
+            job = backfill.enqueue()
+            until(lambda: runs("backfill", "row1") and is_inside_atomic_step())
+            os.kill(child, signal.SIGKILL)
+        until(lambda: runs("backfill", "row3") and is_inside_atomic_step())
+        worker.drain()
+    assert (worker.wait(), runs("backfill", "row6")) == (0, 0)
+
+    assert run_workflow(job).return_value == 7
+    assert [runs("backfill", name) for name in names] == [1] * 7
