@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final, ParamSpec, TypeVar, overload
 
@@ -16,6 +17,7 @@ from django.db.transaction import TransactionManagementError
 from django_pgbus.compat import (
     DEFAULT_TASK_BACKEND_ALIAS,
     AnyTaskResult,
+    TaskError,
     TaskResult,
     TaskResultDoesNotExist,
     task_backends,
@@ -24,6 +26,7 @@ from django_pgbus.conf import database
 from django_pgbus.durations import as_seconds
 from django_pgbus.execution import scope, threads, wrapping
 from django_pgbus.execution.runnable import Call, load
+from django_pgbus.formats.document import failure_in
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.operations import pause_queue as pause_queue
 from django_pgbus.jobs.operations import resume_queue as resume_queue
@@ -44,6 +47,32 @@ def current_job() -> JobInfo | None:
         # Decode the arguments again, so that jobs which never ask pay nothing.
         load(delivery).open(call, "")
     return wrapping.job_of(call)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FailedJob:
+    """
+    A job that has ended without success.
+
+    id: the job's id, as in `TaskResult.id`.
+    path: the dotted path of its task.
+    reason: "failed", "cancelled" or "expired".
+    error: its last `TaskError`, which has `exception_class_path` and `traceback`.
+    """
+
+    id: str
+    path: str
+    reason: str
+    error: TaskError
+
+
+def failed_job() -> FailedJob | None:
+    """In an `on_failure` task, return the job that has ended, without querying the database. Elsewhere, return None."""
+    delivery = threads.calling_job()
+    if delivery is None or (found := failure_in(delivery.payload)) is None:
+        return None
+    error = TaskError(exception_class_path=found.exception, traceback=found.traceback)
+    return FailedJob(id=str(found.id), path=found.path, reason=found.reason, error=error)
 
 
 # --- Cancel a job, and let a running job find out that it was cancelled -------------------------------------

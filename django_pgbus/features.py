@@ -22,6 +22,7 @@ FEATURES: Final = (
     "events",
     "batches",
     "workflows",
+    "failure_tasks",
     "progress",
     "joblogs",
     "insights",

@@ -84,6 +84,8 @@ PAGES = {
             received("JobProgress", "percent"),
             Name("current_job"),
             received("JobInfo", aliases="middleware.JobInfo middleware.WrappedJob"),
+            Name("failed_job"),
+            received("FailedJob"),
             Name("pause_queue", aliases="tasks.lifecycle.pause_queue"),
             Name("resume_queue", aliases="tasks.lifecycle.resume_queue"),
         ],

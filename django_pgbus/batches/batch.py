@@ -457,6 +457,7 @@ def checked_callback(event: str, task: Any) -> Callback:
         backend=task.backend,
         due_in=run_after.total_seconds() if run_after else 0.0,
         options=to_store(task, run_after),
+        constraints=rules.bind(task, (), {}, only=()).text(),
     )
 
 

@@ -21,7 +21,7 @@ from django_pgbus import signals
 from django_pgbus.batches import counts, sql
 from django_pgbus.conf import database
 from django_pgbus.formats.document import Document, storable_headers
-from django_pgbus.jobs import hooks
+from django_pgbus.jobs import constraints, hooks
 from django_pgbus.jobs.outcomes import AdmissionResult, KeyConflict, NewJob
 from django_pgbus.limits.promoting import promote_parked_after_commit
 from django_pgbus.limits.uniqueness import keys
@@ -46,6 +46,7 @@ class Callback:
     backend: str
     due_in: float = 0.0
     options: dict[str, float] = field(default_factory=dict)  # see formats/document.py
+    constraints: str | None = None  # set if the task has an `on_failure` task of its own
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -82,6 +83,8 @@ def _as_stored(callback: Callback, context: str) -> dict[str, Any]:
     members = asdict(callback)
     if not callback.options:
         del members["options"]
+    if not callback.constraints:
+        del members["constraints"]
     if context:
         members["context"] = context
     if not tracing.hooks:
@@ -216,6 +219,7 @@ def _callback_job(callback: dict[str, Any], payload: str) -> NewJob:
         priority=callback["priority"],
         backend=callback["backend"],
         due=timedelta(seconds=callback["due_in"]),
+        constraints=constraints.readable(callback.get("constraints")),
     )
 
 

@@ -206,7 +206,8 @@ class Executor:
                 raise delivery.not_picked_up
             if (outcome := self._open(run, runnable)) is not None:
                 return outcome
-            if (runnable.rules or delivery.constraints is not None) and (outcome := self._bind_late(run, runnable)):
+            may_lack = runnable.rules or runnable.has_failure_task or delivery.constraints is not None
+            if may_lack and (outcome := self._bind_late(run, runnable)):
                 return outcome
             if runnable.has_middleware:
                 wrapping.attach(run.call, runnable)

@@ -45,7 +45,7 @@ from django_pgbus.releases import call_shapes
 from django_pgbus.releases.known import has_own_release
 from django_pgbus.releases.needs import Need
 from django_pgbus.signals import asend_to_each, send_to_each
-from django_pgbus.tasks import results
+from django_pgbus.tasks import on_failure, results
 from django_pgbus.tasks.calls import arguments_error
 from django_pgbus.tasks.listeners import has_effect, only_django_listens
 from django_pgbus.tasks.lookup import find_task
@@ -126,6 +126,7 @@ class Runnable:
     is_async: bool
     policy: Policy
     rules: Sequence[Rule] = ()  # as this code declares them
+    has_failure_task = False  # whether this code declares `on_failure`
     has_middleware = False
     needs_autocommit = False  # the function stores records of its run, which no rollback may undo
     may_commit_outcome = False  # the function may store its job's outcome itself, and then sets `Delivery.ended`
@@ -200,6 +201,7 @@ class RunnableTask(Runnable):
         self.is_async = inspect.iscoroutinefunction(task.func)
         self.policy = policy_of(task)
         self.rules = rules_of(task)
+        self.has_failure_task = on_failure.task_of(task) is not None
         self._sender = type(task.get_backend())
 
     def for_options(self, options: JobOptions) -> Runnable:

@@ -4,7 +4,7 @@ The JSON document in a job's `payload` column.
 Only this module knows its members and their order:
 
     {"slot":"2026-01-01T09:00:00+01:00",     the run time for which a schedule enqueued the job
-     "options":{"max_attempts":2},           the overrides of `using()`, the expiry and inherited secrets
+     "options":{"max_attempts":2},           the overrides of `using()`, the expiry, inherited secrets and `StoredFailure`
      "chain":{"ids":[7,8],"next":[...]},     the links that follow (`workflows/links.py`)
      "args":[],"kwargs":{},"types":[...],    the body (`formats/payload.py`); an event has "payload" and "headers" instead
      "context":{"language":"de"},            what the middleware captured
@@ -254,3 +254,39 @@ def storable_headers(headers: Mapping[str, str]) -> dict[str, str]:
             found[name] = value
             remaining -= len(name) + len(value)
     return found
+
+
+# --- the job of an `on_failure` task --------------------------------------------------------------
+
+FAILURE: Final = "failure"  # the name of the option
+
+
+class StoredFailure(NamedTuple):
+    """Which job has ended without success, and why."""
+
+    id: int
+    path: str
+    reason: str
+    exception: str
+    traceback: str
+
+
+def failure_in(document: str) -> StoredFailure | None:
+    """Return the failure for which a job was enqueued, or None."""
+    found = _find_options(document).options.get(FAILURE)
+    return StoredFailure(*(found[name] for name in StoredFailure._fields)) if found else None
+
+
+def same_call(document: str, options: Mapping[str, Any]) -> str:
+    """
+    Return a payload with these options, and the arguments, context and trace of a stored payload.
+
+    A damaged payload must not keep its job from ending, so it results in one whose job fails in the same way.
+    """
+    try:
+        members = json.loads(document)
+        kept = {name: members[name] for name in ("args", "kwargs", "types", "context", "trace") if name in members}
+        body = json.dumps({"args": None} | kept, separators=(",", ":"), ensure_ascii=False)
+    except (ValueError, TypeError, RecursionError):
+        body = '{"args":null}'
+    return Document(options=options).around(body.encode(errors="backslashreplace").decode())

@@ -2,8 +2,8 @@
 The constraints of one job: the rules of its task, bound to the keys of its call.
 
 They are computed at enqueue (see `tasks/rules.py`) and stored as JSON in the job's `constraints` column, which is NULL
-for a job without constraints. The column also marks an idempotent event handler's job, and lists the features that the job
-requires of its worker (see `queues/requirements.py`).
+for a job without constraints. The column also marks an idempotent event handler's job, describes the `on_failure` task,
+and lists the features that the job requires of its worker (see `queues/requirements.py`).
 """
 
 from __future__ import annotations
@@ -97,6 +97,18 @@ class Bound:
         return False
 
 
+class FailureTask(NamedTuple):
+    """The job to enqueue if a job ends without success. It gets the arguments and the context of that job."""
+
+    task: str
+    queue: str
+    priority: int
+    backend: str
+    due_in: float
+    options: dict[str, Any]  # see formats/document.py
+    constraints: str | None
+
+
 B = TypeVar("B", bound=Bound)
 # Starts the key that a cancelled job holds until it stops, once a new job has taken its uniqueness key.
 STOPPING_PREFIX = "pgbus-stopping:"
@@ -109,6 +121,7 @@ class Constraints:
     rules: tuple[Bound, ...] = ()
     idempotent: bool = False  # True if the job runs an event handler that was declared with idempotent=True
     requires: frozenset[str] = frozenset()
+    on_failure: FailureTask | None = None
 
     def get(self, kind: type[B]) -> B | None:
         """Return the job's rule of this class, if it has one."""
@@ -120,6 +133,10 @@ class Constraints:
     def changed(self, change: Callable[[Bound], Bound | None]) -> Constraints:
         """Return a copy with each rule replaced by the result of `change`, or left out if that is None."""
         return replace(self, rules=tuple(filter(None, map(change, self.rules))))
+
+    def requiring(self, feature: str) -> Constraints:
+        """Return a copy that also requires this feature."""
+        return replace(self, requires=self.requires | {feature})
 
     @property
     def exclusive(self) -> Bound | None:
@@ -139,7 +156,11 @@ class Constraints:
         }
         if self.idempotent:
             members["idempotent"] = True
-        if requires := self.requires.union(*(rule.requires for rule in self.rules)):
+        requires = self.requires.union(*(rule.requires for rule in self.rules))
+        if self.on_failure:
+            members |= {"on_failure": self.on_failure._asdict(), "on_failure_pending": True}  # see `failure_tasks/`
+            requires |= {requirements.ON_FAILURE}
+        if requires:
             return json.dumps([sorted(requires), members])
         return json.dumps(members) if members else None
 
@@ -189,10 +210,12 @@ def read(text: str | None) -> Constraints:
                 raise ValueError(f"The job requires {', '.join(sorted(missing))}, which this pgbus lacks. Upgrade it.")
     if not isinstance(members, dict):
         raise ValueError(f"The job's stored constraints must be a JSON object, got {type(members).__name__}.")
+    on_failure = _parse_failure_task(members.get("on_failure"))
     return Constraints(
         rules=tuple(_parse(kind, member) for kind in kinds() if (member := members.get(kind.option)) is not None),
         idempotent=members.get("idempotent") is True,
-        requires=requires,
+        requires=requires - {requirements.ON_FAILURE} if on_failure else requires,  # `text()` adds it again.
+        on_failure=on_failure,
     )
 
 
@@ -202,6 +225,15 @@ def _parse(kind: type[Bound], member: Any) -> Bound:
             if rule := kind.parse(key, name, member):
                 return rule
     raise ValueError(f"The job's stored {kind.option!r} constraint has a missing or invalid field.")
+
+
+def _parse_failure_task(member: Any) -> FailureTask | None:
+    match member:
+        case None:
+            return None
+        case {"task": str(), "queue": str(), "priority": int(), "backend": str(), "due_in": float(), "options": dict()}:
+            return FailureTask(*map(member.get, FailureTask._fields))
+    raise ValueError("The job's stored 'on_failure' task has a missing or invalid field.")
 
 
 def readable(text: str | None) -> Constraints:

@@ -51,15 +51,20 @@ def end(jobs: Iterable[EndedJob]) -> list[Callable[[], None]]:
     Let each feature clean up after jobs that have ended, or whose runs have ended.
 
     Call this in the transaction that has moved their rows. It releases slots, keys and event claims, counts the members of
-    batches, continues chains, cancels children and enqueues compensations. Return the functions to call after that
-    transaction.
+    batches, continues chains, cancels children and enqueues compensations and `on_failure` tasks. Return the functions
+    to call after that transaction.
 
     Locks: semaphore_slots, uniqueness_keys, processed_events.
     """
     affected = [
         job
         for job in jobs
-        if job.constrained or job.batch is not None or job.is_parent or job.has_compensations or job.outcome
+        if job.constrained
+        or job.batch is not None
+        or job.is_parent
+        or job.has_compensations
+        or job.has_failure_task
+        or job.outcome
     ]
     return list(filter(None, hooks.on_end(sorted(affected, key=lambda job: job.id)))) if affected else []
 
@@ -272,7 +277,7 @@ def _uses_feature(outcome: StoredOutcome) -> bool:
         return True
     if run.constraints is not None:
         bound = constraints.readable(run.constraints)
-        if type(outcome) is not Success or not (bound.requires or bound.rules):
+        if type(outcome) is not Success or not (bound.requires or bound.rules or bound.on_failure):
             return True
         return bound.idempotent or any(rule.needs_cleanup for rule in bound.rules)
     if type(outcome) is Rescheduled and outcome.replacement is not None:

@@ -12,7 +12,7 @@ from django_pgbus import signals
 from django_pgbus.compat import AnyTask, AnyTaskResult, BaseTaskBackend
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique
 from django_pgbus.formats.payload import Payload
-from django_pgbus.jobs.constraints import NO_CONSTRAINTS, Constraints
+from django_pgbus.jobs.constraints import NO_CONSTRAINTS, Constraints, readable
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.run_state import FLAG_TO_WORKER, RunState
@@ -159,6 +159,7 @@ class EndedJob:
     parked_for: str = ""  # what the job was parked for, if it was and the caller knows
     outcome: StoredOutcome | None = None  # set if a worker is storing the outcome of a run
     unstarted: bool = False  # the requeued job has certainly not started, although its claim may have recorded a start
+    has_failure_task: bool = False  # whether the job was stored with an `on_failure` task
 
     @classmethod
     def from_row(cls, row: DiscardedRow) -> EndedJob:
@@ -173,6 +174,7 @@ class EndedJob:
             row.delivery,
             is_parent,
             row.has_compensations,
+            has_failure_task=row.has_failure_task,
         )
 
     @classmethod
@@ -190,6 +192,7 @@ class EndedJob:
             expired,
             expired or run.has_compensations,
             outcome=outcome,
+            has_failure_task=readable(run.constraints).on_failure is not None,
         )
 
 
@@ -403,6 +406,7 @@ class DiscardedRow(Protocol):
     event_id: UUID | None
     is_parent: bool  # whether the job is a workflow with child jobs; not returned by DISCARD_MARKED
     has_compensations: bool
+    has_failure_task: bool
 
 
 class LeaseStateRow(Protocol):

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from django_pgbus import signals
 from django_pgbus.jobs import hooks, sql
 from django_pgbus.jobs.constraints import Bound
-from django_pgbus.jobs.outcomes import EndedJob, ReadyRow, notify_ready
+from django_pgbus.jobs.outcomes import EndedJob, EndState, ReadyRow, notify_ready
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.after_commit import collect
 from django_pgbus.queues import wake
@@ -44,6 +44,12 @@ class ParkResult(NamedTuple):
 
     discarded: bool
     batch: int | None
+    has_failure_task: bool = False
+
+    def as_ended(self, id: int, *, constrained: bool = True) -> EndedJob:
+        """Return the job to pass to `end.end`."""
+        state: EndState = "discarded" if self.discarded else "waiting"
+        return EndedJob(id, state, self.batch, constrained, has_failure_task=self.has_failure_task)
 
 
 def park(parks: Iterable[ParkRequest]) -> dict[int, ParkResult]:
@@ -58,7 +64,7 @@ def park(parks: Iterable[ParkRequest]) -> dict[int, ParkResult]:
     rows = sorted(parks, key=lambda one: one.delivery.id)
     if not rows:
         return {}
-    gone = sql.PARK.tuples(
+    gone = sql.PARK.rows(
         **token_arrays([one.delivery for one in rows]),
         waits_for=[one.rule.waits_for for one in rows],
         keys=[one.rule.key for one in rows],
@@ -68,7 +74,7 @@ def park(parks: Iterable[ParkRequest]) -> dict[int, ParkResult]:
         dropped=[one.dropped for one in rows],
         deadlines=[one.deadline for one in rows],
     )
-    return {id: ParkResult(discarded, batch) for id, discarded, batch in gone}
+    return {row.id: ParkResult(row.discarded, row.batch_id, row.has_failure_task) for row in gone}
 
 
 def make_due(queues: Sequence[str], limit: int = MAX_ROWS) -> set[Awaited]:
@@ -175,6 +181,7 @@ def discard(ids: Sequence[int]) -> list[EndedJob]:
             constrained=True,
             is_parent=row.is_parent,
             has_compensations=row.has_compensations,
+            has_failure_task=row.has_failure_task,
         )
         for row in rows
     ]

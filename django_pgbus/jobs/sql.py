@@ -4,6 +4,7 @@ from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import (
     ATTEMPTS,
     HAS_COMPENSATIONS,
+    HAS_FAILURE_TASK,
     JOB,
     SERVER_IDENTITY,
     is_ordered,
@@ -62,7 +63,7 @@ PARK = Statement(
         FROM gone
         WHERE discarded
     )
-    SELECT id, discarded, batch_id
+    SELECT id, discarded, batch_id, {HAS_FAILURE_TASK}
     FROM gone
     """,
     locks=("messages",),
@@ -349,7 +350,7 @@ DISCARD_PARKED = Statement(
               EXISTS (
                   SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
               ) AS is_parent,
-              {HAS_COMPENSATIONS}
+              {HAS_COMPENSATIONS}, {HAS_FAILURE_TASK}
     """,
     locks=("blocked_executions",),
 )

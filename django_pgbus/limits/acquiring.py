@@ -14,7 +14,7 @@ from django_pgbus import signals
 from django_pgbus.jobs import constraints
 from django_pgbus.jobs.claim import lock_leased
 from django_pgbus.jobs.end import end
-from django_pgbus.jobs.outcomes import EndedJob, KeyConflict, PickedUp
+from django_pgbus.jobs.outcomes import KeyConflict, PickedUp
 from django_pgbus.jobs.parked import ParkRequest
 from django_pgbus.limits import admission_sql as sql
 from django_pgbus.limits import parking
@@ -149,7 +149,7 @@ def _acquire_slot_and_key(
         (picked.dropped if is_dropped else picked.parked).append(request.delivery)
     # Release the keys that were reserved for these jobs, so that a job that waits for a slot does not block its key.
     freed = keys.free([id for id, one in gone.items() if one.discarded], sorted(gone))
-    if discarded := [EndedJob(id, "discarded", one.batch) for id, one in gone.items() if one.discarded]:
+    if discarded := [one.as_ended(id, constrained=False) for id, one in gone.items() if one.discarded]:
         wake.once_committed(lambda: _mark_ended(picked))  # before the commit hooks of the features, which may take long
         end(discarded)
     return picked, semaphores, {*freed, *waits_for_key.values()}

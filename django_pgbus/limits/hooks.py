@@ -127,11 +127,7 @@ def on_rules_added(delivery: Delivery, before: Constraints, now: Constraints) ->
     if (rule := limit if limit != before.get(BoundLimit) else rate if rate != before.get(BoundRate) else None) is None:
         return
     gone = parked.park([parked.ParkRequest(delivery, rule, limit, deadline=deadline_of(delivery))])
-    end(
-        EndedJob(id, "discarded" if one.discarded else "waiting", one.batch, constrained=True)
-        for id, one in gone.items()
-        if one.discarded or before.rules
-    )
+    end(one.as_ended(id) for id, one in gone.items() if one.discarded or before.rules)
     parked.promote_after_commit([(rule.waits_for, rule.key)])
     wake.once_committed(lambda: signals.jobs_parked.send_robust(sender=None, count=len(gone)))
 

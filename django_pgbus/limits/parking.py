@@ -15,7 +15,6 @@ from django_pgbus.formats.document import options_in
 from django_pgbus.jobs import constraints, parked
 from django_pgbus.jobs.constraints import Bound
 from django_pgbus.jobs.end import end
-from django_pgbus.jobs.outcomes import EndedJob
 from django_pgbus.jobs.parked import ParkRequest, ParkResult
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
@@ -56,10 +55,7 @@ def set_aside(rules: Mapping[Delivery, Bound], *, keep_slots: bool = False) -> d
     Locks: messages, semaphore_slots, uniqueness_keys.
     """
     gone = park([request(one, rule) for one, rule in rules.items()], {one.id for one in rules if keep_slots})
-    end(
-        EndedJob(id, "discarded" if one.discarded else "waiting", one.batch, constrained=True)
-        for id, one in gone.items()
-    )
+    end(one.as_ended(id) for id, one in gone.items())
     return gone
 
 

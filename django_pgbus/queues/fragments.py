@@ -17,6 +17,10 @@ HAS_COMPENSATIONS: Final = (
     "EXISTS (SELECT FROM pgbus_compensations WHERE job_id = pgbus_archive.id) AS has_compensations"
 )
 
+# Whether a job has an `on_failure` task that has yet to be enqueued, as a condition and as a column.
+FAILURE_TASK_PENDING: Final = """constraints::text ~ '"on_failure_pending": true'"""
+HAS_FAILURE_TASK: Final = f"({FAILURE_TASK_PENDING}) IS TRUE AS has_failure_task"
+
 # Changes whenever commits may have been lost. The postmaster's start time changes on failover and restart, and the reset
 # time of the statistics changes on crash recovery, which the postmaster survives. Any role may read both.
 SERVER_IDENTITY: Final = (

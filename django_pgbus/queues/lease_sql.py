@@ -4,6 +4,7 @@ from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import (
     ATTEMPTS,
     HAS_COMPENSATIONS,
+    HAS_FAILURE_TASK,
     JOB,
     USES_ATTEMPT,
     errors_with,
@@ -286,7 +287,8 @@ DISCARD_MARKED = Statement(
     INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
     SELECT {JOB}, 'discarded', '', worker, claimed_at
     FROM gone
-    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery, {HAS_COMPENSATIONS}
+    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery, {HAS_COMPENSATIONS},
+              {HAS_FAILURE_TASK}
     """,
     locks=("messages",),
     again=("messages",),

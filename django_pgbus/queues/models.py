@@ -206,6 +206,13 @@ class Archived(Work):
             models.Index(fields=["finished_at"], name="pgbus_archive_finished"),
             members_index("pgbus_archive_batch"),
             events_index("pgbus_archive_event"),
+            models.Index(
+                fields=["id"],
+                name="pgbus_archive_on_failure",
+                condition=Q(outcome="discarded")
+                & Q(note__in=["", "expired"])
+                & Q(constraints__regex='"on_failure_pending": true'),
+            ),
         ]
 
 

@@ -1,7 +1,7 @@
 """The statements of an operator's actions: discard, redrive, pause and resume. "Run now" is `insert_sql.RUN_NOW`."""
 
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import HAS_COMPENSATIONS, JOB, job
+from django_pgbus.queues.fragments import HAS_COMPENSATIONS, HAS_FAILURE_TASK, JOB, job
 
 # `is_parent`, here and below, is true for a workflow that has enqueued child jobs, which must be cancelled too.
 DISCARD_READY = Statement(
@@ -21,7 +21,7 @@ DISCARD_READY = Statement(
     INSERT INTO pgbus_archive ({JOB}, outcome)
     SELECT {JOB}, 'discarded'
     FROM gone
-    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery,
+    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery, {HAS_FAILURE_TASK},
               EXISTS (
                   SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
               ) AS is_parent,
@@ -46,7 +46,7 @@ DISCARD_DELAYED = Statement(
     INSERT INTO pgbus_archive ({JOB}, outcome)
     SELECT {JOB}, 'discarded'
     FROM gone
-    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery,
+    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery, {HAS_FAILURE_TASK},
               EXISTS (
                   SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
               ) AS is_parent,

@@ -26,8 +26,10 @@ UNBOUND_RULES: Final = "unbound-rules"
 OVERRIDES: Final = "overrides"
 # A job whose concurrency key keeps a strict order.
 ORDERED: Final = "ordered"
+# A job with an `on_failure` task, or a link of a chain that has such a job.
+ON_FAILURE: Final = "on-failure"
 # Add a name here when a release stores jobs that earlier releases must not run. Never remove one.
-SUPPORTED: frozenset[str] = frozenset({ORDERED, UNBOUND_RULES, OVERRIDES})
+SUPPORTED: frozenset[str] = frozenset({ORDERED, UNBOUND_RULES, OVERRIDES, ON_FAILURE})
 WAITS_FOR: Final = "feature"
 # The trigger lets this worker id claim any job. The test helpers use it, because they have no row in `pgbus_workers`.
 UNREGISTERED_WORKER: Final = UUID(int=0)

@@ -110,7 +110,7 @@ OPTIONS: Final = {
     **dict.fromkeys(
         ("acks_on_failure", "acks_on_failure_or_timeout", "acks_on_timeout", "retry_on_worker_lost"), _ACKS
     ),
-    **dict.fromkeys(("after_return", "before_start", "on_failure", "on_retry", "on_success", "Request"), _OUTCOME),
+    **dict.fromkeys(("after_return", "before_start", "on_retry", "on_success", "Request"), _OUTCOME),
     **dict.fromkeys(("pydantic", "pydantic_context", "pydantic_dump_kwargs", "pydantic_strict"), _PYDANTIC),
     **dict.fromkeys(("abstract", "lazy", "resultrepr_maxsize", "send_events", "shared", "trail", "typing"), _UNNEEDED),
     "acks_late": _ACKS,
@@ -162,7 +162,7 @@ JOB_OPTIONS: Final = {
 # The attributes of Celery's Task.
 METHODS: Final = {
     **{name: f"It is an option of Celery's decorator. {hint}" for name, hint in OPTIONS.items()},
-    **dict.fromkeys(("after_return", "before_start", "on_failure", "on_retry", "on_success"), _OUTCOME),
+    **dict.fromkeys(("after_return", "before_start", "on_retry", "on_success"), _OUTCOME),
     **dict.fromkeys(("apply", "run"), "Use .call(*args, **kwargs) to run the task in this process."),
     **dict.fromkeys(("apply_async_on_commit", "delay_on_commit"), f"{_ENQUEUE} {_TRANSACTION}"),
     **dict.fromkeys(("chunks", "map", "starmap"), _MANY),

@@ -38,8 +38,9 @@ from django_pgbus.jobs.outcomes import (
 )
 from django_pgbus.jobs.sql import FIND
 from django_pgbus.signals import send_safely, send_to_each
-from django_pgbus.tasks import results, rules
+from django_pgbus.tasks import on_failure, results, rules
 from django_pgbus.tasks.listeners import has_effect
+from django_pgbus.tasks.lookup import checked_path
 
 ResultOrError = AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded
 # The range to which `run_after` is clamped. Timestamps outside it overflow when converted to another time zone.
@@ -74,7 +75,7 @@ CHILD       = Source(joins_batch=True,  merges=False, drops=False, signal="now")
 BUFFERED    = Source(joins_batch=False, merges=False, drops=True,  signal="now")    # the end of `async with Batch()`
 SCHEDULE    = Source(joins_batch=False, merges=False, drops=False, signal="now")
 INBOX       = Source(joins_batch=False, merges=True,  drops=False, signal="now")
-LINK        = Source(joins_batch=False, merges=False, drops=False, signal="later")  # also restart() and on_cancel()
+LINK        = Source(joins_batch=False, merges=False, drops=False, signal="later")  # also restart(), on_cancel(), on_failure
 CALLBACK    = Source(joins_batch=False, merges=False, drops=False, signal="later")  # the end of a batch
 PLACEHOLDER = Source(joins_batch=False, merges=False, drops=False, signal="never")  # keeps a batch open for on_commit hooks
 REDRIVE     = Source(joins_batch=False, merges=False, drops=False, signal="never")
@@ -122,7 +123,9 @@ def new_jobs(
     due = task.run_after and stored_due(task.run_after)
     if options := document.to_store(task, due):
         around = around._replace(options={**options, **around.options})
-    path, queue, priority, declared = task.module_path, task.queue_name, int(task.priority), rules.rules_of(task)
+    path, queue, priority, declared = task.module_path, task.queue_name, int(task.priority), rules.has_constraints(task)
+    if declared and (follower := on_failure.task_of(task)):
+        checked_path(follower)
     return [
         NewJob(
             task=path,

@@ -19,7 +19,7 @@ from django_pgbus.postgres import atomically
 from django_pgbus.queues import lease_sql, requirements
 from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import report_error
-from django_pgbus.tasks import rules, tenant_keys
+from django_pgbus.tasks import on_failure, rules, tenant_keys
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.task import with_options
 
@@ -41,14 +41,15 @@ def bind_late(
 
     A job that requires UNBOUND_RULES gets all rules of its task. Any other gets those of `declared` that cover a backlog.
     A job that must now wait is parked at once, which keeps its place, and the requeue leaves it there. `task` is
-    by default the one at the job's path.
+    by default the one at the job's path. A job without an `on_failure` task also gets that of `task`.
 
     Raises ValueError if the job's constraints are invalid. Locks: messages, semaphore_slots, uniqueness_keys.
     """
     stored = constraints.read(delivery.constraints)
     is_unbound = requirements.UNBOUND_RULES in stored.requires
     new = [rule for rule in rules.missing(declared, stored) if rule.covers_backlog] if declared else ()
-    if not (is_unbound or new) or delivery.discard or delivery.too_late:
+    failure_task = None if stored.on_failure else on_failure.described(task)
+    if not (is_unbound or new or failure_task) or delivery.discard or delivery.too_late:
         return False
     task = with_options(task or find_task(delivery.task), document.options_in(delivery.payload))
     with tenant_keys.of_job(delivery.payload, delivery.id):
@@ -57,9 +58,9 @@ def bind_late(
             added = gained.changed(lambda rule: rule.without_rejection()).rules
         else:
             added = tuple(bound for rule in new if (bound := _bind_for_backlog(task, rule, args, kwargs)))
-    if not added:
+    if not (added or failure_task):
         return False
-    now = _with_added(stored, added)
+    now = replace(_with_added(stored, added), on_failure=stored.on_failure or failure_task)
 
     def transition() -> None:
         if lease_sql.SET_CONSTRAINTS.count(id=delivery.id, delivery=delivery.delivery, constraints=now.text()):
@@ -102,6 +103,8 @@ def current_constraints(letter: StoredJobRow, task: AnyTask | None) -> Constrain
 
     stored = constraints.readable(letter.constraints)
     kept = stored.changed(current)
+    if task is not None and (letter.constraints is None or stored is not constraints.NO_CONSTRAINTS):
+        kept = replace(kept, on_failure=on_failure.described(task))
     if task is None or not (new := rules.missing(rules.rules_of(task), stored)):
         return kept
     try:

@@ -81,9 +81,10 @@ def copy_of(finished: Any) -> NewJob:
 
 
 def _with_rules(letter: StoredJobRow, task: AnyTask | None) -> NewJob | None:
-    """Return a dead letter as a new job if it has rules. One with invalid constraints has none, and fails when it runs."""
+    """Return a dead letter as a new job if it has rules or another `on_failure` now. Invalid constraints count as none."""
     bound = current_constraints(letter, task)
-    if not (bound.rules or constraints.readable(letter.constraints).rules):
+    stored = constraints.readable(letter.constraints)
+    if not (bound.rules or stored.rules or bound.on_failure != stored.on_failure):
         return None
     return NewJob(
         task=letter.task,

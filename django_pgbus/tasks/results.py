@@ -114,6 +114,13 @@ def _task_error(error: Exception) -> TaskError:
     return TaskError(exception_class_path=f"{kind.__module__}.{kind.__qualname__}", traceback=str(error))
 
 
+def final_error(reason: str, errors: str | None = None) -> TaskError:
+    """Return the last error of a job that was "cancelled", has "expired", or has "failed" with these stored errors."""
+    if reason != "failed":
+        return _task_error(JobExpired() if reason == "expired" else JobCancelled("The job was cancelled."))
+    return next(reversed(history(errors).errors), _task_error(Exception("The job has no stored error.")))
+
+
 def stored(found: Any, alias: str) -> AnyTaskResult:
     """Return the result for a row from `operations.find`. `alias` names the backend that looked it up."""
     try:
@@ -136,10 +143,10 @@ def stored(found: Any, alias: str) -> AnyTaskResult:
         worker_ids=_workers(found, past),
     )
     if found.state == "discarded" and found.note == EXPIRED:
-        result.errors.append(_task_error(JobExpired()))
+        result.errors.append(final_error("expired"))
     # A job that was discarded for another reason, such as being a duplicate, has that reason in `note`.
     if found.state == "discarded" and not found.note:
-        result.errors.append(_task_error(JobCancelled("The job was cancelled.")))
+        result.errors.append(final_error("cancelled"))
     if found.state == "succeeded":
         object.__setattr__(result, "_return_value", decode_result(found.result))
     return result

@@ -22,7 +22,7 @@ from django_pgbus.jobs.constraints import NO_CONSTRAINTS, B, Bound, Constraints
 from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.releases import known
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import default_keys, tenant_keys
+from django_pgbus.tasks import default_keys, on_failure, tenant_keys
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import Masked, scrubbed, secrets_of
 from django_pgbus.tasks.registry import task_rules
@@ -184,6 +184,11 @@ def rules_of(task: AnyTask | None) -> Sequence[Rule]:
     return getattr(task, "rules", ())
 
 
+def has_constraints(task: AnyTask | None) -> bool:
+    """Return whether `bind()` may have anything to store for the task's jobs."""
+    return bool(rules_of(task)) or on_failure.task_of(task) is not None
+
+
 def keeps_order(task: AnyTask) -> bool:
     """Return whether the task's jobs run in the order of their ids."""
     return any(rule.keeps_order for rule in rules_of(task))
@@ -206,10 +211,12 @@ def bind(
     """Compute the constraints of one job from its JSON-decoded arguments. Raise InvalidKey if a key function fails."""
     wanted = rules_of(task) if only is None else only
     keys = [(rule, rule.scoped_key_of(task, args, kwargs)) for rule in wanted if not rule.merges_calls]
-    if not keys:
+    failure_task = on_failure.described(task)
+    if not (keys or failure_task):
         return NO_CONSTRAINTS
     secrets = secrets_of(task, args, kwargs) if getattr(task, "sensitive", ()) else []
-    return Constraints(rules=tuple(rule.bind(stored(key), _display_name(key, secrets)) for rule, key in keys))
+    bound = tuple(rule.bind(stored(key), _display_name(key, secrets)) for rule, key in keys)
+    return Constraints(rules=bound, on_failure=failure_task)
 
 
 def _display_name(key: str, secrets: Sequence[Any]) -> str:

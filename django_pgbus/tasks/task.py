@@ -44,7 +44,7 @@ from django_pgbus.compat import (
 from django_pgbus.conf import PROCESS
 from django_pgbus.formats.document import JobOptions
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import calls, patching, rules
+from django_pgbus.tasks import calls, on_failure, patching, rules
 from django_pgbus.tasks.lookup import find_task, is_missing, missing_function
 from django_pgbus.tasks.policy import (
     OPTIONS_ATTRIBUTE,
@@ -99,6 +99,7 @@ class PgbusTask(AnyTask, patching.Patchable):
     pool: str | None = None
     keep_log: str | None = None
     sensitive: Iterable[str] = ()
+    on_failure: AnyTask | None = None
     unique: Unique | None = None
     limit: Limit | None = None
     rate: Rate | None = None
@@ -122,6 +123,7 @@ class PgbusTask(AnyTask, patching.Patchable):
             "sensitive": checked_sensitive(self.sensitive, self.func),
         }.items():
             object.__setattr__(self, name, value)
+        on_failure.validate(self)
         if not is_missing(self):
             task_modules[self.module_path] = self.func.__module__
         if self.transactional:
@@ -404,6 +406,7 @@ def task(
     pool: Literal["thread", "process"] | None = ...,
     keep_log: Literal["failed", "always", "never"] | None = ...,
     sensitive: Iterable[str] = ...,
+    on_failure: AnyTask | None = ...,
     unique: Unique | None = ...,
     rate: Rate | None = ...,
     limit: Limit | None = ...,
@@ -429,6 +432,7 @@ def task(
     pool: Literal["thread", "process"] | None = ...,
     keep_log: Literal["failed", "always", "never"] | None = ...,
     sensitive: Iterable[str] = ...,
+    on_failure: AnyTask | None = ...,
     unique: Unique | None = ...,
     rate: Rate | None = ...,
     limit: Limit | None = ...,
@@ -463,6 +467,7 @@ def task(
       worker's `--pool`.
     - `keep_log`: which attempts keep their log: "failed", "always" or "never". Defaults to the `KEEP_LOG` setting.
     - `sensitive`: the names of arguments to mask in logs, tracebacks and the admin.
+    - `on_failure`: a task that is enqueued with the same arguments if a job ends without success. See `failed_job()`.
     - `unique`, `limit`: a `Unique` or a `Limit`, as an alternative to `ensures_uniqueness` and `limits_concurrency`.
     - `rate`: a `Rate`, as an alternative to `limits_rate`.
     - `debounce`: a `Debounce`, as an alternative to the `debounce` decorator.

@@ -15,7 +15,8 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.formats.document import Document, to_store
 from django_pgbus.jobs.sql import ALLOCATE_IDS
-from django_pgbus.tasks import create, default_keys, middleware, rules, tracing
+from django_pgbus.queues.requirements import ON_FAILURE
+from django_pgbus.tasks import create, default_keys, middleware, on_failure, rules, tracing
 from django_pgbus.workflows import links
 from django_pgbus.workflows.calls import CallLike, CheckedCall, checked_call, count_for_schedule
 from django_pgbus.workflows.chain_results import ChainResult, result_of_enqueue
@@ -72,6 +73,8 @@ class Chain:
             )
             [job] = create.new_jobs(first.backend, first.task, [first.payload], around)
             job.id = ids[0]
+            if any(on_failure.task_of(link.call.task) for link in self._links):
+                job.constraints = job.constraints.requiring(ON_FAILURE)
             result = cast("AnyTaskResult", create.enqueue([job], create.ENQUEUE, raises=True)[0])
             count_for_schedule(ids)
             trace.id = result.id
@@ -135,7 +138,7 @@ def _stored(link: _CheckedLink) -> links.Link:
         backend=task.backend,
         payload=Document(options=to_store(task, due)).around(link.call.payload.text),
         takes_result=link.takes_result,
-        limited=bool(rules.rules_of(task)),
+        limited=rules.has_constraints(task),
         due_in=max(0.0, due.total_seconds()) if isinstance(due, timedelta) else None,
         due_at=max(0.0, due.timestamp()) if isinstance(due, datetime) else None,
     )

@@ -20,7 +20,7 @@ from django.db import transaction
 from django.db.models import Count, Max
 from django.utils import timezone
 
-from django_pgbus import JobCancelled, is_cancelled, report_progress, task
+from django_pgbus import JobCancelled, failed_job, is_cancelled, report_progress, task
 from shop.models import Export, Order
 
 if django.VERSION >= (6,):
@@ -54,7 +54,14 @@ class Status:
         return self.state in {"waiting", "running"}
 
 
-@task(queue_name="exports", max_attempts=3)
+@task(queue_name="exports", priority=10)
+def mark_failed(export_id: UUID) -> None:
+    """Record why an export has no file. pgbus enqueues this task however the job ends, even by a crash."""
+    job = failed_job()
+    Export.objects.filter(pk=export_id, finished_at=None).update(failure=job.reason if job else "failed")
+
+
+@task(queue_name="exports", max_attempts=3, on_failure=mark_failed)
 def export_orders(export_id: UUID) -> None:
     """Write all orders to the export's file."""
     orders = Order.objects.aggregate(total=Count("*"), last=Max("pk", default=0))
@@ -69,7 +76,9 @@ def export_orders(export_id: UUID) -> None:
         done += 1
         report_progress(done, max(done, orders["total"]))
         time.sleep(getattr(settings, "SHOP_EXPORT_PAUSE", 0))
-    Export.objects.filter(pk=export_id).update(content=file.getvalue(), orders=done, finished_at=timezone.now())
+    Export.objects.filter(pk=export_id).update(
+        content=file.getvalue(), orders=done, finished_at=timezone.now(), failure=""
+    )
 
 
 def start(owner: Any) -> Export:
@@ -82,21 +91,23 @@ def start(owner: Any) -> Export:
 
 
 def status(export: Export) -> Status:
-    """Return the state of an export. A finished export does not depend on its job, which pgbus deletes after a week."""
+    """Return the state of an export. An ended export does not depend on its job, which pgbus deletes after a week."""
     if export.finished_at is not None:
         return Status("finished", f"Finished. Orders exported: {export.orders:,}.")
     try:
         result = export_orders.get_result(export.job_id)
     except TaskResultDoesNotExist:
-        return Status("failed", "The export did not finish, and its job has been deleted.")
+        return _unfinished(was_cancelled=export.failure == "cancelled")
     if result.status == "READY":
         return Status("waiting", "Waiting for a worker.")
-    if result.status == "FAILED":
-        if result.errors and result.errors[-1].exception_class_path == CANCELLED:
-            return Status("cancelled", "The export was cancelled.")
-        return Status("failed", "The export failed.")
+    if result.status == "FAILED":  # `mark_failed` may not have run yet.
+        return _unfinished(was_cancelled=bool(result.errors) and result.errors[-1].exception_class_path == CANCELLED)
     # SUCCESSFUL also arrives here if the job ended after `export` was read. The page's next request finds the file.
     return Status("running", "Exporting.")
+
+
+def _unfinished(*, was_cancelled: bool) -> Status:
+    return Status("cancelled", "The export was cancelled.") if was_cancelled else Status("failed", "The export failed.")
 
 
 def as_cell(value: Any) -> Any:

@@ -213,7 +213,7 @@ class AuditEntry(models.Model):
 
 
 class Export(models.Model):
-    """A CSV export of the orders. `content` is empty until the job has finished."""
+    """A CSV export of the orders. `content` is empty until the job has finished, and `failure` says why it has not."""
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4)
     owner = models.ForeignKey(settings.AUTH_USER_MODEL, verbose_name=_("owner"), on_delete=models.CASCADE)
@@ -222,6 +222,7 @@ class Export(models.Model):
     orders = models.IntegerField(_("orders"), default=0)
     created_at = models.DateTimeField(_("created at"), auto_now_add=True)
     finished_at = models.DateTimeField(_("finished at"), null=True, blank=True)
+    failure = models.CharField(_("failure"), max_length=20, blank=True, default="", db_default="")
 
     class Meta:
         verbose_name = _("export")

@@ -238,3 +238,32 @@ def test_an_old_worker_leaves_ordered_jobs_halted_keys_and_breakers_alone(databa
         assert column("SELECT DISTINCT source FROM app_runs WHERE kind <> 'plain'") == [str(ROOT)]
         assert column("SELECT DISTINCT attempts FROM pgbus_archive") == [1]
         assert column("SELECT key FROM pgbus_semaphore_slots") == []
+
+
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("released", ["0.4.0"], indirect=True)
+def test_an_old_worker_loses_no_on_failure_task(database, released):
+    def column(statement):
+        return [value for (value,) in connection.execute(statement)]
+
+    with connect(database) as connection:
+        connection.execute(RUNS)
+        manage(database, ROOT, "migrate", "--verbosity=0")
+        failing, cancelled = run_program(
+            "enqueue_keyed", database, SETTINGS_OF, json.dumps([["doomed", "default"]] * 2)
+        )
+        # The old worker ends this job without claiming it: a new one had it when it was cancelled, and then died.
+        connection.execute(
+            "UPDATE pgbus_messages SET delivery = 1, attempts = 1, started = true, discard_requested = true, "
+            "worker = '00000000-0000-0000-0000-000000000000', claimed_at = now(), leased_until = now() WHERE id = %s",
+            [cancelled],
+        )
+        with worker(database, released, "default"):
+            until(lambda: not column("SELECT id FROM pgbus_messages"), 120)
+        assert column("SELECT id FROM pgbus_blocked_executions") == [failing]
+        assert column("SELECT id FROM pgbus_archive") == [cancelled]
+
+        with worker(database, ROOT, "default,new"):
+            until(lambda: len(column("SELECT id FROM pgbus_archive WHERE outcome = 'succeeded'")) == 2, 120)
+        assert sorted(column("SELECT kind FROM app_runs")) == sorted([f"{failing} failed", f"{cancelled} cancelled"])
+        assert column("SELECT id FROM pgbus_messages") == []

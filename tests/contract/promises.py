@@ -94,8 +94,15 @@ def one_branch_follows(job, row):
 
 
 @promise
+def on_failure_runs_once_and_learns_the_cause(job, row):
+    follows = job.kind in {"task", "workflow"} and row.end != "succeeded"
+    return written(job, "on_failure"), [f"{job.id} {row.end} {row.error}"] if follows else []
+
+
+@promise
 def everything_has_the_jobs_context(job, row):
-    entries = [entry for topic in ("run", "step", "signal", "outcome", "sequel") for entry in job.entries(topic)]
+    topics = ("run", "step", "signal", "outcome", "sequel", "on_failure")
+    entries = [entry for topic in topics for entry in job.entries(topic)]
     return [(entry.what, entry.tenant) for entry in entries if entry.tenant != job.name], []
 
 

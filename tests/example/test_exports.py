@@ -64,7 +64,9 @@ def test_text_stays_text(client, export):
 
 def test_a_waiting_export_is_cancelled(client, export):
     client.post(reverse("export-cancel", args=[export.pk]))
-    assert run_enqueued() == []
+    assert state(export) == "cancelled"
+    assert [result.task.name for result in run_enqueued()] == ["mark_failed"]
+    Archived.objects.all().delete()
     assert state(export) == "cancelled"
 
 
@@ -90,6 +92,7 @@ def test_an_error_is_shown_as_a_failure(export):
     with mock.patch.object(exports, "_rows", side_effect=OSError):
         run_enqueued(include_delayed=True, raise_failures=False)
     assert state(export) == "failed"
+    assert Export.objects.get().failure == "failed"
     DeadLetter.objects.all().delete()
     assert state(export) == "failed"
 

@@ -13,6 +13,7 @@ from django_pgbus import (
     circuit_breaker,
     debounce,
     ensures_uniqueness,
+    failed_job,
     limits_concurrency,
     limits_rate,
     task,
@@ -24,6 +25,7 @@ SECRET = "s3cr3t-value"
 # What the parent's gather() runs, and how deep in atomic() blocks each run of a task was.
 children: list = []
 depths: list[int] = []
+failures: list[int] = []  # the jobs for which `note_failure` has run
 
 
 # With a literal key, the system checks would report these tasks' different limits in every other test.
@@ -115,6 +117,16 @@ def debounced(value):
 
 
 @task(queue_name="before")
+def note_failure(value):
+    failures.append(int(failed_job().id))
+
+
+@task(on_failure=note_failure)
+def followed(value):
+    return run(value)
+
+
+@task(queue_name="before")
 def previous(value):
     return value
 
@@ -172,4 +184,5 @@ OPTIONS = {
     "guarded": guarded,
     "debounced": debounced,
     "ordered": ordered,
+    "followed": followed,
 }

@@ -111,6 +111,7 @@ def by_inbox(task):
 def by_redrive(task):
     id = int(task.enqueue(SECRET).id)
     queueing.dead_letter(start(id))
+    run_enqueued("before")  # its `on_failure` task
     assert redriving.redrive([id]).ids == [id]
 
 
@@ -300,9 +301,12 @@ def test_an_option_applies_and_leaves_nothing_behind(option, way, endings, annou
     assert_applies(task, way, id)
     for ending in endings:
         tasks.depths.clear()
+        tasks.failures.clear()
         execute("SAVEPOINT created")  # Not atomic(), inside which a workflow cannot run.
-        assert ending(id) == operations.find(id).state, ending.__name__
+        state = ending(id)
+        assert state == operations.find(id).state, ending.__name__
         run_enqueued(raise_failures=False)  # the rest of its chain, its parent and the end of its batch
+        assert tasks.failures == ([id] if task.on_failure and state != "succeeded" else []), ending.__name__
         assert_nothing_is_left()
         execute("ROLLBACK TO SAVEPOINT created")
 

@@ -138,6 +138,16 @@ def test_work_that_needs_a_migration_keeps_it(number, work):
     assert refusing() == {number}
 
 
+@task(on_failure=noop)
+def followed():
+    pass
+
+
+def test_a_job_with_on_failure_keeps_its_migration():
+    followed.enqueue()
+    assert refusing() == {"0024", "0043"}
+
+
 @task
 def compensated():
     workflows.on_cancel("undo", noop)

@@ -98,7 +98,7 @@ def send(queue: str, message: dict[str, Any], priority: int, sender: caller.Call
         job = NewJob(
             task=task, payload=payload, queue=queue, priority=priority, due=due, constraints=_constraints(task)
         )
-        if native and native.rules and UNBOUND_RULES in job.constraints.requires:
+        if native and rules.has_constraints(native) and UNBOUND_RULES in job.constraints.requires:
             connecting.call(default_keys.prepare, native)  # The lookup may run SQL, and this may be an event loop.
             job.constraints = _native_constraints(native, job, headers)
         if (take := intercept.get()) is None or not take(job, headers):

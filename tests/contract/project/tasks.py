@@ -1,8 +1,8 @@
-"""Tasks and workflows. Each holds a uniqueness key and a concurrency slot."""
+"""Tasks and workflows. Each holds a uniqueness key and a concurrency slot, and has an `on_failure` task."""
 
 from __future__ import annotations
 
-from django_pgbus import ensures_uniqueness, limits_concurrency, task, workflows
+from django_pgbus import ensures_uniqueness, failed_job, limits_concurrency, task, workflows
 from tests.contract.project import journal, work
 
 
@@ -10,8 +10,14 @@ def key(name):
     return name
 
 
+@task
+def note_failure(name):
+    job = failed_job()
+    journal.write("on_failure", name, f"{job.id} {job.reason} {job.error.exception_class.__name__}")
+
+
 def constrained_task(function):
-    return ensures_uniqueness(key=key)(limits_concurrency(to=1, key=key)(task(function)))
+    return ensures_uniqueness(key=key)(limits_concurrency(to=1, key=key)(task(on_failure=note_failure)(function)))
 
 
 @constrained_task

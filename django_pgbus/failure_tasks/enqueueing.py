@@ -1,0 +1,51 @@
+"""Build and store the jobs of `on_failure` tasks."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from datetime import timedelta
+from functools import partial
+from typing import Any, Final
+
+from django_pgbus.formats import document
+from django_pgbus.jobs import constraints
+from django_pgbus.jobs.constraints import FailureTask
+from django_pgbus.jobs.outcomes import NewJob
+from django_pgbus.postgres import Statement
+from django_pgbus.queues import wake
+from django_pgbus.tasks import create, results
+
+JOBS_PER_STATEMENT: Final = 100
+
+
+def enqueue_after(ended: Statement, ids: Sequence[int]) -> None:
+    """Enqueue the `on_failure` task of each job that the statement `ended` returns, in the caller's transaction."""
+    for start in range(0, len(ids), JOBS_PER_STATEMENT):
+        by_task: dict[str, list[NewJob]] = defaultdict(
+            list
+        )  # `create()` needs jobs that differ only in their payloads.
+        for row in ended.rows(ids=list(ids[start : start + JOBS_PER_STATEMENT])):
+            if task := constraints.readable(row.constraints).on_failure:
+                by_task[repr(task)].append(_job_after(row, task))
+        for jobs in by_task.values():
+            created = list(zip(jobs, create.create(jobs, create.LINK), strict=True))
+            wake.once_committed(partial(create.announce, created))
+
+
+def _job_after(row: Any, task: FailureTask) -> NewJob:
+    # The error is copied, because the job may be redriven or deleted before this one runs.
+    error = results.final_error(row.reason, row.errors)
+    failed = document.StoredFailure(row.id, row.task, row.reason, error.exception_class_path, error.traceback)
+    options = {**task.options, document.FAILURE: failed._asdict()}
+    if not set(document.options_in(row.payload).sensitive) <= set(options.get("sensitive", ())):
+        options["sensitive"] = ["*"]
+    return NewJob(
+        task=task.task,
+        payload=document.same_call(row.payload, options),
+        queue=task.queue,
+        priority=task.priority,
+        backend=task.backend,
+        due=timedelta(seconds=task.due_in) if task.due_in else None,
+        constraints=constraints.readable(task.constraints),
+    )

@@ -1,0 +1,16 @@
+"""What `on_failure` does when the job core calls it. See `jobs/hooks.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from django_pgbus.failure_tasks import sql
+from django_pgbus.failure_tasks.enqueueing import enqueue_after
+from django_pgbus.jobs.outcomes import EndedJob
+
+
+def on_end(jobs: Sequence[EndedJob]) -> None:
+    """Enqueue the `on_failure` tasks of the jobs that have ended without success."""
+    if jobs := [job for job in jobs if job.has_failure_task]:
+        enqueue_after(sql.DEAD, [job.id for job in jobs if job.state == "dead"])
+        enqueue_after(sql.TAKE_DISCARDED, [job.id for job in jobs if job.state == "discarded"])
