@@ -1,0 +1,126 @@
+"""The recipes work in a project that consists of their examples."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from collections import defaultdict
+
+import pytest
+from django.db import connection
+
+from tests.docs.pages import ROOT, blocks_of
+
+pytestmark = [pytest.mark.django_db, pytest.mark.needs_session("it creates a database")]
+
+SETTINGS = """
+SECRET_KEY = WEBHOOK_SECRET = "test"
+INSTALLED_APPS = [f"django.contrib.{app}" for app in ("auth", "contenttypes", "sessions")]
+INSTALLED_APPS += ["blog", "post_office", "django_pgbus"]
+TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend"}}
+TEMPLATES = [{"BACKEND": "django.template.backends.django.DjangoTemplates"}]
+ADMINS = ["admin@example.com" if django.VERSION >= (6, 0) else ("Admin", "admin@example.com")]
+"""
+MODELS = """
+from django.db import models
+
+class Post(models.Model):
+    title = models.TextField()
+    slug = models.TextField()
+
+class Upload(models.Model):
+    file = models.FileField()
+    status = models.TextField()
+    job = models.TextField()
+"""
+TESTS = r"""
+import hmac
+import logging
+from unittest import mock
+
+from django.contrib.auth.models import User
+from django.contrib.sessions.models import Session
+from django.core import mail
+from django.core.files.uploadedfile import SimpleUploadedFile
+from django.test import RequestFactory, TestCase, TransactionTestCase
+from django.utils import timezone
+from post_office.models import Email
+
+import settings
+from blog import tasks, views
+from blog.models import Post, Upload
+from django_pgbus import cancel, get_progress
+from django_pgbus.testing import deliver_published, run_enqueued
+
+class Recipes(TestCase):
+    def test_command(self):
+        Session.objects.create(session_key="old", expire_date=timezone.now())
+        tasks.clear_sessions.enqueue()
+        run_enqueued()
+        self.assertFalse(Session.objects.exists())
+
+    def test_mail(self):
+        tasks.send_welcome.enqueue("reader@example.com")
+        run_enqueued()
+        self.assertEqual([message.to for message in mail.outbox], [["reader@example.com"]])
+
+    def test_webhook(self):
+        for id, secret, status in [(1, b"test", 202), (1, b"test", 202), (2, b"test", 202), (3, b"wrong", 403)]:
+            body = b'{"id": "evt_%d", "title": "%d"}' % (id, id)
+            headers = {"X-Signature": hmac.new(secret, body, "sha256").hexdigest()}
+            request = RequestFactory().post("/", body, "application/json", headers=headers)
+            self.assertEqual(views.cms_webhook(request).status_code, status)
+        deliver_published()
+        self.assertCountEqual([post.title for post in Post.objects.all()], ["1", "2"])
+
+    def test_upload(self):
+        for content in (b"One\nTwo\n", b"\xff", b"Cancelled"):
+            request = RequestFactory().post("/", {"file": SimpleUploadedFile("titles.txt", content)})
+            request.user = User(is_superuser=True)
+            views.upload_titles(request)
+        cancel(Upload.objects.last().job)
+        run_enqueued(raise_failures=False)
+        self.assertEqual([upload.status for upload in Upload.objects.order_by("pk")], ["done", "failed", "failed"])
+        self.assertEqual(get_progress(Upload.objects.first().job).percent, 100)
+        self.assertEqual(Post.objects.count(), 2)
+
+    def test_backfill(self):
+        Post.objects.bulk_create([Post(title="New Post"), Post(title="Old Post", slug="kept")])
+        tasks.fill_slugs.enqueue()
+        self.assertEqual([job.return_value for job in run_enqueued()], [1])
+        self.assertCountEqual([post.slug for post in Post.objects.all()], ["new-post", "kept"])
+
+class PostOffice(TransactionTestCase):  # Its command closes the connection.
+    def test_only_mail_to_admins_skips_the_queue(self):
+        name = "MAILERS" if hasattr(settings, "MAILERS") else "EMAIL_BACKEND"  # Django's test runner replaces it.
+        with self.settings(**{name: getattr(settings, name)}), mock.patch("smtplib.SMTP") as smtp:
+            def recipients():
+                return [call.args[1] for call in smtp.return_value.sendmail.call_args_list]
+
+            mail.send_mail("Reset", "Your link", "blog@example.com", ["reader@example.com"])
+            logging.getLogger("django.tasks").error("A task failed.")
+            self.assertEqual((recipients(), Email.objects.count()), ([["admin@example.com"]], 1))
+            tasks.send_queued_mail.enqueue()
+            run_enqueued()
+            self.assertEqual(recipients(), [["admin@example.com"], ["reader@example.com"]])
+"""
+
+
+def test_the_recipes_pass_their_tests(tmp_path):
+    database = {name: connection.settings_dict[name] for name in ("ENGINE", "NAME", "USER", "PASSWORD", "HOST", "PORT")}
+    database["TEST"] = {"NAME": f"test_recipes_{os.getpid()}", "MIGRATE": False}
+    files = defaultdict(str, {"blog/__init__.py": "", "blog/models.py": MODELS, "blog/tests.py": TESTS})
+    for block in blocks_of("guides/recipes.md"):
+        files[block.mark.removeprefix("file: ")] += block.text
+    files["settings.py"] += f"{SETTINGS}DATABASES = {{'default': {database!r}}}"
+    (tmp_path / "blog").mkdir()
+    for name, text in files.items():
+        (tmp_path / name).write_text(text)
+
+    # django-post-office keeps a lock file in TMPDIR.
+    variables = os.environ | {"DJANGO_SETTINGS_MODULE": "settings", "PYTHONPATH": str(ROOT), "TMPDIR": str(tmp_path)}
+    command = [sys.executable, "-m", "django", "test", "--noinput"]
+    done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "Ran 6 tests" in done.stderr
