@@ -117,14 +117,6 @@ def restart_stream_positions(alias):
             cursor.execute(RESTART_STREAM_POSITIONS)
 
 
-@pytest.fixture(scope="session", autouse=True)
-def _whole_menu():
-    """List every admin page. Otherwise the number of a page's queries would depend on the age of the menu's cache."""
-    from django_pgbus.admin.common import menu
-
-    menu.usage.expires = float("inf")
-
-
 @pytest.fixture(autouse=True)
 def _no_release():
     """Keep a worker that ran in this process from making it a worker in the next test."""

@@ -1,4 +1,4 @@
-"""What the brokers feature does when Django starts."""
+"""What the brokers feature does when Django starts, and after `flush`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from django.core.exceptions import ImproperlyConfigured
 
-from django_pgbus.conf import get_settings
+from django_pgbus.conf import get_settings, is_test_run
 
 
 def ready() -> None:
@@ -16,3 +16,11 @@ def ready() -> None:
             from django_pgbus.brokers.remote import declare
 
             declare()
+
+
+def after_migrate(using: str, *, is_flush: bool) -> None:
+    """Empty the in-memory brokers together with a test's database."""
+    if is_flush and is_test_run():
+        from django_pgbus.brokers.transports import clear_memory_transports
+
+        clear_memory_transports()

@@ -54,6 +54,8 @@ def _replace_stream(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> N
     from django_pgbus.streams import logs, logs_sql
 
     same = StreamLog.objects.using(using).filter(Q(pk=instance.pk) | Q(name=instance.name))
+    if is_test_run() and not same.exists():
+        logs.drop_orphaned_tables()  # With `serialized_rollback`, the previous test's flush sent no signal.
     for other in same.exclude(pk=instance.pk, name=instance.name, partition_size=instance.partition_size):
         if logs_sql.FIND.row(name=other.name).has_log and not logs_sql.IS_UNUSED.of(other.pk).row().is_unused:
             raise IntegrityError(

@@ -12,8 +12,9 @@ from django_pgbus.tasks import results
 from django_pgbus.tasks.masking import masked
 from django_pgbus.testing import brokers, sql
 from django_pgbus.testing.events import assert_not_published, assert_published, deliver_published, published
-from django_pgbus.testing.formatting import check_count, described, listed, path_of, with_arguments
+from django_pgbus.testing.formatting import check_count, described, listed, path_of
 from django_pgbus.testing.inline import run_enqueued
+from django_pgbus.testing.matching import ExpectedCall
 from django_pgbus.testing.schedules import fire_schedules
 from django_pgbus.testing.streams import consume_stream
 from django_pgbus.testing.workflows import run_workflow
@@ -42,10 +43,13 @@ def assert_enqueued(
     """
     Assert that a job of `task` is waiting to run, and return the task results of the matching jobs.
 
-    `args` and `kwargs` are compared as the task receives them, so tuples equal lists. A filter that is None matches every
+    `args` and `kwargs` are compared as the task receives them, so tuples equal lists. It does not matter whether an
+    argument was passed by position or by name, and `mock.ANY` matches any value. A filter that is None matches every
     job. `count` is the exact number of matches to expect. By default, at least one job must match.
     """
-    found = [job for job in with_arguments(enqueued(task), args, kwargs) if queue in (None, job.task.queue_name)]
+    call = ExpectedCall.of(args, kwargs)
+    in_queue = [job for job in enqueued(task) if queue in (None, job.task.queue_name)]
+    found = [job for job in in_queue if call.matches(job.task, job.args, job.kwargs)]
     check_count(f"{described(task, args=args, kwargs=kwargs, queue=queue)} is enqueued", len(found), count, _waiting)
     return found
 

@@ -1,8 +1,7 @@
 """
 List remote jobs, and pass messages from relays to an inbox without a broker or a worker.
 
-Each call handles only the messages that it has sent itself. The in-memory broker is not rolled back with the test's
-transaction, so reading it through a subscription would deliver the messages of earlier tests.
+Each call handles only the messages that it has sent itself.
 """
 
 from __future__ import annotations
@@ -28,8 +27,9 @@ from django_pgbus.exceptions import MessageRefused, StreamDoesNotExist
 from django_pgbus.streams import logs, logs_sql
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import MAX_READ_ENTRIES, Stream
-from django_pgbus.tasks.lookup import autodiscover
-from django_pgbus.testing.formatting import check_count, described, listed, path_of, with_arguments
+from django_pgbus.tasks.lookup import autodiscover, task_at
+from django_pgbus.testing.formatting import check_count, described, listed, path_of
+from django_pgbus.testing.matching import ExpectedCall
 from django_pgbus.testing.streams import consume_stream
 
 
@@ -84,7 +84,9 @@ def assert_enqueued_remotely(
 
     `database` is the `ORIGIN` of the receiver. The other arguments are those of assert_enqueued().
     """
-    found = [job for job in with_arguments(enqueued_remotely(task), args, kwargs) if database in (None, job.database)]
+    call = ExpectedCall.of(args, kwargs)
+    addressed = [job for job in enqueued_remotely(task) if database in (None, job.database)]
+    found = [job for job in addressed if call.matches(task_at(job.task), job.args, job.kwargs)]
     what = f"{described(task, args=args, kwargs=kwargs, database=database)} is enqueued remotely"
     check_count(what, len(found), count, _waiting)
     return found

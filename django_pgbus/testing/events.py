@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Any, Final
+from unittest.mock import ANY
 
 from asgiref.sync import sync_to_async
 
@@ -24,6 +25,7 @@ from django_pgbus.tasks.policy import Policy
 from django_pgbus.testing import sql
 from django_pgbus.testing.formatting import check_count, listed, times_of
 from django_pgbus.testing.inline import run_all
+from django_pgbus.testing.matching import as_received
 from django_pgbus.worker.config import QueueGroupSpec
 
 
@@ -107,18 +109,23 @@ def assert_published(pattern: str, payload: Any = ANYTHING, *, count: int | None
     """
     Assert that an event with a matching topic was published, and return the matching events.
 
-    `payload` is compared as a handler receives it. If omitted, any payload matches, and events without subscribers
-    count too. `count` is the exact number of matches to expect. By default, at least one event must match.
+    `payload` is compared as a handler receives it, and may contain `mock.ANY`. If omitted, any payload matches, and
+    events without subscribers count too. `count` is the exact number of matches to expect. By default,
+    at least one event must match.
     """
     found, unrouted = published(pattern), 0
-    if payload is ANYTHING:
+    if payload is ANYTHING or payload is ANY:
         unrouted = sum(row.events for row in sql.UNROUTED.rows() if matches(pattern, row.topic))
     else:
-        wanted, _ = decode_event(f'{{"payload":{encode_payload(payload)},"headers":{{}}}}')
-        found = [event for event in found if event.payload == wanted]
+        wanted = as_received(payload, _round_trip)
+        found = [event for event in found if wanted == event.payload]
     what = f"An event on {pattern}" + ("" if payload is ANYTHING else f" with {payload!r}")
     check_count(f"{what} was published", len(found) + unrouted, count, _all_published)
     return found
+
+
+def _round_trip(payload: Any) -> Any:
+    return decode_event(f'{{"payload":{encode_payload(payload)},"headers":{{}}}}')[0]
 
 
 def assert_not_published(pattern: str, payload: Any = ANYTHING) -> None:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from django_pgbus.compat import AnyTask, Task
-from django_pgbus.formats.payload import prepare
 
 MAX_LISTED: Final = 10
 
@@ -38,13 +37,3 @@ def described(task: AnyTask | str, **filters: Any) -> str:
     """Return the task's path, followed by the filters that are not None."""
     given = ", ".join(f"{name}={value!r}" for name, value in filters.items() if value is not None)
     return f"{path_of(task)} with {given}" if given else path_of(task)
-
-
-def with_arguments(jobs: Sequence[Any], args: Sequence[Any] | None, kwargs: Mapping[str, Any] | None) -> list[Any]:
-    """Return the jobs that have these arguments, compared as the task receives them. None matches any."""
-    wanted = prepare(args or (), kwargs or {})
-    return [
-        job
-        for job in jobs
-        if (args is None or job.args == wanted.args) and (kwargs is None or job.kwargs == wanted.kwargs)
-    ]

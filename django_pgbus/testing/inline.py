@@ -21,7 +21,8 @@ from django_pgbus import control
 from django_pgbus.batches import counts, finish
 from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
 from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
-from django_pgbus.execution import concluding
+from django_pgbus.events import claims
+from django_pgbus.execution import concluding, runnable
 from django_pgbus.execution.awaiting import await_with_steps, call_with_steps
 from django_pgbus.execution.executor import Executor, JobRun, Outcome, Requeued
 from django_pgbus.execution.timeouts import TimeoutWatch
@@ -232,6 +233,9 @@ class _InlineExecutor(Executor):
         self.worker = requirements.UNREGISTERED_WORKER
         super().__init__(worker=str(self.worker), watch=TimeoutWatch())
         capturing.install()
+        # Start like a new worker. An earlier test may have mocked a function, or handled an event with the same id.
+        runnable.forget()
+        claims.completed.clear()
         self._raised: BaseException | None = None
         self._origin: TracebackType | None = None
 
@@ -293,6 +297,7 @@ def call_in_savepoints(call: Callable[[], T]) -> T:
         for connection in inside:
             block: Any = transaction.atomic(using=connection.alias)
             block._from_testcase = True  # Allow `atomic(durable=True)`, which works in a worker.
+            block.pgbus_savepoint = True  # Its end is not the end of the test.
             savepoints.enter_context(block)
         try:
             value = call()

@@ -45,6 +45,7 @@ urlpatterns = [path(f"{site.name}/", site.urls) for site in (admin.site, *sites)
 @pytest.fixture(autouse=True)
 def _nothing_in_use(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(menu, "usage", menu.Usage())
+    monkeypatch.setattr(menu, "is_test_run", lambda: False)
     monkeypatch.setattr(menu, "handlers", {})
     monkeypatch.setattr(menu, "streams", {})
     nothing = SimpleNamespace(autodiscover=lambda send_signal: {}, registry=SimpleNamespace(declarations={}))

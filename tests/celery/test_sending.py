@@ -57,6 +57,7 @@ def test_a_task_is_sent_and_run():
     result = tasks.add.delay(1, 2)
     assert result.state == "PENDING"
     assert_enqueued(tasks.add, args=[1, 2], queue="celery")
+    assert_enqueued(tasks.add, kwargs={"x": 1, "y": 2})
     [job] = run_enqueued()
     assert (job.task.module_path, job.args, job.status) == ("tests.celery.tasks.add", [1, 2], "SUCCESSFUL")
     assert result.get() == 3

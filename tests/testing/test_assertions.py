@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from unittest.mock import ANY
+from uuid import UUID
 
 import pytest
 from django.test import TestCase
 
+from django_pgbus import publish, task
+from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.testing import (
     PgbusTestMixin,
     aassert_enqueued,
@@ -14,8 +18,11 @@ from django_pgbus.testing import (
     aenqueued,
     assert_enqueued,
     assert_not_enqueued,
+    assert_not_published,
+    assert_published,
     enqueued,
     run_enqueued,
+    subscribed,
 )
 from tests.testing import tasks
 
@@ -34,6 +41,61 @@ def test_enqueued_jobs_are_found_by_task_arguments_and_queue():
     assert_not_enqueued(tasks.note, args=[4])
     assert [result.args for result in enqueued(tasks.note)] == [[[1, 2]], [3]]
     assert len(enqueued()) == 2
+
+
+@task(takes_context=True)
+def charge(context, order, cents=0, *, note=""):
+    pass
+
+
+@task
+def collect(first, /, *rest, **options):
+    pass
+
+
+def test_an_argument_matches_by_position_or_by_name():
+    calls = [([1, 2], {}), ([1], {"cents": 2}), ([], {"cents": 2, "order": 1})]
+    for args, kwargs in calls:
+        charge.enqueue(*args, **kwargs)
+    for args, kwargs in calls:
+        assert_enqueued(charge, args=args, kwargs=kwargs, count=3)
+        assert_enqueued(charge.module_path, args=args, count=3)
+        assert_enqueued(charge, kwargs=kwargs, count=3)
+    assert_enqueued(charge, kwargs={"order": 1}, count=3)
+    assert_not_enqueued(charge, args=[2])
+    assert_not_enqueued(charge, args=[1], kwargs={})
+    assert_not_enqueued(charge, kwargs={"order": 2})
+    assert_not_enqueued(charge, kwargs={"note": ANY})
+
+
+def test_variable_arguments_are_not_confused_with_parameters():
+    collect.enqueue(1, 2, first=3)
+    assert_enqueued(collect, args=[1, 2], kwargs={"first": 3})
+    assert_not_enqueued(collect, args=[1])
+    assert_not_enqueued(collect, kwargs={"first": 1})
+
+
+def test_any_matches_a_value_at_any_depth():
+    id = UUID(int=1)
+    charge.enqueue({7: (id, "x")}, note="y")
+    assert_enqueued(charge, args=[{7: (id, ANY)}], kwargs={"note": ANY})
+    assert_enqueued(charge, args=ANY, kwargs=ANY)
+    assert_not_enqueued(charge, args=[{7: (str(id), ANY)}])
+    assert_not_enqueued(charge, args=[ANY, ANY])
+    with subscribed("matched"):
+        publish("matched", {"id": id, "at": 5})
+    assert_published("matched", {"id": id, "at": ANY})
+    assert_not_published("matched", {"id": ANY})
+    publish("unmatched", 1)
+    assert_published("unmatched", ANY)
+
+
+def test_a_value_that_no_job_can_have_is_refused():
+    cycle = [ANY]
+    cycle.append(cycle)
+    for value in (object(), cycle):
+        with pytest.raises(InvalidPayload):
+            assert_not_enqueued(charge, args=[ANY, value])
 
 
 def test_a_failed_assertion_lists_the_enqueued_jobs():

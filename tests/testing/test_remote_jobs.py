@@ -55,6 +55,7 @@ def test_remote_jobs_are_listed_until_they_are_sent(pgbus_enqueued_remotely):
 
     (job,) = testing.assert_enqueued_remotely(ship, args=[order], kwargs={"card": "4111"}, database="east", count=1)
     assert job.shard == sent.shard
+    testing.assert_enqueued_remotely(ship, args=[order, "4111"])
     testing.assert_enqueued_remotely("elsewhere.tasks.pack", args=[(1, 2)])
     assert pgbus_enqueued_remotely(ship) == [job]
     testing.assert_not_enqueued(ship)
@@ -63,7 +64,7 @@ def test_remote_jobs_are_listed_until_they_are_sent(pgbus_enqueued_remotely):
     assert pgbus_enqueued_remotely() == []
 
 
-@pytest.mark.parametrize("filters", [{"args": [2]}, {"kwargs": {}}, {"database": "west"}, {"count": 2}])
+@pytest.mark.parametrize("filters", [{"args": [2]}, {"args": [1], "kwargs": {}}, {"database": "west"}, {"count": 2}])
 def test_a_filter_that_does_not_match_fails_without_showing_secrets(filters):
     remote(ship, to="east").enqueue(1, card="4111")
     with pytest.raises(AssertionError) as raised:

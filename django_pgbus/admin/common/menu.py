@@ -21,7 +21,7 @@ from django.http import HttpRequest
 from django.utils.translation import gettext
 
 from django_pgbus.admin.common.limits import bounded
-from django_pgbus.conf import database, has_postgres
+from django_pgbus.conf import database, has_postgres, is_test_run
 from django_pgbus.events.handlers import handlers
 from django_pgbus.reporting import sql
 from django_pgbus.schedules import registry as schedules
@@ -48,6 +48,8 @@ class Usage:
 
     def unused_pages(self) -> frozenset[str]:
         """Return the model names of the features that have no rows and no declaration in code."""
+        if is_test_run():  # A test's number of queries must not depend on the tests before it.
+            return frozenset()
         if has_postgres() and monotonic() >= self.expires and not (self.reader and self.reader.is_alive()):
             self.expires = monotonic() + CACHE_SECONDS
             autodiscover(send_signal=False)

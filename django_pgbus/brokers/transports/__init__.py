@@ -71,6 +71,13 @@ def reset_transports() -> None:
     _transports.clear()
 
 
+def clear_memory_transports() -> None:
+    """Empty the in-memory brokers."""
+    for transport in list(_transports.values()):
+        if isinstance(transport, MemoryTransport):
+            transport.clear()
+
+
 atexit.register(close_transports)
 if hasattr(os, "register_at_fork"):  # Windows has no fork.
     os.register_at_fork(after_in_child=_transports.clear)  # A child must not use or close its parent's connections.

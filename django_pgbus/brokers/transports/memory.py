@@ -10,7 +10,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
-from typing import NamedTuple
+from typing import Any, NamedTuple
+
+from django.db import connections
 
 from django_pgbus.brokers.config import BrokerConfig, BrokerSubscription
 from django_pgbus.brokers.transports.base import (
@@ -23,6 +25,8 @@ from django_pgbus.brokers.transports.base import (
     Transport,
     rejection,
 )
+from django_pgbus.conf import database_alias, is_test_run
+from django_pgbus.control import blocks_of_test_case
 from django_pgbus.exceptions import BrokerUnavailable
 
 
@@ -43,7 +47,8 @@ class MemoryTransport(Transport):
     """
     Behaves like one JetStream stream, with deduplication, redelivery, retention and a size limit.
 
-    Tests can set `max_payload` and `duplicate_window`, and set `unavailable` to a reason to start an outage.
+    Tests can set `max_payload` and `duplicate_window`, and set `unavailable` to a reason to start an outage. The
+    messages are forgotten when a test's database is rolled back or flushed.
     """
 
     def __init__(self, config: BrokerConfig) -> None:
@@ -52,17 +57,24 @@ class MemoryTransport(Transport):
         self.duplicate_window = 120.0
         self.unavailable: str | None = None
         self._changed = threading.Condition()
-        self._stored: deque[_StoredMessage] = deque()
-        self._last_sequence = 0
-        self._seen: dict[str, float] = {}
-        self._positions: dict[str, _ReadPosition] = {}
         self._clock_offset = 0.0
-        self._instance = uuid.uuid4().hex
+        self.clear()
+
+    def clear(self) -> None:
+        """Forget all messages, their ids and the subscriptions."""
+        with self._changed:
+            self._stored: deque[_StoredMessage] = deque()
+            self._last_sequence = 0
+            self._seen: dict[str, float] = {}
+            self._positions: dict[str, _ReadPosition] = {}
+            self._instance = uuid.uuid4().hex
+            self._test: tuple[Any, Any] | None = None  # the connection and atomic block of the TestCase that uses it
 
     @property
     def messages(self) -> list[Incoming]:
         """All stored messages, including the acknowledged ones."""
         with self._changed:
+            self._follow_test()
             self._expire()
             return [stored.message for stored in self._stored]
 
@@ -71,6 +83,7 @@ class MemoryTransport(Transport):
     ) -> None:
         """Store a message without validation or deduplication, as if another producer had sent it."""
         with self._changed:
+            self._follow_test()
             self._last_sequence += 1
             message = Incoming(id, subject, body, dict(headers or {}), f"{self._instance}:{self._last_sequence}")
             self._stored.append(_StoredMessage(self._last_sequence, self._now(), message))
@@ -169,7 +182,21 @@ class MemoryTransport(Transport):
         """Return the highest sequence that has expired."""
         return self._last_sequence - len(self._stored)
 
+    def _follow_test(self) -> None:
+        """Clear the broker if the TestCase that used it has rolled back, for which Django sends no signal."""
+        if not is_test_run():
+            return
+        if self._test is not None:
+            connection, block = self._test
+            if block not in connection.atomic_blocks:
+                self.clear()
+        connection = connections[database_alias()]
+        ours = sum(hasattr(block, "pgbus_savepoint") for block in connection.atomic_blocks)
+        if depth := blocks_of_test_case(connection) - ours:
+            self._test = connection, connection.atomic_blocks[depth - 1]
+
     def _check_available(self) -> None:
+        self._follow_test()
         if self.unavailable is not None:
             raise BrokerUnavailable(self.unavailable)
 
