@@ -37,7 +37,8 @@ class ExpectedCall:
         if any(key not in found or value != found[key] for key, value in (*by_position.items(), *by_name.items())):
             return False
         return all(
-            (self.kwargs is None and isinstance(key, str)) or (self.args is None and (key in names or key not in kwargs))
+            (self.kwargs is None and isinstance(key, str))
+            or (self.args is None and (key in names or key not in kwargs))
             for key in found.keys() - by_position.keys() - by_name.keys()
         )
 
