@@ -228,7 +228,15 @@ def losses(ids: Sequence[int], *, partial: bool = False) -> list[str]:
     """Return sentences on what is lost by cancelling these jobs. `partial` means that more jobs will be cancelled."""
     found = workflow_stats.at_stake(ids)
     sentences = [counted(text)(number) for name, text in LOSSES.items() if (number := getattr(found, name))]
-    if partial or found.partial:
+    children = workflow_stats.parked_descendants(ids) if found.workflows or found.compensated else Count(0)
+    if children.number:
+        text = ngettext(
+            "%(number)s parked child job will also be cancelled.",
+            "%(number)s parked child jobs will also be cancelled.",
+            children.number,
+        )
+        sentences.append(text % {"number": formatting.count(children)})
+    if partial or found.partial or children.more:
         sentences.append(
             gettext("Not all jobs were examined. The others may include workflows, batch members and links of chains.")
         )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
@@ -20,9 +21,10 @@ from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.operations import PurgedBatch, QueueContents
 from django_pgbus.queues import queue, stats
-from django_pgbus.queues.stats import QueuePause
+from django_pgbus.queues.stats import Count, QueuePause
 from django_pgbus.reporting import formatting, inputs
 from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.workflows.stats import parked_descendants
 
 
 class QueueAction(Action):
@@ -171,6 +173,9 @@ class Purge(QueueAction):
             return Confirmation(title=title, aside=self.parked_note(found))
         ids, partial = first_matches(JobFilter(queue=found.queue, states=("ready", "delayed")))
         lost = losses(ids, partial=partial)
+        if lost and found.parked:  # The parked children of a purged workflow do not remain.
+            remaining = max(0, found.parked.number - parked_descendants(ids, found.queue).number)
+            found = replace(found, parked=Count(remaining, found.parked.more))
         warning = gettext(
             "The ready and delayed jobs of this queue, including retries, will be cancelled and will never run. "
             "Running jobs, dead letters and jobs added from now on are not affected."

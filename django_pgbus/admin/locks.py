@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
+from urllib.parse import urlencode
 
 from django.contrib.admin.utils import quote
 from django.db.models import Model
@@ -43,6 +44,7 @@ from django_pgbus.reporting import keys as key_names
 from django_pgbus.reporting.job_status import Text, stop_kind
 
 MAX_KEY_CHARACTERS: Final = 120  # The tables truncate longer keys. Confirmation pages show the whole key.
+MAX_KEPT_SEARCH: Final = 255  # characters
 MAX_LISTED_HOLDERS: Final = 3  # per key, to keep its row short. A search lists more.
 HOLDER_STATES: Final[dict[str, tuple[type[Model] | None, Text]]] = {
     "running": (Message, _("running")),
@@ -95,6 +97,11 @@ class LocksAdmin(ObjectActionAdmin):
             "sections": [f"admin/pgbus/locks/{name}.html" for name in sections],
             **context,
         }
+
+    def home(self, request: HttpRequest) -> str:
+        """Return the URL of the page with the search and the order that it had before the action."""
+        query = urlencode(_list_query(request))
+        return self.url("changelist") + (f"?{query}" if query else "")
 
     def cancel_links(self, request: HttpRequest, ids: Sequence[int]) -> list[dict[str, Any]]:
         """Return the ways in which the user may cancel each of the jobs."""
@@ -244,7 +251,13 @@ class LocksAdmin(ObjectActionAdmin):
         return self.link(request, BlockedExecution, waits_for=waits_for, key=key.reference)
 
     def _action_url(self, request: HttpRequest, action: Action, key: ListedKey, **query: Any) -> str:
+        query |= _list_query(request)
         return self.action_url(action, key=key.reference, **query) if self.may(request, action) else ""
+
+
+def _list_query(request: HttpRequest) -> dict[str, str]:
+    """Return the search and the order. A long search is left out, because a server may refuse a URL that has it twice."""
+    return {name: text for name in ("q", "order") if 0 < len(text := request.GET.get(name, "")) <= MAX_KEPT_SEARCH}
 
 
 def _leases(key: KeyStats) -> Iterator[dict[str, Any]]:

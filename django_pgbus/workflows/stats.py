@@ -93,6 +93,13 @@ def at_stake(ids: Sequence[int]) -> AtStake:
     return AtStake(**row._asdict() | {"partial": row.partial or len(ids) > MAX_COUNT})
 
 
+def parked_descendants(ids: Sequence[int], queue: str | None = None) -> Count:
+    """Count the other parked jobs that are cancelled with the first `MAX_COUNT` of these, in one queue or in all."""
+    parents = list(ids[:MAX_COUNT])
+    row = stats_sql.PARKED_DESCENDANTS.row(ids=parents, queue=queue, limit=len(parents) + MAX_COUNT)
+    return Count(row.number, row.more)
+
+
 def page(job: int, *, start: int | None, limit: int, max_bytes: int) -> list[ListedStep]:
     """
     Return `limit` steps from position `start`, or else the last ones, and up to `limit` that the job is suspended in.

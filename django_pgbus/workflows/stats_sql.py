@@ -152,3 +152,35 @@ AT_STAKE = Statement(
     LEFT JOIN LATERAL (SELECT true AS found FROM pgbus_compensations WHERE job_id = job.id LIMIT 1) AS undo ON true
     """
 )
+
+# Counts the parked descendants of these jobs, except the jobs themselves, among `limit` jobs. PostgreSQL stops
+# the recursion at the limit, which sorting would prevent.
+PARKED_DESCENDANTS = Statement(
+    sql="""
+    WITH RECURSIVE family (id, parked_in) AS (
+        SELECT unnest(%(ids)s::bigint[]), NULL::text
+        UNION ALL
+        SELECT child.*
+        FROM family AS parent
+        CROSS JOIN LATERAL (
+            SELECT batch_id FROM pgbus_steps
+            WHERE job_id = parent.id AND batch_id IS NOT NULL AND state <> 'done'
+            OFFSET 0
+        ) AS step
+        CROSS JOIN LATERAL (
+            SELECT id, queue FROM pgbus_blocked_executions WHERE batch_id BETWEEN step.batch_id AND step.batch_id
+            UNION ALL
+            SELECT id, NULL FROM pgbus_messages WHERE batch_id BETWEEN step.batch_id AND step.batch_id
+            UNION ALL
+            SELECT id, NULL FROM pgbus_delayed WHERE batch_id BETWEEN step.batch_id AND step.batch_id
+            UNION ALL
+            SELECT id, NULL FROM pgbus_dead_letters WHERE batch_id BETWEEN step.batch_id AND step.batch_id
+            OFFSET 0
+        ) AS child
+        WHERE child.id NOT IN (SELECT unnest(%(ids)s::bigint[]))
+    )
+    SELECT count(*) FILTER (WHERE parked_in = coalesce(%(queue)s::text, parked_in)) AS number,
+           count(*) = %(limit)s::int AS more
+    FROM (SELECT parked_in FROM family LIMIT %(limit)s::int) AS examined
+    """
+)

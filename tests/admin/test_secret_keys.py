@@ -74,7 +74,7 @@ def test_jobs_without_masked_names_are_masked_and_share_locks_with_new_ones(admi
     assert f"once-{MASK}" in told
     assert TOKEN not in told
     for action in ("discard_parked", "release", "discard_lock"):
-        (address,) = (address for address in pages if f"/{action}/?" in address)
+        (address,) = (address for address in pages if f"/{action}/?" in address and "&q=" not in address)
         admin_client.post(address, {"post": "yes", "up_to": jobs[-1].id})
     assert [model.objects.count() for model in (BlockedExecution, Slot, UniquenessKey)] == [0, 0, 0]
     assert LogEntry.objects.exists()

@@ -37,7 +37,7 @@ def test_a_running_holder_is_released_after_the_force_confirmation(shop: LockedS
     assert "probably still running" in page.locator(".pgbus-stern").inner_text()
     reach(page, "input[type=submit]")
     page.keyboard.press("Enter")
-    page.wait_for_url("**/semaphore/")
+    page.wait_for_url(f"**{locks(q=shop.running)}")
     assert "3 slots were released." in page.content()
     assert Slot.objects.filter(key=shop.running, leased_until__isnull=False).count() == 0
 
@@ -52,7 +52,7 @@ def test_an_action_works_for_a_key_with_newlines_and_markup(shop: LockedShop, op
         reach(page, "input[type=submit]")
         assert page.evaluate("() => document.activeElement.value") == button
         page.keyboard.press("Enter")
-        page.wait_for_url("**/semaphore/")
+        page.wait_for_url(f"**{locks(q=ODD)}")
     assert not BlockedExecution.objects.filter(key=ODD).exists()
     assert not UniquenessKey.objects.filter(key=ODD).exists()
 

@@ -9,7 +9,7 @@ from django.contrib.admin.models import LogEntry
 from django.urls import reverse
 
 from django_pgbus.actions import jobs as job_actions
-from django_pgbus.admin.jobs import selection
+from django_pgbus.admin.jobs import all_jobs, selection
 from django_pgbus.jobs import operations
 from django_pgbus.limits.concurrency import stats
 from django_pgbus.models import DeadLetter, LimitOverride
@@ -28,8 +28,8 @@ from tests.queueing import complete, dead_letter, state
 pytestmark = [pytest.mark.django_db(transaction=True)]
 
 
-def found(text):
-    locks = document("locks", "--key", text)
+def found(text, option="--search"):
+    locks = document("locks", option, text)
     return [key["key"] for kind in ("unique", "concurrency") for key in locks[kind]]
 
 
@@ -147,7 +147,7 @@ def test_the_search_accepts_a_key_as_it_is_typed_or_shown():
         (f"{long[:120]}…", long),
         ("inv...", "Invoice-7"),
     ]:
-        assert found(text) == [key], text
+        assert found(text) == found(text, "--key") == [key], text
     assert found("%") == found("_") == ["100%_"]
     assert found("inv%7") == found("invoice_7") == []
 
@@ -166,6 +166,28 @@ def test_any_part_of_a_key_finds_it_but_does_not_change_it(admin_client):
     assert (slots(key), state(waiting.pk)) == ({holder: 1}, "parked")
 
 
+def test_a_script_that_asks_for_one_key_gets_no_other():
+    for key in ("order-47", "order-4711", "reorder-47"):
+        enqueue(one, key)
+
+    assert found("order-47", "--key") == ["order-47"]
+    assert found("order-471", "--key") == []
+    assert found("order-47...", "--key") == ["order-47", "order-4711"]
+    assert pgbus("locks", "--key", "order-47", "--search", "47").code == 2
+
+
+@pytest.mark.parametrize("query", [{"q": "a&b"}, {"order": "wait"}])
+def test_an_action_on_a_key_returns_to_the_same_list(admin_client, query):
+    enqueue(one, "a&b-1"), enqueue(one, "a&b-1")
+    (row,) = shown(admin_client, **query)["limited"]["rows"]
+    page = address("changelist", **query)
+
+    for url in (row["discard_url"], row["release_url"]):
+        asked = ask(admin_client, url)
+        assert asked.context["back"] == page
+        assert answer(admin_client, url, asked).redirect_chain == [(page, 302)]
+
+
 def test_the_whole_key_comes_first_and_then_the_most_parked_jobs():
     for key in ("a-k1", "k1", "k12", "k12"):
         enqueue(one, key)
@@ -182,7 +204,8 @@ def test_a_search_says_when_it_was_cut_short_and_still_finds_exact_and_busy_keys
 
     for reach, cut_short in ((3, False), (1, True)):
         monkeypatch.setattr(key_names, "MAX_SEARCHED_KEYS", reach)
-        assert shown(admin_client, q="1")["cut_short"] is document("locks", "--key", "1")["more"] is cut_short
+        assert shown(admin_client, q="1")["cut_short"] is document("locks", "--search", "1")["more"] is cut_short
+        assert not document("locks", "--key", "b-1")["more"]
     assert (found("1"), found("b-1")) == (["c-1", "a-1", "used-1"], ["b-1"])
 
 
@@ -195,6 +218,20 @@ def test_parked_jobs_offer_cancel_all_only_for_one_key(admin_client):
         return "discard" in dict(page.context["matching_actions"])
 
     assert [offered(), offered(q="key-"), offered(q="key-a"), offered(key="key-a")] == [False, False, True, True]
+
+
+@pytest.mark.parametrize("state_filter", ["parked", "all"])
+def test_a_long_list_of_parked_jobs_leads_to_cancel_all_for_its_key(admin_client, monkeypatch, state_filter):
+    monkeypatch.setattr(all_jobs, "PER_PAGE", 2)
+    ids = [enqueue(one, f"key-{letter}") for letter in "aabbbb"]
+    url = reverse("admin:pgbus_message_changelist")
+    page = admin_client.get(url, {"q": "key-", "state": state_filter, "waits_for": "semaphore"}).context
+    assert "discard" not in dict(page["matching_actions"])
+
+    url += page["notes"][0]["url"]
+    assert "discard" in dict(admin_client.get(url).context["matching_actions"])
+    answer(admin_client, url, admin_client.post(url, {"action": "discard", "select_across": 1}))
+    assert [state(id) for id in ids] == ["ready", "parked", "ready", *["discarded"] * 3]
 
 
 def test_a_wider_cancellation_gives_the_number_of_parked_jobs(admin_client, monkeypatch):
@@ -218,7 +255,8 @@ def test_the_search_finds_a_masked_name_and_confirms_no_guess():
 
     assert found(f"API-{MASK} ") == found("api-...") == found("PI-") == [f"api-{MASK}"]
     for guess in (TOKEN, TOKEN[2:6], f"api-{TOKEN}", f" api-{TOKEN} ", f"API-{TOKEN}", "api-s3...", f"api-s{MASK}"):
-        assert pgbus("locks", "--key", guess) == pgbus("locks", "--key", "no such")
+        for option in ("--key", "--search"):
+            assert pgbus("locks", option, guess) == pgbus("locks", option, "no such")
 
 
 def test_blocked_keys_come_first_by_their_parked_jobs_or_longest_wait(admin_client, monkeypatch):

@@ -12,9 +12,12 @@ from django_pgbus import cancel
 from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, Delayed, Message
 from django_pgbus.queues.message import Level
+from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import lifecycle
-from django_pgbus.workflows import hooks
+from django_pgbus.workflows import hooks, stats
 from django_pgbus.workflows.sweeps import ChildCanceller
+from tests.cli.terminal import pgbus
+from tests.factories import BlockedExecutionFactory
 from tests.queueing import COMMITTED, claim, claim_one, dead_letter, make_due, put
 from tests.sessions import execute
 from tests.workflows.families import (
@@ -78,6 +81,25 @@ def test_discarding_a_parked_parent_cancels_its_children():
     assert state_of(job) == {"parked"}
     cancel(job)
     assert state_of(job, *children_of(job)) == {"discarded"}
+
+
+def test_a_confirmation_counts_the_parked_descendants(monkeypatch):
+    job = int(tree.enqueue(2).id)
+    run("default")
+    parked = BlockedExecutionFactory.create_batch(3, queue="default", batch_id=Message.objects.latest("id").batch_id)
+    other = BlockedExecutionFactory(queue="default")
+
+    assert stats.parked_descendants([job]) == Count(3)
+    assert stats.parked_descendants([job, parked[0].pk, *children_of(job)]) == Count(2)
+    assert stats.parked_descendants([job], "children") == Count(0)
+    asked = pgbus("purge", "default", "--dry-run").out
+    assert "3 parked" in asked
+    assert "1 parked" in asked
+    monkeypatch.setattr(stats, "MAX_COUNT", 2)
+    assert stats.parked_descendants([job]).more
+
+    cancel(job)
+    assert (state_of(*(child.pk for child in parked)), state_of(other.pk)) == ({"discarded"}, {"parked"})
 
 
 def test_all_descendants_are_cancelled(monkeypatch):

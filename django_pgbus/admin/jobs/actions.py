@@ -90,6 +90,8 @@ class JobActionAdmin(PgbusAdmin):
     ) -> list[tuple[str, Text]]:
         """Return the actions on all matches. `matches` holds all of them, or is None if there may be more."""
         states = set(wanted.states if wanted else ()) if matches is None else {job.state for job in matches}
+        if wanted and wanted.waits_for:
+            states &= {"parked"}
         one_key = (wanted and wanted.key) or len({(job.waits_for, job.key) for job in matches or ()}) == 1
         return [
             (action.name, label)

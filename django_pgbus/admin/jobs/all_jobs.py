@@ -31,6 +31,7 @@ from django.http import (
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
+from django_pgbus.actions.jobs import CANCEL
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import with_statement_timeout
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
@@ -41,6 +42,7 @@ from django_pgbus.admin.jobs.base import BaseJobAdmin
 from django_pgbus.admin.jobs.labels import MODELS, Cells, arguments_html, progress_bar
 from django_pgbus.admin.jobs.ordering import ordered_ids
 from django_pgbus.admin.jobs.search_form import PARAMETERS, InvalidSearchError, JobSearch, parse_event_id, task_hint
+from django_pgbus.admin.jobs.selection import permitted_states
 from django_pgbus.admin.jobs.tabs import QUICK_TIMEOUT_MS, tab_of, tabs
 from django_pgbus.batches.models import Batch
 from django_pgbus.events import stats as event_stats
@@ -173,6 +175,8 @@ class AllJobsAdmin(BaseJobAdmin):
         is_first = not cursor and number == 1
         following = search.query_string(**found.following) if found.following else ""
         offered = self.matching_menu(request, wanted, found.jobs if is_first and not following else None)
+        if wanted and following and not wanted.key:
+            found.notes += self._one_key_notices(request, search, found.jobs)
         # Repeating a scan every few seconds would burden the database, so only lists that are cheap refresh themselves.
         refreshes = not (search.text or problem or found.cut_short)
         context = {
@@ -231,6 +235,13 @@ class AllJobsAdmin(BaseJobAdmin):
         elif not page.jobs and (pk := parsed_id(search.text)) and (url := self.current_url(request, pk)):
             page.notes.append({"text": gettext("Job %(id)s does not match the filters.") % {"id": pk}, "url": url})
         return page
+
+    def _one_key_notices(self, request: HttpRequest, search: JobSearch, jobs: Sequence[ListedJob]) -> Iterator[Note]:
+        """If a page shows one key, link to that key's list, which offers "Cancel all". Later pages may show others."""
+        key = jobs[0].key if len({(job.waits_for, job.key) for job in jobs}) == 1 else None
+        if key and "parked" in permitted_states(self, request, CANCEL):
+            query = search.query_string(waits_for=jobs[0].waits_for, key=job_labels.key_reference(key, jobs[0]))
+            yield {"text": _("To cancel all matching jobs of this key, list only this key."), "url": query}
 
     def _add_exact_matches(self, request: HttpRequest, text: str, page: JobPage) -> None:
         """Add the jobs that have this id, event id or key. An index finds those, however little the scan has covered."""

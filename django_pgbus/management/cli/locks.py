@@ -28,7 +28,14 @@ HOLDERS_SHOWN: Final = 5
 
 
 def _declare(parser: ArgumentParser) -> None:
-    parser.add_argument("--key", help="Only the keys that contain this text, in any case. An exact match comes first.")
+    parser.add_argument(
+        "--search",
+        metavar="TEXT",
+        help="Only the keys that contain this text, in any case. An exact match comes first.",
+    )
+    parser.add_argument(
+        "--key", help="Only this key, in any case. End it with ... to find the keys that start with it."
+    )
     parser.add_argument(
         "--order",
         choices=("parked", "wait"),
@@ -38,7 +45,10 @@ def _declare(parser: ArgumentParser) -> None:
 
 
 def _run(terminal: Terminal, options: Options) -> None:
-    search = replace(Search.of(shared.string(options, "key"), any_part=True), by_wait=options["order"] == "wait")
+    key, part = shared.string(options, "key"), shared.string(options, "search")
+    if key and part:
+        raise UsageError("Pass either --key with a whole key or --search with a part of one, not both.")
+    search = replace(Search.of(key or part, any_part=bool(part)), by_wait=options["order"] == "wait")
     found: dict[str, list[Document]] = {
         "stopped": [
             {
@@ -93,14 +103,17 @@ def _run(terminal: Terminal, options: Options) -> None:
         ],
     }
     full = any(len(rows) >= MAX_KEYS for rows in found.values())
-    terminal.result({**found, "more": full or search.cut_short}, _render)
+    terminal.result({**found, "more": full or (search.any_part and search.cut_short)}, _render)
     if full and not terminal.as_json:
-        terminal.note(f"At most {MAX_KEYS} keys of each kind are listed. Use --key to look up another.")
-    if search.cut_short:
+        terminal.note(f"At most {MAX_KEYS} keys of each kind are listed. Use --search to look up another.")
+    missing = search.text and not any(found.values())
+    if key and missing:
+        terminal.note("--key needs the whole key. Use --search to find a key by any part.")
+    if search.cut_short and (part or missing):
         terminal.note(
             "The search was cut short, so more keys may match. A whole key, spelled exactly, is always found."
         )
-    elif search.text and not any(found.values()):
+    elif missing:
         terminal.note("A key that contains a sensitive argument is found by its masked name, not by the value.")
 
 
@@ -177,7 +190,7 @@ def _reference(options: Options) -> str:
     # A misspelt key must fail, or the operator would believe that the real key changed.
     hint = inputs.suggestion(text, (key.reference for key in _in_use(Search.of(text, any_part=True))))
     raise CommandError(
-        f"This key is not in use. {hint or '`pgbus locks --json` lists the keys and their references.'}"
+        f"This key is not in use. {hint or '`pgbus locks --search TEXT --json` finds keys and their references.'}"
         + (" Pass --force to change it anyway." if "force" in options else "")
     )
 
