@@ -12,7 +12,6 @@ from django.db import migrations, router
 from django.db.backends.postgresql.schema import DatabaseSchemaEditor
 from django.db.migrations.state import ProjectState
 
-from django_pgbus.migrations._grouping import grouped
 from django_pgbus.postgres.schema_changes import LOCK_MILLISECONDS, run_with_retries
 
 # Every job that can still run, including the dead letters, which an operator may retry. One snapshot covers all tables, so
@@ -80,8 +79,6 @@ class OnlineMigration(migrations.Migration):
 
     def apply(self, project_state: ProjectState, schema_editor: Any, collect_sql: bool = False) -> ProjectState:  # noqa: FBT001, FBT002
         for step in self._steps(backwards=False):
-            if not schema_editor.collect_sql:  # `sqlmigrate` describes each operation.
-                step.operations = grouped(step.operations)
             project_state = self._run(step, project_state, schema_editor, backwards=False)
         return project_state
 
