@@ -102,6 +102,8 @@ def test_bench_pool_runs_each_job_once_with_one_connection_per_child(postgres_pr
     result = json.loads(dev("bench", "pool", *options, BENCH_PEERS="").splitlines()[-1])
     assert result["checks"] == {"lost": 0, "doubled": 0}
     assert min(result["median"][f"pool_{name}"] for name in ("20_cpu_ms", "drain", "compute_rate", "pss_mb")) > 0
+    assert result["median"]["pool_two_start_cpu_s"] > 0
+    assert result["median"]["pool_two_pss_mb"] > 150
     assert 0 < result["median"]["pool_job_connections"] <= 8
 
 

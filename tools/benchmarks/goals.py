@@ -180,6 +180,8 @@ GOALS: Final = {
         "pool",
         {
             "P16.memory": Part(0.7, "memory (PSS)", at_most=True),
+            "P16.memory_of_two": Part(1.15, "memory with two children each", at_most=True),
+            "P16.start_of_two": Part(1.4, "CPU time of the start with two children each", at_most=True),
             "P16.drain": Part(1.25, "drain of a task that inserts one row"),
             "P16.cpu": Part(1.3, "CPU per job at 20 a second", at_most=True),
             "P16.compute": Part(0.95, "CPU-bound tasks"),

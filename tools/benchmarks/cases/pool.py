@@ -1,13 +1,16 @@
 """
 pool: the same Celery tasks in eight children of the process pool, and in eight prefork processes on Redis.
 
+The project has 1,000 tasks and 150 MB of imports (`everyday/project/large.py`).
 Both have persistent connections, and use the Python and the Celery of the `everyday` environment. Without it, only the
 process pool runs. The systems take turns at each measurement:
 
     20_*              a task that inserts one row, 20 times a second for `--seconds`
     compute_rate      CPU-bound tasks a second
-    pss_mb            the memory of all the worker's processes after those tasks
     *_connections     the most sessions of the worker's own threads, and of its jobs, during those tasks
+    start_cpu_s       the CPU time of a new worker's processes, until two seconds after its first task
+    pss_mb            their memory after a third of `--jobs`, and one CPU-bound task for each child
+    two_*             the last two figures with two children
     drain             tasks that insert one row, a second, from a backlog of `--jobs`
 """
 
@@ -15,6 +18,7 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import replace
+from itertools import product
 from math import inf
 from typing import Any, Final
 
@@ -28,6 +32,7 @@ from tools.benchmarks.goals import reached
 from tools.benchmarks.report import Report
 
 CHILDREN: Final = 8
+WEIGHED: Final = {"two_": 2, "": CHILDREN}  # the number of children, by the prefix of the figures
 BACKLOG_PER_COMPUTATION: Final = 90
 
 
@@ -41,6 +46,7 @@ def run(bench: Bench) -> Report:
     ]
     ours = replace(TRANSPORT, name="pool", celery_pool="prefork", worker=f"django runworker -c {CHILDREN}")
     queues.append(replace(ours, python=queues[0].python) if queues else ours)
+    queues = [replace(queue, celery_imports=(f"{PROJECT}.large",)) for queue in queues]
     systems = [Installation(queue.name, queue, CONN_MAX_AGE) for queue in queues]
     runs: list[dict[str, Any]] = []
     checks: Counter[str] = Counter()
@@ -55,6 +61,9 @@ def run(bench: Bench) -> Report:
         runs = bench.in_calm(runs)
         for one in systems:
             one.kill_worker()
+        for figures, (prefix, children), one in product(runs, WEIGHED.items(), systems):
+            weight = one.weigh(children, backlog // 3)
+            figures.update({f"{one.name}_{prefix}{name}": rounded(value) for name, value in weight.items()})
         for figures in runs:
             figures |= {f"{one.name}_drain": rounded(one.drain(backlog, inf), 0) for one in systems}
         for one in systems:
@@ -68,6 +77,8 @@ def run(bench: Bench) -> Report:
         goals=reached(
             "pool",
             P16__memory=median_ratio(runs, "pool_pss_mb", "redis_pss_mb"),
+            P16__memory_of_two=median_ratio(runs, "pool_two_pss_mb", "redis_two_pss_mb"),
+            P16__start_of_two=median_ratio(runs, "pool_two_start_cpu_s", "redis_two_start_cpu_s"),
             P16__drain=median_ratio(runs, "pool_drain", "redis_drain"),
             P16__cpu=median_ratio(runs, f"pool_{SLOW}_cpu_ms", f"redis_{SLOW}_cpu_ms"),
             P16__compute=median_ratio(runs, "pool_compute_rate", "redis_compute_rate"),

@@ -39,6 +39,7 @@ from tools.benchmarks.systems import ROOT
 POSTGRES: Final = {"fsync": "on", "synchronous_commit": "on", "full_page_writes": "on", "shared_buffers": "128MB"}
 DATABASE: Final = "everyday"
 TIMEOUT: Final = 90.0  # the longest wait for a worker to run the jobs that were sent
+SETTLE_SECONDS: Final = 2.0  # A worker may run its first job before all of its children have started.
 COUNTERS: Final = f"SELECT xact_commit + xact_rollback, sessions FROM pg_stat_database WHERE datname = '{DATABASE}'"
 # The sessions of the worker's own threads, and those of its jobs. The producer and the benchmark each have one too.
 CONNECTIONS: Final = f"""
@@ -93,6 +94,7 @@ class Installation:
             "kind": self.queue.kind,
             "broker": broker,
             "celery_pool": self.queue.celery_pool,
+            "celery_imports": self.queue.celery_imports,
             "database": postgres.database(DATABASE, CONN_MAX_AGE=self.conn_max_age, **address),
         }
         self._producer = enter(self._start(f"{PROJECT}.producer", stdin=subprocess.PIPE, stdout=subprocess.PIPE))
@@ -166,8 +168,7 @@ class Installation:
         return float((count - 1) / (last - first))
 
     def compute(self, jobs: int) -> dict[str, float]:
-        """Keep the running worker busy with CPU-bound Celery tasks. Return their rate, its memory and its connections."""
-        assert self._worker is not None
+        """Keep the running worker busy with CPU-bound Celery tasks. Return their rate and its connections."""
         began, connections = time.time(), [(0, 0)]
         self._request(computations=jobs)
         self._await_producer()
@@ -180,10 +181,25 @@ class Installation:
         self._wait(finished, pause=0.25)
         return {
             "compute_rate": jobs / (self._value("SELECT max(at) FROM everyday_row") - began),
-            "pss_mb": sum(map(machine.proportional_size, machine.family(self._worker.pid))),
             "own_connections": max(own for own, _ in connections),
             "job_connections": max(others for _, others in connections),
         }
+
+    def weigh(self, children: int, jobs: int) -> dict[str, float]:
+        """Return the CPU time that a new worker for Celery tasks needs to start, and its memory after `jobs` tasks."""
+        self.kill_worker()
+        self._worker = self._start(f"{self.queue.worker} -c {children}", stdout=self._output)  # The last -c counts.
+        self._run_one_job()
+        time.sleep(SETTLE_SECONDS)
+        start_seconds = self._read().worker_seconds
+        self._request(backlog=jobs)
+        self._await_producer()
+        self._sent += jobs
+        self.compute(children)  # This gives work to every child.
+        time.sleep(SETTLE_SECONDS)  # The next worker must not have to recover the last jobs.
+        memory = sum(map(machine.proportional_size, machine.family(self._worker.pid)))
+        self.kill_worker()
+        return {"start_cpu_s": start_seconds, "pss_mb": memory}
 
     def faults(self) -> dict[str, int]:
         """Count the jobs that were sent and did not run, and the extra runs. A drain that was cut short leaves both."""

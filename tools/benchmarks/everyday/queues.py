@@ -25,6 +25,7 @@ class Queue:
     kind: str = "task"  # one of KINDS, or the name of a library that does not use django.tasks
     broker: str = ""  # Celery's broker URL. Without one, Celery gets a Redis server of its own.
     celery_pool: str = "prefork"
+    celery_imports: tuple[str, ...] = ()
     distribution: str = ""
     python: str = sys.executable
     package: Path | None = None  # a folder whose django_pgbus is imported instead of this checkout's
