@@ -160,8 +160,11 @@ class Settings:
         "macOS always uses `spawn`.",
         kind="start_method",
     )
-    PRELOAD: bool = _setting(
-        False, "Default for `runworker --preload`: whether worker processes share the imported project.", kind="flag"
+    PRELOAD: bool | None = _setting(
+        None,
+        "Default for `runworker --preload`: whether worker processes share the imported project. With None, they do on "
+        "Linux if Celery tasks run in forked children of the process pool.",
+        kind="flag",
     )
     IDLE_CONNECTION_TIMEOUT: float = _setting(
         3.0,

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import math
 import socket
+import sys
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
@@ -260,8 +261,6 @@ def make_plan(
     settings = get_settings()
     if processes is None:
         processes = 1 if reload else settings.PROCESSES
-    if preload is None:
-        preload = settings.PRELOAD and not reload
     if equal_queues is not None:
         if queues is not None:
             raise ValueError("-Q and --queues cannot be combined: use -Q to take turns, or --queues for a ranking.")
@@ -327,11 +326,19 @@ def make_plan(
         process=process,
         name=name,
         processes=processes,
-        preload=preload,
+        preload=(not reload and _preloads_by_default(wanted)) if preload is None else preload,
         shares=shares,
         health=health,
         time_limit=time_limit,
     )
+
+
+def _preloads_by_default(wanted: PoolDefaults) -> bool:
+    """Return the setting `PRELOAD`. Without it, preload a project that `celery worker` would have forked too."""
+    settings = get_settings()
+    if settings.PRELOAD is not None:
+        return settings.PRELOAD
+    return bool(wanted.tasks) and settings.POOL_START_METHOD == "fork" and sys.platform == "linux"
 
 
 def _celery_queue(name: str) -> str:

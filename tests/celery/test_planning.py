@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 from celery.concurrency.thread import TaskPool
 from django.core.exceptions import ImproperlyConfigured
@@ -68,6 +70,27 @@ def test_tasks_on_threads_need_no_children(planned, celery_conf, pool, options):
     plan = planned(*options.split()).process
     assert (plan.threads, plan.starts_children, plan.of_child.max_jobs) == (10, False, None)
     assert add.name not in plan.process_tasks
+
+
+@pytest.mark.parametrize(
+    ("pgbus", "options", "platform", "expected"),
+    [
+        ({}, "", "linux", True),
+        ({}, "", "darwin", False),
+        ({}, "--no-preload", "linux", False),
+        ({}, "--pool=thread", "linux", False),
+        ({}, "--reload", "linux", False),
+        ({"PRELOAD": False}, "", "linux", False),
+        ({"PRELOAD": ""}, "", "linux", True),
+        ({"POOL_START_METHOD": "spawn"}, "", "linux", False),
+        ({"POOL_START_METHOD": "spawn", "PRELOAD": True}, "", "linux", True),
+        ({"CELERY_APP": None}, "--pool=process", "linux", False),
+    ],
+)
+def test_a_project_with_forked_tasks_is_preloaded(planned, settings, monkeypatch, pgbus, options, platform, expected):
+    settings.PGBUS = PGBUS | pgbus
+    monkeypatch.setattr(config, "sys", SimpleNamespace(platform=platform))
+    assert planned(*options.split()).preload is expected
 
 
 def test_a_worker_for_events_starts_no_children(planned):

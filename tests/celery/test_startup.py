@@ -136,11 +136,18 @@ def prefixes(log, text):
 
 @pytest.mark.processes
 @pytest.mark.parametrize(
-    "options", [[], *(pytest.param([one], marks=pytest.mark.release) for one in ("--pool=thread", "--processes=2"))]
+    "options",
+    [
+        [],
+        *(pytest.param([one], marks=pytest.mark.release) for one in ("--pool=thread", "--processes=2", "--no-preload")),
+    ],
 )
 def test_a_worker_starts_and_logs_as_celerys_does(site, options):
     log, seen = work(site, *options), notes(site)
-    started = [own[: len(START)] for own in seen if "worker_init" in own]
+    is_preloaded = not {"--pool=thread", "--no-preload"}.intersection(options)
+    inherited = seen[0] if is_preloaded else []  # from the supervisor
+    assert sum(own.count("tasks") for own in seen) == (1 if is_preloaded else 2)
+    started = [(inherited + own)[: len(START)] for own in seen if "worker_init" in own]
     assert started == [START] * (2 if "--processes=2" in options else 1)
     assert sum(own.count("refreshed") for own in seen) == 1
     assert max(own.count(what) for own in seen for what in START) == 1

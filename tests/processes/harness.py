@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import resource
 import signal
 import subprocess
 import sys
@@ -21,6 +22,7 @@ from typing import Any, TypeVar
 from django.db import connection
 
 from django_pgbus.worker.shutdown import SAME_REQUEST_SECONDS
+from django_pgbus.worker.supervisor.process_group import RLIMIT_LOCKS
 from tests.processes import tasks
 from tests.processes.apps import DRAINING
 from tests.waiting import poll
@@ -192,7 +194,11 @@ def signal_if_there(pid: int, number: int) -> None:
 def _is_worker_process(pid: int) -> bool:
     with contextlib.suppress(OSError):
         command = Path(f"/proc/{pid}/cmdline").read_bytes()
-        return b"spawn_main" in command or (b"--preload" in command and os.getpgid(pid) == pid)
+        if b"spawn_main" in command:
+            return True
+        # A preloading supervisor also adopts the pool's children of a dead process. They have a marker as their hard limit.
+        is_of_pool = resource.prlimit(pid, RLIMIT_LOCKS)[1] != resource.getrlimit(RLIMIT_LOCKS)[1]
+        return b"runworker" in command and os.getpgid(pid) == pid and not is_of_pool
     return False
 
 
