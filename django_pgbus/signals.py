@@ -473,7 +473,7 @@ process_started = Signal()  # name, worker, pid
 # The operating system could not start a process. The supervisor tries again in `restart` seconds.
 process_not_started = Signal()  # name, exception, restart
 
-# Despite `--preload`, each new worker process will import the project itself.
+# The worker cannot preload, so each new worker process will import the project itself.
 preload_abandoned = Signal()  # reason
 
 # The children of the process pool see a connection from the project's import as closed. Sent once per `runworker`.

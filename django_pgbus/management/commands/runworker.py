@@ -109,7 +109,8 @@ class Command(BaseCommand):
         add(
             "--preload",
             action=BooleanOptionalAction,
-            help="Import the project once and fork the worker processes, so that they share its memory. Linux only.",
+            help="Import the project once and fork the worker processes, so that they share its memory. Linux only. "
+            "On by default if Celery tasks use the process pool.",
         )
         add(
             "--burst",
