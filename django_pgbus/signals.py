@@ -493,7 +493,8 @@ process_ended = Signal()  # name, worker, pid, code, ending, held, restart
 repair_failed = Signal()  # worker, count, exception
 
 # A shutdown was requested. `level` is its urgency (DRAIN, NOW or KILL), and `grace` is in seconds.
-stop_demanded = Signal()  # level, grace
+# `is_grace_given` says whether `--grace` or `SHUTDOWN_GRACE` is set.
+stop_demanded = Signal()  # level, grace, is_grace_given
 
 # A process has sent no heartbeat for the duration of a lease. `running` lists its job ids, and `stacks` is its stack dump.
 worker_stalled = Signal()  # name, worker, pid, seconds, running, stacks

@@ -10,6 +10,7 @@ from django.db import DEFAULT_DB_ALIAS
 
 from django_pgbus import features, signals
 from django_pgbus.compat import task_signals
+from django_pgbus.conf import get_settings
 from django_pgbus.log import (
     attempts_run,
     django_reaches_our_handlers,
@@ -269,8 +270,12 @@ def _repair_failed(*, worker: Any, count: int, exception: BaseException | None, 
 
 
 @logs_signal(signals.stop_demanded)
-def _stop_demanded(*, level: Any, grace: float, **kwargs: Any) -> None:
-    logger.info("Stopping (%s); running jobs have %.0f s to finish.", level.name.lower(), grace)
+def _stop_demanded(*, level: Any, grace: float, is_grace_given: bool = False, **kwargs: Any) -> None:
+    unlimited = ""
+    if level.name == "DRAIN" and get_settings().CELERY_APP:
+        tasks = "Celery tasks without acks_late" if is_grace_given else "Celery tasks"
+        unlimited = f" {tasks} have as long as they need, until a second signal."
+    logger.info("Stopping (%s); running jobs have %.0f s to finish.%s", level.name.lower(), grace, unlimited)
 
 
 @logs_signal(signals.process_timed_out)

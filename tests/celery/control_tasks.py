@@ -28,3 +28,9 @@ def hold(self, path, *, retry=False):
     if retry:
         raise self.retry(countdown=0)
     return "done"
+
+
+@app.task(bind=True)
+def revoke_self_and(self, other, path):
+    app.control.revoke([self.request.id, other], terminate=True)
+    return hold(path)

@@ -152,6 +152,25 @@ def test_running_tasks_are_listed_and_revoked(celery_worker, tmp_path):
     assert (plain.state, retrying.state, files[1].exists()) == ("SUCCESS", "REVOKED", False)
 
 
+@pytest.mark.processes
+@pytest.mark.parametrize(
+    ("pool", "state"), [("threads", "SUCCESS"), pytest.param("prefork", "REVOKED", marks=pytest.mark.release)]
+)
+def test_a_task_that_terminates_itself_finishes_on_threads(celery_worker, tmp_path, pool, state):
+    worker = celery_worker("--threads=2", settings={"CELERY_WORKER_POOL": pool}, logs_drain=True)
+    other = control_tasks.hold.delay(str(tmp_path / "other"))
+    until((tmp_path / "other").exists)
+    own = control_tasks.revoke_self_and.delay(other.id, str(file := tmp_path / "own"))
+    until(lambda: other.state == "REVOKED")  # The worker has now seen both requests.
+    if pool == "threads":
+        until(lambda: file.exists() or own.ready())
+        file.unlink(missing_ok=True)
+    until(lambda: not waiting())
+    assert own.state == state
+    worker.drain()
+    assert ("Celery tasks have" in worker.log, "without acks_late have" in worker.log) == (True, False)
+
+
 # --- inspect ------------------------------------------------------------------------------------------
 
 

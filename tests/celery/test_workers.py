@@ -156,6 +156,7 @@ def test_a_worker_sends_its_signals_keeps_connections_and_waits_for_its_tasks(ce
         until(lambda: runs("long"))
         worker.drain()
     assert (worker.wait(), result.state) == (0, "SUCCESS")
+    assert "acks_late" in worker.log.partition("Stopping (drain)")[2]
     sent = sent_signals(tmp_path)
     expected = [(name, where["pid"] if "_process_" in name else process) for name in tasks.WORKER_SIGNALS]
     if pool == "prefork":  # The child starts while its parent goes on.

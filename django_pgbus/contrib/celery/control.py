@@ -18,10 +18,11 @@ from celery.utils.functional import maybe_list
 from django.db import transaction
 from kombu import Queue
 
-from django_pgbus.conf import database, get_settings
+from django_pgbus.conf import THREAD, database, get_settings
 from django_pgbus.contrib.celery import FEATURE, payloads, sql
 from django_pgbus.contrib.celery.lookup import celery_app, node_name
 from django_pgbus.contrib.celery.sending import MAX_NAME_CHARACTERS, queue_name
+from django_pgbus.execution.threads import calling_job
 from django_pgbus.jobs import operations
 from django_pgbus.postgres import atomically
 from django_pgbus.reporting.workers import NO_JOBS, WorkerJobs, running_jobs
@@ -134,13 +135,26 @@ def revoke(ids: list[str], *, terminate: bool) -> int:
 
     def transition() -> set[str]:
         jobs = sql.JOBS.rows(task_ids=ids, limit=10 * MAX_IDS)
-        operations.cancel([job.job_id for job in jobs], force=terminate)
+        job_ids = {job.job_id for job in jobs}
+        # Celery's thread pool lets a task that terminates itself go on, for example to save its state.
+        spared = job_ids & _calling_thread_job() if terminate else set()
+        operations.cancel(job_ids - spared, force=terminate)
+        operations.cancel(spared)
         sql.REVOKE.count(task_ids=ids, keep=timedelta(seconds=get_settings().ARCHIVE_RETENTION, hours=3))
         return set(ids) - {job.task_id for job in jobs}
 
     if ids and (unsent := atomically(transition)):
         transaction.on_commit(partial(_mark_revoked, unsent), using=database())
     return len(ids)
+
+
+def _calling_thread_job() -> set[int]:
+    """Return the id of the job that makes this call, if there is one and Celery's tasks run on threads."""
+    if (job := calling_job()) is None or not get_settings().CELERY_APP:
+        return set()
+    from django_pgbus.contrib.celery import process  # Only a worker needs this module.
+
+    return {job.id} if process.pool() == THREAD else set()
 
 
 def _mark_revoked(ids: set[str]) -> None:

@@ -258,7 +258,8 @@ class Supervisor:
         self.level = level
         grace = self.plan.process.grace if level == ShutdownStage.DRAIN else 0.0
         self._grace_ends_at = now + grace
-        signals.stop_demanded.send_robust(type(self), level=level, grace=grace)
+        is_given = self.plan.process.is_grace_given
+        signals.stop_demanded.send_robust(type(self), level=level, grace=grace, is_grace_given=is_given)
         for supervised in self._all_supervised():
             supervised.ask(level)
 
