@@ -23,6 +23,7 @@ from django.db import Error as DatabaseError
 from kombu import Consumer, Producer, Queue
 from kombu.exceptions import OperationalError
 
+from django_pgbus.contrib.celery import rabbitmq
 from django_pgbus.contrib.celery import receiving_sql as sql
 from django_pgbus.contrib.celery.compatibility import unsupported
 from django_pgbus.contrib.celery.redis_source import RedisSource
@@ -62,9 +63,10 @@ class Migration:
         self.queues: dict[str, str] = named or {name: name for name in app.amqp.queues}
         self.tasks = set(str_to_list(options["tasks"]) or ())
         self.moved = 0
+        self.delayed_left = 0  # in RabbitMQ's delay queues
         self.refusals: dict[str, None] = {}  # an ordered set, because each pass meets them again
         self.signal = 0
-        outages = (self.source.connection_errors, self.destination.connection_errors, self.destination.channel_errors)
+        outages = (one.connection_errors + one.channel_errors for one in (self.source, self.destination))
         self.outages = (DatabaseError, OperationalError, *(error for errors in outages for error in errors))
 
     def run(self) -> int:
@@ -76,6 +78,7 @@ class Migration:
                 self.producer = Producer(self.destination.default_channel, auto_declare=False)
                 for name in () if _is_pgbus(self.destination) else self.queues.values():
                     self._queue(name)(self.producer.channel).declare()
+                self.router = rabbitmq.DelayRouter(self.app, self.destination)
                 remaining = self._move_all()
         except self.outages as error:
             raise click.ClickException(
@@ -84,9 +87,15 @@ class Migration:
         click.echo(f"Moved {self.moved} messages from the queues {', '.join(self.queues)}.")
         for line in remaining:
             click.echo(f"Left on the source: {line}.")
+        if self.delayed_left:
+            click.echo(
+                f"Left on the source: {self.delayed_left} delayed task(s) in the queues celery_delayed_*. Run the command "
+                "again with all your queues in -Q. A task whose routing key fits several queues moves only once it is due.",
+                err=True,
+            )
         for refusal in list(self.refusals)[:MAX_SHOWN_REFUSALS]:
             click.echo(refusal, err=True)
-        return 128 + self.signal if self.signal else int(bool(self.refusals))
+        return 128 + self.signal if self.signal else int(bool(self.refusals or self.delayed_left))
 
     def _move_all(self) -> list[str]:
         """Move messages until the command should end. Return descriptions of what is left, if the source can tell."""
@@ -100,13 +109,39 @@ class Migration:
             redis.recover(list(self.queues))
             self._repeat(lambda: (_ for name in self.queues for _ in redis.read(name, partial(self._move, name))))
             return list(redis.remaining())
-        with contextlib.ExitStack() as stack:
-            for name in self.queues:
-                # on_message leaves the body encoded, so this process unpickles nothing.
-                stack.enter_context(Consumer(channel, [self._queue(name)], on_message=partial(self._on_message, name)))
+        if rabbitmq.is_rabbitmq(self.source):
+            return self._move_from_rabbitmq()
+        with self._consuming(list(self.queues)):
             self._repeat(self._drain)
         rows = sql.REMAINING.rows() if _is_pgbus(self.source) else []
         return [f"{row.jobs} {row.state} in the queue {row.queue}" for row in rows]
+
+    def _move_from_rabbitmq(self) -> list[str]:
+        named = {name: self._queue(name) for name in self.queues}
+        for queue in named.values():
+            queue(self.source.default_channel).declare()
+        rabbit = rabbitmq.RabbitSource(self.source, list({**self.app.amqp.queues, **named}.values()))
+        consumed = [name for name, queue in named.items() if rabbitmq.needs_consumer(queue)]
+        # An endless run would hold up the delayed tasks of other queues. It moves its own when they are due.
+        delay_queues = [] if self.options["forever"] else rabbit.delay_queues
+
+        def one_pass() -> Iterator[None]:
+            for name in (*delay_queues, *named):  # in the order in which a message passes through them
+                yield from self._drain() if name in consumed else rabbit.read(name, self._move)
+
+        with self._consuming(consumed):
+            self._repeat(one_pass)
+        self.delayed_left = rabbit.count_delayed()
+        return list(rabbit.remaining())
+
+    @contextlib.contextmanager
+    def _consuming(self, names: list[str]) -> Iterator[None]:
+        channel = self.source.default_channel
+        with contextlib.ExitStack() as stack:
+            for name in names:
+                # on_message leaves the body encoded, so this process unpickles nothing.
+                stack.enter_context(Consumer(channel, [self._queue(name)], on_message=partial(self._on_message, name)))
+            yield
 
     def _repeat(self, one_pass: Callable[[], Iterator[None]]) -> None:
         """Read the queues until nothing has been moved for `--timeout` seconds, or in a whole pass."""
@@ -133,17 +168,18 @@ class Migration:
             message.ack()
 
     def _move(self, queue: str, read: Callable[[], Any]) -> bool:
-        """Publish a message straight to its queue, and return False if it must stay on the source."""
+        """Publish a message to its queue, and return False if it must stay on the source."""
         name = "a message"
         try:
             message = read()
-            if self.tasks and message.headers.get("task") not in self.tasks:
+            if queue not in self.queues or (self.tasks and message.headers.get("task") not in self.tasks):
                 return False
             if "task" in message.headers:
                 name = f"{message.headers['task']}[{message.headers.get('id')}]"
             if message.errors:
                 raise message.errors[0][1]
-            republish(self.producer, message, exchange="", routing_key=self.queues[queue])
+            exchange, routing_key = self.router.route(self.queues[queue], message.headers)
+            republish(self.producer, message, exchange=exchange, routing_key=routing_key)
         except self.outages:
             raise
         except Exception as error:
