@@ -183,7 +183,7 @@ def test_an_error_does_not_echo_a_huge_value(huge):
         lambda: add.using(priority=huge),
         lambda: add.enqueue(1, **{"x" * 100_000: 1}),
         lambda: publish("a.b", delay=huge),
-        lambda: publish("a.b", event_id=huge),
+        lambda: publish("a.b", event_id=[huge]),
         lambda: Batch(on_conflict=huge),
         lambda: Snooze(huge),
     ):
