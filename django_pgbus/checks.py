@@ -25,6 +25,7 @@ System checks. docs/generate.py takes the titles in the reference from this list
     E022  pgbus is a tenant app of django-tenants
     E023  Celery's result backend cannot be loaded
     E024  the Celery broker URL names another database
+    E025  `runworker` refuses a setting
     E030  ordered and unordered tasks share a concurrency key
     E040  workers cannot fire an entry of Celery's `beat_schedule`
     E041  CELERY_BEAT is combined with another beat scheduler
@@ -61,6 +62,9 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W031  Celery tasks are sent that the workers do not have
     W032  a prefix in Celery's transport options has no effect
     W033  pgbus models hide other models in `manage.py shell`
+    W035  Celery's worker has its own settings module
+    W036  code reads Celery's broker directly
+    W037  Django no longer uses psycopg2
     W040  CELERY_BEAT is set while django-celery-beat is installed
     I001  pgbus overrides the `runworker` command of Channels
     I020  Celery's result backend shares the broker's server

@@ -47,6 +47,7 @@ CHECKS: Final[dict[str, Check]] = {
 def examine() -> Findings:
     """Run all checks in order and yield their findings."""
     yield from _run_check("configuration", project.configuration)
+    yield from _run_check("driver", project.driver)
     try:
         alias = database()
     except ImproperlyConfigured as error:

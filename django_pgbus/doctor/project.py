@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from importlib.util import find_spec
 from typing import Final
 
 from django.apps import apps
@@ -39,6 +40,18 @@ def from_system_checks(subject: str, messages: list[CheckMessage], ok_text: str)
         yield Finding(grade, subject, f"{message.msg} ({message.id})", str(message.hint or ""), str(message.id))
     if not ours:
         yield Finding(Grade.OK, subject, ok_text)
+
+
+def driver() -> Findings:
+    """Warn if the project may have been written for psycopg2. `celery-check` reports this as pgbus.W037."""
+    if find_spec("psycopg2") and "pgbus.W037" not in project.SILENCED_SYSTEM_CHECKS:
+        yield Finding(
+            Grade.WARN,
+            "driver",
+            "psycopg2 is installed, but pgbus needs psycopg 3, which Django now uses for the whole site",
+            "Port code that needs psycopg2 on Django's connections, such as `IN %s` with a tuple or copy_expert(). Then "
+            "uninstall psycopg2, or add 'pgbus.W037' to SILENCED_SYSTEM_CHECKS.",
+        )
 
 
 def routing() -> Findings:

@@ -33,6 +33,7 @@ from django_pgbus.worker.django_setup import Project
 
 MAX_THREADS: Final = 1000
 MAX_TIME_LIMIT: Final = 366 * 86400
+CELERY_POOLS: Final = {"prefork": PROCESS, "processes": PROCESS, "solo": PROCESS, "threads": THREAD}
 MINIMUMS: Final = {"lease": 0.1, "beat": 0.01, "poll": 0.01, "grace": 0, "max_jobs": 1, "max_memory": 1, "max_age": 0.1}
 
 
@@ -43,6 +44,7 @@ class PoolDefaults(NamedTuple):
     children: int | None = None  # in all worker processes together
     max_jobs: int | None = None  # of each child
     max_memory: int | None = None
+    threads: int | None = None  # in all worker processes together
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -120,6 +122,7 @@ class ProcessPlan:
     child_max_jobs: int | None = None  # for each child, unless `max_jobs` is set
     child_max_memory: int | None = None
     log_level: int | None = None
+    given_log_level: int | None = None  # `-l`, which is also the level of the loggers that Celery sets up
     streams: tuple[str, ...] = ()  # patterns of STREAM/GROUP
     inboxes: tuple[str, ...] = ()  # keys of the INBOXES setting
     declares: bool = True  # whether the process restores the subscriptions that an operator has removed
@@ -215,7 +218,10 @@ class WorkerPlan:
         if self.process.reload and self.preload:
             raise ValueError("--preload and --reload cannot be combined: drop --preload or --reload.")
         if self.time_limit is not None and not self.process.burst:
-            raise ValueError("--time-limit applies only to --burst: add --burst, or recycle processes with --max-age.")
+            raise ValueError(
+                "--time-limit applies only to --burst: add --burst, or recycle processes with --max-age. "
+                "To limit each Celery task, set CELERY_TASK_TIME_LIMIT."
+            )
         if self.time_limit is not None and not 0 < self.time_limit <= MAX_TIME_LIMIT:
             raise ValueError(f"--time-limit must be above 0 and at most {MAX_TIME_LIMIT} s, got {self.time_limit!r}.")
         if not 0 < len(self.name) < 64:
@@ -249,16 +255,22 @@ def make_plan(
     max_jobs: int | None = None,
     max_memory: int | None = None,
     max_age: float | None = None,
+    child_max_jobs: int | None = None,
+    child_max_memory: int | None = None,
     log_level: int | None = None,
+    given_log_level: int | None = None,
 ) -> WorkerPlan:
     """
     Build a worker's configuration from the arguments, with defaults from the settings. Raise ValueError if it is invalid.
 
     `events` adds a queue group for all event queues. Without `queues`, that is the only queue group. A worker that is
     given queues consumes streams only if `streams` is given too. A worker that is given only `streams` serves no queues.
-    It runs all inboxes unless `inboxes` is given. `equal_queues` is `-Q`, and `concurrency` is `-c`.
+    It runs all inboxes unless `inboxes` is given. `equal_queues` is `-Q`, and `concurrency` is `-c`. A child's limit
+    of 0 turns off that of the settings.
     """
     settings = get_settings()
+    if pool == "solo":  # As in Celery, it overrides -c.
+        threads, concurrency, processes = 1, None, processes or 1
     if processes is None:
         processes = 1 if reload else settings.PROCESSES
     if equal_queues is not None:
@@ -282,13 +294,14 @@ def make_plan(
     # The reloader has no children, and its first process must survive a task module that cannot be imported.
     hooks = () if reload or streams_only else features.attributes("planning", "pool_defaults")
     wanted = next(filter(None, (hook(pool) for hook in hooks)), PoolDefaults())
+    pool = pool and CELERY_POOLS.get(pool, pool)
 
     def share(number: int) -> tuple[QueueGroupSpec, ...]:
-        total = concurrency or wanted.children
+        total = concurrency or wanted.threads or wanted.children
         own = max(1, len(range(number, total, processes))) if total else math.ceil(usable_cpus() / processes)
         groups = parse_queues(
             settings.QUEUES if queues is None else queues,
-            threads=(own if concurrency else settings.THREADS) if threads is None else threads,
+            threads=(own if concurrency or wanted.threads else settings.THREADS) if threads is None else threads,
             children=own if threads is None else threads,
             excluded=excluded or "",
         )
@@ -314,12 +327,13 @@ def make_plan(
         given_pool=pool,
         process_tasks=wanted.tasks.union(process_paths),
         starts_children=(pool or settings.POOL) == PROCESS or (has_tasks and bool(wanted.tasks)),
-        child_max_jobs=wanted.max_jobs,
-        child_max_memory=wanted.max_memory,
+        child_max_jobs=wanted.max_jobs if child_max_jobs is None else child_max_jobs or None,
+        child_max_memory=wanted.max_memory if child_max_memory is None else child_max_memory or None,
         max_jobs=max_jobs,
         max_memory=max_memory,
         max_age=max_age,
         log_level=log_level,
+        given_log_level=given_log_level,
     )
     name = name or socket.gethostname()[:63]
     return WorkerPlan(

@@ -18,6 +18,7 @@ from kombu import Exchange, Queue
 from kombu.common import Broadcast
 
 from django_pgbus.contrib.celery import checks, discovery, findings
+from django_pgbus.contrib.celery.sources import SettingsChoice, Sources
 from django_pgbus.models import DeadLetter
 from django_pgbus.tasks.lookup import as_worker
 from django_pgbus.testing import run_enqueued
@@ -289,3 +290,21 @@ assert {message.id for message in run_checks()} - {"pgbus.W005"} == {"pgbus.W004
 def test_the_tasks_setting_is_needed_only_with_a_native_task():
     variables = {name: text for name, text in os.environ.items() if name != "DJANGO_SETTINGS_MODULE"}
     subprocess.run([sys.executable, "-c", THREE_SETTINGS], cwd=ROOT, env=variables, check=True)
+
+
+@pytest.mark.parametrize(
+    ("chosen", "is_default", "current", "blocks"),
+    [
+        ("web", True, "web", []),
+        ("web", True, "production", []),
+        ("web", False, "production", [True]),
+        ("worker", True, "web", [True]),
+        ("worker", True, "worker", [False]),
+        ("worker", True, "production", [False]),
+    ],
+)
+def test_the_workers_own_settings_block_until_the_check_uses_them(project, module, chosen, is_default, current, blocks):
+    choices = [("manage", "web", True), ("wsgi", "other", True), (module.__name__, chosen, is_default)]
+    sources = Sources(settings_module=current, settings_choices=[SettingsChoice("", *one) for one in choices])
+    found = findings.findings(findings.Project(app=project(), sources=sources))
+    assert [one.blocks for one in found if one.id == "pgbus.W035"] == blocks

@@ -1,14 +1,21 @@
-"""How Celery's settings and the options -Q and -c configure `runworker`."""
+"""How Celery's settings and the options of `celery worker` configure `runworker`."""
 
 from __future__ import annotations
 
+import logging
 from types import SimpleNamespace
 
 import pytest
+from celery.bin.worker import worker
 from celery.concurrency.thread import TaskPool
+from celery.utils import nodenames
 from django.core.exceptions import ImproperlyConfigured
-from django.core.management.base import CommandError
+from django.core.management.base import BaseCommand, CommandError
 
+from django_pgbus.contrib.celery import planning
+from django_pgbus.contrib.celery.lookup import node_name
+from django_pgbus.management import celery_options
+from django_pgbus.management.commands import runworker
 from django_pgbus.worker import config
 from tests.celery.conftest import PGBUS
 from tests.celery.tasks import add
@@ -19,7 +26,8 @@ from tests.worker.test_commands import planned  # noqa: F401
 
 @pytest.fixture(autouse=True)
 def six_cpus(monkeypatch):
-    monkeypatch.setattr(config, "usable_cpus", lambda: 6)
+    for module in (config, planning, runworker):
+        monkeypatch.setattr(module, "usable_cpus", lambda: 6)
 
 
 def sizes(plan):
@@ -31,6 +39,10 @@ def sizes(plan):
     ("conf", "options", "expected"),
     [
         ({}, "", [(10, 6)]),
+        ({"worker_concurrency": "auto"}, "", [(10, 6)]),
+        ({"worker_concurrency": 3}, "-c auto", [(6, 6)]),
+        ({"worker_concurrency": 3}, "-c 0 -P prefork", [(10, 3)]),
+        ({"worker_concurrency": 3}, "--pool=solo -c 4", [(1, 1)]),
         ({"worker_concurrency": 0}, "--processes=2", [(10, 3), (10, 3)]),
         ({"worker_concurrency": "3"}, "--processes=2", [(10, 2), (10, 1)]),
         ({"worker_concurrency": 1}, "--processes=2", [(10, 1), (10, 1)]),
@@ -62,6 +74,7 @@ def test_the_threads_setting_yields_only_to_an_option(planned, celery_conf, sett
         ("celery.concurrency.thread.TaskPool", ""),
         (TaskPool, ""),
         ("prefork", "--pool=thread"),
+        ("prefork", "-P threads"),
         ("prefork", "--reload"),
     ],
 )
@@ -125,3 +138,72 @@ def test_the_queues_of_q_have_celerys_names_and_one_rank(planned):
 def test_contradictory_options_are_refused(planned, options):
     with pytest.raises(CommandError):
         planned(*options.split())
+
+
+def test_celerys_thread_pool_has_celerys_size(planned, celery_conf):
+    celery_conf(worker_concurrency=3)
+    assert [planned(*line.split()).process.threads for line in ("-Pthreads", "-Pthreads -c2", "-Pthread")] == [3, 2, 10]
+
+
+def test_an_existing_command_line_works(planned, celery_conf, caplog):
+    celery_conf(worker_max_tasks_per_child=9)
+    line = "-l warning -E -Ofair -Q a --without-gossip --prefetch-multiplier 1 --max-tasks-per-child=5"
+    plan = planned(*line.split(), "--max-memory-per-child", "2048").process
+    assert (plan.log_level, plan.given_log_level) == (logging.WARNING, logging.WARNING)
+    assert (plan.max_jobs, plan.max_memory, plan.of_child.max_jobs, plan.of_child.max_memory) == (
+        None,
+        None,
+        5,
+        2 << 20,
+    )
+    [logged] = [message for message in caplog.messages if "--" in message]
+    assert all(option in logged for option in ("-E", "-O", "--without-gossip", "--prefetch-multiplier"))
+    assert planned("--max-tasks-per-child=0").process.of_child.max_jobs is None
+
+
+@pytest.mark.parametrize("given", ["mail@%h", "%n.%d", "mail@", "@box", "w%i%I@%%h", "celery@" + "x" * 63])
+def test_a_node_has_the_name_that_celery_gives_it(planned, monkeypatch, given):
+    for module in (celery_options.socket, nodenames):
+        monkeypatch.setattr(module, "gethostname", lambda: "web.example.org")
+    assert node_name(planned("-n", given).name) == nodenames.host_format(nodenames.default_nodename(given))
+
+
+@pytest.mark.parametrize(
+    ("options", "named"),
+    [
+        ("--autoscale=8,2 -B", "(?s)-c .*CELERY_BEAT"),
+        ("-A proj", "CELERY_APP"),
+        ("--time-limit 60", "CELERY_TASK_TIME_LIMIT"),
+        ("-P gevent", "--pool=threads"),
+        ("-l info --events", "-E"),
+        ("-l loud", "INFO"),
+        ("-n %x", "%h"),
+        ("-n a --name b", "--name"),
+        ("--max-memory-per-child 1G", "1G"),
+        ("--unheard-of", "--unheard-of"),
+    ],
+)
+def test_a_refused_option_names_what_to_use(planned, options, named):
+    with pytest.raises(CommandError, match=named):
+        planned(*options.split())
+
+
+def outcome(parser, *arguments):
+    """Return the parsed options and the unknown arguments, or None if the parser refuses them."""
+    try:
+        return parser.parse_known_args(arguments)
+    except CommandError:
+        return None
+
+
+def test_no_option_of_celerys_worker_is_unknown():
+    parser = runworker.Command().create_parser("", "runworker")
+    flags = [flag for option in worker.params for flag in option.opts]
+    assert [flag for flag in flags if (found := outcome(parser, flag)) and found[1]] == []
+
+
+@pytest.mark.parametrize("line", ["--max-t 5", "--max-mem=1G", "--w a", "--po thread", "--pre", "--hea 1", "--con 2"])
+def test_celerys_options_leave_abbreviations_alone(line):
+    command = runworker.Command()
+    own = BaseCommand.create_parser(command, "", "runworker").parse_args(line.split())
+    assert vars(own).items() <= vars(command.create_parser("", "runworker").parse_args(line.split())).items()

@@ -28,7 +28,7 @@ CELERY_WORKER_SEND_TASK_EVENTS = True
 """
 PLAIN = {
     "proj/__init__.py": "",
-    "proj/settings.py": SETTINGS,
+    "proj/settings.py": SETTINGS + "CELERY_WORKER_CONCURRENCY = 'auto'\nimport sys; sys.modules['psycopg2'] = None",
     "proj/celery.py": """
 from celery import Celery
 app = Celery("proj")
@@ -54,7 +54,21 @@ DATABASES["default"]["ATOMIC_REQUESTS"] = True
 CELERY_RESULT_BACKEND = CELERY_BROKER_URL
 CELERY_BROKER_TRANSPORT_OPTIONS = {"visibility_timeout": 3600}
 CELERY_TASK_ROUTES = {"billing.*": {"queue": "billing"}, "shop.*": {"queue": "shop"}}
-SILENCED_SYSTEM_CHECKS = ["pgbus.W031"]
+SILENCED_SYSTEM_CHECKS = ["pgbus.W031", "pgbus.E025"]
+CELERY_WORKER_CONCURRENCY = "many"
+""",
+    "proj/celery.py": 'import os; os.environ.setdefault("DJANGO_SETTINGS_MODULE", "proj.worker")'
+    + PLAIN["proj/celery.py"],
+    "psycopg2.py": "",
+    "shop/export.py": "from psycopg2.extras import execute_values",
+    "shop/warehouse.py": "import psycopg2; psycopg2.connect(OTHER)",
+    "shop/status.py": """
+url = urlparse(settings.CELERY_BROKER_URL)
+Redis(host=url.hostname)
+connection.default_channel.client
+cache.llen(queue)
+cache.llen("shop")
+redis.from_url(settings.MQTT_BROKER_URL).llen("visitors")
 """,
     "shop/tasks.py": """
 from celery import Celery, shared_task
@@ -102,6 +116,10 @@ def test_each_difference_is_reported_with_its_place(tmp_path):
     found = {one["id"].removeprefix("pgbus."): (one["blocks"], one["names"]) for one in document["findings"]}
     assert found == {
         "E023": (True, ["proj/settings.py:10"]),
+        "E025": (True, []),
+        "W035": (True, ["proj/celery.py:1"]),
+        "W036": (True, [f"shop/status.py:{line}" for line in (3, 4, 5, 6)]),
+        "W037": (True, ["shop/export.py:1"]),
         "W027": (True, ["shop.tasks:old on memory", "shop/views.py:6"]),
         "W029": (True, ["shop/views.py:3"]),
         "W030": (True, ["shop/views.py:5"]),

@@ -158,6 +158,13 @@ def test_a_worker_starts_and_logs_as_celerys_does(site, options):
     assert (log.count("<native line>"), log.count("succeeded in")) == (1, 0)
 
 
+@pytest.mark.processes
+def test_a_worker_runs_with_celerys_options(site):
+    log = work(site, "-l", "info", "-n", "mail@box", "-P", "solo", "--without-gossip", "--max-tasks-per-child=1")
+    assert [log.count(text) for text in ("<module line>", "<task line>", "--without-gossip")] == [1, 1, 1]
+    assert "mail@box" in log
+
+
 @pytest.mark.release
 @pytest.mark.processes
 def test_the_reloader_starts_in_the_same_order(site):

@@ -66,6 +66,13 @@ def test_a_healthy_system_is_one_line_for_each_check(healthy, monkeypatch):
         assert text in out.getvalue()
 
 
+def test_psycopg2_is_reported_until_it_is_silenced(healthy, monkeypatch, settings):
+    monkeypatch.setattr(doctor_project, "find_spec", lambda name: name == "psycopg2")
+    assert [one.grade for one in doctor.examine() if one.subject == "driver"] == [Grade.WARN]
+    settings.SILENCED_SYSTEM_CHECKS = ["pgbus.W037"]
+    assert list(doctor_project.driver()) == []
+
+
 def test_the_json_output_keeps_its_shape(healthy):
     NoopMessageFactory(queue="mail")
     Worker.objects.all().delete()

@@ -127,6 +127,9 @@ def findings(project: Project) -> Iterator[Finding]:
         _serializers,
         _extensions,
         _control,
+        _settings_module,
+        _broker_clients,
+        _driver,
     ):
         yield from part(project)
 
@@ -534,5 +537,57 @@ def _control(project: Project) -> Iterator[Finding]:
             message="Some control commands raise NotImplementedError.",
             hint="Use `manage.py pgbus` to list delayed jobs and to pause queues, and the options of `runworker`.",
             names=project.sources.commands,
+            is_check=False,
+        )
+
+
+def _settings_module(project: Project) -> Iterator[Finding]:
+    """Report settings that the app's module chooses. `runworker` has loaded its settings before it imports that module."""
+    choices, current = project.sources.settings_choices, project.sources.settings_module
+    usual = {one.settings for one in choices if one.module == "manage"} or {current}
+    path = (get_settings().CELERY_APP or "").replace(":", ".")
+    creators = {one.module for one in project.sources.creations}
+    for one in choices:
+        is_of_app = one.module in creators or f"{path}.celery.".startswith(f"{one.module}.")
+        # If this command has other settings than those of manage.py, the environment overrides both defaults.
+        differs = one.settings != current and (current in usual or not one.is_default)
+        if is_of_app and (one.settings not in usual or (differs and not one.is_default)):
+            yield Finding(
+                id="pgbus.W035",
+                message=f"The module of the Celery app chooses the settings {one.settings}, but `runworker` uses those "
+                "of manage.py.",
+                hint=f"Pass --settings={one.settings} to `runworker` and to this check, unless the environment of your "
+                "workers sets DJANGO_SETTINGS_MODULE.",
+                names=[one.place],
+                blocks=differs,
+                is_check=False,
+            )
+
+
+def _broker_clients(project: Project) -> Iterator[Finding]:
+    places = [*project.sources.broker_clients]
+    if project.sources.read_keys:
+        keys = {"unacked", "unacked_index", *named_queues(project.app, project.tasks)}
+        places += [place for place, key in project.sources.read_keys if key in keys]
+    if places:
+        yield Finding(
+            id="pgbus.W036",
+            message="Some code reads the broker directly. On pgbus:// it raises an error or finds empty queues.",
+            hint="Take queue lengths from `manage.py pgbus status --json` or the metrics. Give other uses of Redis, such "
+            "as locks, a URL of their own.",
+            names=list(dict.fromkeys(places)),
+            is_check=False,
+        )
+
+
+def _driver(project: Project) -> Iterator[Finding]:
+    if find_spec("psycopg2"):
+        yield Finding(
+            id="pgbus.W037",
+            message="psycopg2 is installed, but pgbus needs psycopg 3, which Django now uses for the whole site.",
+            hint="Run your tests. On Django's connections, `IN %s` with a tuple, copy_expert(), psycopg2.extras and "
+            "catching psycopg2.errors no longer work. Port that code, then uninstall psycopg2 or silence this check.",
+            names=project.sources.psycopg2_uses,
+            blocks=bool(project.sources.psycopg2_uses),
             is_check=False,
         )

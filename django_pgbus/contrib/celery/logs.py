@@ -25,12 +25,16 @@ HIJACKED: Final = ("", "celery", "celery.task", "celery.redirected")  # the logg
 
 
 def celery_level(level: int) -> int:
-    """Return Celery's `--loglevel` for the worker's own level. It is the project's, because INFO shows return values."""
+    """Return the default of `-l` for the worker's own level. It is the project's, because INFO shows return values."""
     return min(logging.root.level or logging.DEBUG, level if level < logging.INFO else logging.CRITICAL)
 
 
-def set_up(app: Any, level: int, hostname: str) -> None:
-    """Set up logging, or let the receivers of `setup_logging` do that. Task loggers get `level`, the worker's own."""
+def set_up(app: Any, level: int, hostname: str, given_level: int | None = None) -> None:
+    """
+    Set up logging, or let the receivers of `setup_logging` do that.
+
+    Task loggers get `level`, the worker's own. `given_level` is `-l`, which applies to them and to the root logger.
+    """
     own, tasks, hijack = (
         logging.getLogger("django_pgbus"),
         get_logger("celery.task"),
@@ -38,7 +42,7 @@ def set_up(app: Any, level: int, hostname: str) -> None:
     )
     had_handlers, task_level = bool(logging.root.handlers), tasks.level
     enabled = [logger for logger in _loggers() if not logger.disabled]
-    lowest = celery_level(level)
+    lowest = given_level or celery_level(level)
     trace.logger.addFilter(escape_record)
     if hijack and not signals.setup_logging.has_listeners():
         _add_consoles(app.log)
@@ -47,7 +51,7 @@ def set_up(app: Any, level: int, hostname: str) -> None:
         app.log.setup(lowest, hostname=hostname)
     finally:
         app.conf.worker_hijack_root_logger = hijack
-    if tasks.level == lowest:
+    if tasks.level == lowest and not given_level:
         tasks.setLevel(task_level or min(lowest, level))
     for logger in enabled:  # A receiver's `dictConfig()` disables all loggers that it does not name.
         if logger.disabled and not _is_below(logger.name, "celery", "kombu"):

@@ -9,12 +9,11 @@ from django.core.exceptions import ImproperlyConfigured
 from django_pgbus.conf import PROCESS, THREAD, get_settings
 from django_pgbus.contrib.celery import sending
 from django_pgbus.contrib.celery.lookup import celery_app
-from django_pgbus.worker.config import PoolDefaults
+from django_pgbus.worker.config import CELERY_POOLS, PoolDefaults
+from django_pgbus.worker.cpus import usable_cpus
 
 # The pool for each alias and module of Celery's pools. "solo" needs a main thread too, so it gets a single child.
-KINDS: Final = dict.fromkeys(("prefork", "processes", "solo"), PROCESS) | dict.fromkeys(
-    ("threads", "thread", "gevent", "eventlet"), THREAD
-)
+KINDS: Final = CELERY_POOLS | dict.fromkeys(("thread", "gevent", "eventlet"), THREAD)
 POOL_SETTINGS: Final = ("worker_concurrency", "worker_max_tasks_per_child", "worker_max_memory_per_child")
 
 queue_name: Final = sending.queue_name
@@ -29,12 +28,16 @@ def pool_name(conf: Any) -> str:
 
 def chosen_pool(option: str | None) -> str:
     """Return where Celery's tasks run. As in Celery, the option `--pool` overrides `worker_pool`."""
-    return option or KINDS.get(pool_name(celery_app().conf), PROCESS)
+    return KINDS.get(option or pool_name(celery_app().conf), PROCESS)
 
 
 def pool_defaults(option: str | None) -> PoolDefaults | None:
-    """Return what the Celery app needs of the process pool, or None if it needs no pool."""
-    if not get_settings().CELERY_APP or chosen_pool(option) == THREAD:
+    """Return what the Celery app needs of the pools, or None if it needs nothing."""
+    if not get_settings().CELERY_APP:
+        return None
+    if option == "threads":  # Celery's name for the pool comes with Celery's setting for its size.
+        return PoolDefaults(threads=_count(celery_app().conf, "worker_concurrency"))
+    if chosen_pool(option) == THREAD:
         return None
     app = celery_app()
     children, jobs, kibibytes = (_count(app.conf, name) for name in POOL_SETTINGS)
@@ -44,6 +47,8 @@ def pool_defaults(option: str | None) -> PoolDefaults | None:
 
 def _count(conf: Any, name: str) -> int | None:
     """Return a setting as a positive number, or None if it is unset or 0. An environment variable gives a string."""
+    if name == "worker_concurrency" and str(conf.get(name)).strip().lower() == "auto":
+        return usable_cpus()
     try:
         if (number := int(conf.get(name) or 0)) >= 0:
             return number or None

@@ -89,7 +89,8 @@ def _start() -> None:
     if plan:
         worker.concurrency = sum(group.threads if pool() == THREAD else group.children for group in plan.queue_groups)
     level = (plan and plan.log_level) or logging.INFO
-    worker.loglevel = logs.celery_level(level)
+    given_level = plan.given_log_level if plan else None
+    worker.loglevel = given_level or logs.celery_level(level)
     patches.install(patches.When.CELERY_WORKER)
     if pool() == THREAD:
         _patch_for_threads()
@@ -98,7 +99,7 @@ def _start() -> None:
     signals.worker_init.send(worker)
     with contextlib.suppress(Exception):  # Each task reports a backend that cannot be loaded.
         app.backend  # noqa: B018  (Otherwise each child would import it within the time limit of its first task.)
-    logs.set_up(app, level, worker.hostname)
+    logs.set_up(app, level, worker.hostname, given_level)
     bootsteps.build(app, worker)
     signals.celeryd_after_setup.send(worker.hostname, instance=worker, conf=app.conf)
     if pool() == THREAD:

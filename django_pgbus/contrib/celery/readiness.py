@@ -13,18 +13,21 @@ from celery import Celery
 from django.apps import apps
 from django.conf import settings
 from django.core.checks import run_checks
+from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
 from django.test import override_settings
 from django.urls import get_resolver
 
 from django_pgbus.conf import database_alias, get_settings, has_postgres
-from django_pgbus.contrib.celery import lookup, sources
+from django_pgbus.contrib.celery import lookup, planning, sources
 from django_pgbus.contrib.celery.discovery import follows_setting, loaded_apps, transport_of
 from django_pgbus.contrib.celery.findings import Finding, Project, findings, not_loaded
 from django_pgbus.tasks.lookup import as_worker, autodiscover
+from django_pgbus.worker.config import make_plan
 
 APP: Final = "django_pgbus.contrib.celery"
 APP_MODULES: Final = frozenset({"celery", "celery_app", "celeryapp"})  # where projects create their app
+FATAL: Final = frozenset({"pgbus.E002", "pgbus.E020", "pgbus.E025"})  # Silencing these does not let a worker start.
 
 
 def report(path: str | None) -> dict[str, Any]:
@@ -43,8 +46,11 @@ def report(path: str | None) -> dict[str, Any]:
             with contextlib.suppress(Exception):  # A worker does not finalize it, so would not meet the error.
                 other.finalize()
         found += findings(project)
-        found += _system_checks({finding.id for finding in found})
-    silenced = set(settings.SILENCED_SYSTEM_CHECKS)
+        with as_worker():
+            found += _system_checks({finding.id for finding in found})
+            if project.has_all_tasks and has_postgres():
+                found += _worker_plan()
+    silenced = set(settings.SILENCED_SYSTEM_CHECKS) - FATAL
     found = [replace(finding, blocks=False) if finding.id in silenced else finding for finding in found]
     return {
         "ready": not any(finding.blocks for finding in found),
@@ -90,6 +96,20 @@ def _load(path: str) -> tuple[Any, list[Finding]]:
     except Exception as error:
         lookup.import_tasks()
         return app, [not_loaded(error)]
+
+
+def _worker_plan() -> Iterator[Finding]:
+    """Build the configuration of a `runworker` without options, and yield the error that would stop it."""
+    try:
+        planning.pool_defaults(None)  # `make_plan()` calls it only once APP is installed.
+        make_plan()
+    except (ValueError, TypeError, ImproperlyConfigured) as error:
+        yield Finding(
+            id="pgbus.E025",
+            message=f"`runworker` would not start: {error}",
+            hint="Correct the setting.",
+            is_check=False,
+        )
 
 
 def _system_checks(reported: set[str]) -> Iterator[Finding]:

@@ -18,13 +18,21 @@ from django.conf import settings
 SKIPPED: Final = re.compile(
     r"\..*|node_modules|(site|dist)-packages|django_pgbus|tests?|(tests|conftest)\.py|test_.*\.py"
 )
-RELEVANT: Final = re.compile(rb"celery|delay|apply_async|send_task|revoke|priority|control", re.IGNORECASE)
+RELEVANT: Final = re.compile(
+    rb"celery|delay|apply_async|send_task|revoke|priority|control|broker|channel|llen|lrange|unacked|settings_module"
+    rb"|psycopg2|copy_",
+    re.IGNORECASE,
+)
 SENDS: Final = frozenset({"delay", "apply_async", "send_task"})
 UNSUPPORTED_CONTROL: Final = re.compile(
     r"(add|cancel)_consumer|rate_limit|time_limit|pool_(grow|shrink|restart)|autoscale|shutdown|(en|dis)able_events"
     r"|heartbeat|election|revoke_by_stamped_headers"
 )
 UNSUPPORTED_INSPECT: Final = re.compile(r"scheduled|conf|report|clock|memdump|memsample|objgraph")
+BROKER_URL: Final = re.compile(r"(celery_)?broker_((read|write)_)?url", re.IGNORECASE)
+BROKER_CLIENTS: Final = re.compile(r"from_url|(Strict)?Redis|URLParameters|connect_robust")  # of Redis and RabbitMQ
+KEY_READS: Final = frozenset({"llen", "lrange", "lindex", "hlen", "hgetall", "hvals", "zcard"})
+SETTINGS_VARIABLE: Final = "DJANGO_SETTINGS_MODULE"
 
 
 class Creation(NamedTuple):
@@ -37,10 +45,20 @@ class Creation(NamedTuple):
     reads_settings: bool  # It has no broker argument, and the module configures an app from Django's settings.
 
 
+class SettingsChoice(NamedTuple):
+    """A statement that sets DJANGO_SETTINGS_MODULE."""
+
+    place: str
+    module: str
+    settings: str
+    is_default: bool  # The environment overrides it.
+
+
 @dataclass
 class Sources:
     """What the source contains. A place is a file and a line, such as "shop/views.py:12"."""
 
+    settings_module: str | None = None  # of this process. `override_settings()` hides it from the findings.
     creations: list[Creation] = field(default_factory=list)
     sends_in_transactions: list[str] = field(default_factory=list)
     priorities: list[str] = field(default_factory=list)
@@ -48,11 +66,15 @@ class Sources:
     commands: list[str] = field(default_factory=list)
     copied_brokers: list[str] = field(default_factory=list)
     sent_names: list[tuple[str, str | None]] = field(default_factory=list)  # of `send_task()`, each with its queue
+    settings_choices: list[SettingsChoice] = field(default_factory=list)
+    broker_clients: list[str] = field(default_factory=list)
+    read_keys: list[tuple[str, str]] = field(default_factory=list)  # places, each with the Redis key that it reads
+    psycopg2_uses: list[str] = field(default_factory=list)
 
 
 def scan() -> Sources:
     """Read the project's modules, except its tests."""
-    found = Sources()
+    found = Sources(settings_module=settings.SETTINGS_MODULE)
     for root, file in _files():
         try:
             if not RELEVANT.search(text := file.read_bytes()):
@@ -61,7 +83,8 @@ def scan() -> Sources:
                 tree = ast.parse(text)
         except (OSError, SyntaxError, ValueError):  # Python could not import it either.
             continue
-        _read(tree, file.relative_to(root), found)
+        for read in (_read, _read_settings_choices, _read_broker_clients, _read_psycopg2_uses):
+            read(tree, file.relative_to(root), found)
     return found
 
 
@@ -106,7 +129,7 @@ def _read(tree: ast.Module, file: Path, found: Sources) -> None:
         options = {keyword.arg: keyword.value for keyword in call.keywords}
         owner = _name(call.func.value) if isinstance(call.func, ast.Attribute) else ""
         if name == "Celery":
-            module = ".".join(file.with_suffix("").parts).removesuffix(".__init__")
+            module = _module(file)
             broker = options.get("broker")
             copies = bool(broker and re.search(r"\bCELERY_BROKER_URL|pgbus:", ast.unparse(broker)))
             found.creations.append(Creation(place, module, variables.get(call), copies, reads_settings and not broker))
@@ -125,6 +148,77 @@ def _read(tree: ast.Module, file: Path, found: Sources) -> None:
     for one in assignments:
         if _name(one.targets[0]).upper().endswith("RESULT_BACKEND") and _name(one.value).upper().endswith("BROKER_URL"):
             found.copied_brokers.append(f"{file.as_posix()}:{one.lineno}")
+
+
+def _read_settings_choices(tree: ast.Module, file: Path, found: Sources) -> None:
+    for node in ast.walk(tree):
+        match node:
+            case (
+                ast.Call(func=ast.Attribute(attr="setdefault"), args=[key, value])
+                | ast.Assign(targets=[ast.Subscript(slice=key)], value=value)
+            ) if _text(key) == SETTINGS_VARIABLE and (chosen := _text(value)):
+                place = f"{file.as_posix()}:{node.lineno}"
+                found.settings_choices.append(SettingsChoice(place, _module(file), chosen, isinstance(node, ast.Call)))
+
+
+def _read_broker_clients(tree: ast.Module, file: Path, found: Sources) -> None:
+    """Find the code that reaches the broker without Celery: through its URL, kombu's Redis client or a queue's key."""
+    nodes = list(ast.walk(tree))
+    copies: set[str] = set()  # variables that are computed from the URL
+
+    def has_url(expression: ast.AST) -> bool:
+        names = (_text(inner) or _name(inner) for inner in ast.walk(expression))
+        return any(name in copies or BROKER_URL.fullmatch(name) for name in names if name)
+
+    for node in nodes:
+        if isinstance(node, ast.Assign) and has_url(node.value):
+            copies.add(_name(node.targets[0]))
+    names_celery = any("celery" in name.lower() for node in nodes for name in (_name(node), *_imports(node)))
+    lines = set()
+    for node in nodes:
+        match node:
+            case ast.Call() if BROKER_CLIENTS.fullmatch(_name(node)) and has_url(node):
+                lines.add(node.lineno)
+            case ast.Attribute(attr="client", value=owner) if _name(owner) == "default_channel" or (
+                names_celery and _name(owner) == "channel"
+            ):
+                lines.add(node.lineno)
+            case ast.Call(args=[key, *_]) if _name(node) in KEY_READS:
+                if text := _text(key):
+                    found.read_keys.append((f"{file.as_posix()}:{node.lineno}", text))
+                elif names_celery and "queue" in ast.unparse(key).lower():
+                    lines.add(node.lineno)
+    found.broker_clients += [f"{file.as_posix()}:{line}" for line in sorted(lines)]
+
+
+def _read_psycopg2_uses(tree: ast.Module, file: Path, found: Sources) -> None:
+    """Find the code for psycopg2, except in a module that supports both drivers or opens its own connections."""
+    lines = set()
+    for node in ast.walk(tree):
+        packages = {name.partition(".")[0] for name in _imports(node)}
+        match node:
+            case ast.Attribute(value=ast.Name(id="psycopg2"), attr="connect"):
+                return
+            case ast.stmt() if "psycopg" in packages or "psycopg2.connect" in _imports(node):
+                return
+            case ast.stmt() if "psycopg2" in packages:
+                lines.add(node.lineno)
+            case ast.Attribute(attr="copy_expert"):
+                lines.add(node.lineno)
+            case ast.Attribute(attr="copy_from" | "copy_to", value=owner) if _name(owner) in {"cur", "cursor"}:
+                lines.add(node.lineno)
+    found.psycopg2_uses += [f"{file.as_posix()}:{line}" for line in sorted(lines)]
+
+
+def _module(file: Path) -> str:
+    return ".".join(file.with_suffix("").parts).removesuffix(".__init__")
+
+
+def _imports(node: ast.AST) -> list[str]:
+    """Return the dotted names that a statement imports."""
+    if isinstance(node, ast.ImportFrom):
+        return [f"{node.module}.{alias.name}" for alias in node.names]
+    return [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
 
 
 def _name(node: ast.AST) -> str:

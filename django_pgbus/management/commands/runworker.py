@@ -14,9 +14,11 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from django_pgbus.conf import POOLS
+from django_pgbus.management import celery_options
 from django_pgbus.tasks.lookup import as_worker
-from django_pgbus.worker.config import make_plan
+from django_pgbus.worker.config import CELERY_POOLS, make_plan
 from django_pgbus.worker.console import LEVELS, log_to_stderr
+from django_pgbus.worker.cpus import usable_cpus
 from django_pgbus.worker.django_setup import leave_entry_point, use_database
 
 IS_POSIX: Final = hasattr(os, "fork")
@@ -32,7 +34,8 @@ class Command(BaseCommand):
         "Runs tasks, event handlers and stream handlers until stopped. The first SIGTERM or Ctrl-C lets running "
         "jobs finish within the grace period. Another, at least two seconds later, interrupts them and requeues "
         "them. Exits with 0 after a normal stop, and with 1 if the worker could not start, jobs failed during "
-        "--burst, or jobs could not be requeued."
+        "--burst, or jobs could not be requeued. It also accepts these options of `celery worker`: -l, -n, "
+        "--max-tasks-per-child and --max-memory-per-child."
     )
 
     from_command_line = False
@@ -51,6 +54,10 @@ class Command(BaseCommand):
             options["skip_checks"] = True  # The child runs them, and is restarted when the error has been corrected.
         with as_worker():
             return super().execute(*args, **options)
+
+    def create_parser(self, prog_name: str, subcommand: str, **kwargs: Any) -> CommandParser:
+        """Return a parser that also knows the options of `celery worker`."""
+        return celery_options.WorkerParser(super().create_parser(prog_name, subcommand, **kwargs))
 
     def add_arguments(self, parser: CommandParser) -> None:
         """Declare the options. Their defaults come from the PGBUS setting."""
@@ -96,14 +103,17 @@ class Command(BaseCommand):
             "-c",
             "--concurrency",
             metavar="N",
-            type=count,
-            help="Like --threads, but the total of all worker processes, as for `celery worker -c`.",
+            type=concurrency,
+            help="Like --threads, but the total of all worker processes, as for `celery worker -c`. `auto` is the "
+            "number of usable CPUs.",
         )
         add(
+            "-P",
             "--pool",
-            choices=POOLS,
+            type=pool,
+            choices=(*POOLS, *CELERY_POOLS),
             help="Where sync jobs run unless their task chooses: in a thread, or alone in a child process. "
-            "It also overrides Celery's worker_pool.",
+            "It also overrides Celery's worker_pool, and takes Celery's names. `solo` is a single child.",
         )
         add("--processes", type=count, help="Number of worker processes.")
         add(
@@ -183,6 +193,8 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         """Run the worker, and raise SystemExit if its exit code is not 0."""
         log_level = LEVELS[options["verbosity"]]
+        if options["verbosity"] == 1:
+            log_level = options.get("loglevel", log_level)
         log_to_stderr(log_level)
         try:
             if options["database"]:
@@ -209,10 +221,14 @@ class Command(BaseCommand):
                 max_jobs=options["max_jobs"],
                 max_memory=options["max_memory"],
                 max_age=options["max_age"],
+                child_max_jobs=options.get("child_max_jobs"),
+                child_max_memory=options.get("child_max_memory"),
                 log_level=log_level,
+                given_log_level=options.get("loglevel"),
             )
         except (ValueError, TypeError, ImproperlyConfigured) as error:
             raise CommandError(str(error)) from error
+        celery_options.log_differences(options)
         try:
             code = work(dataclasses.replace(plan, from_command_line=self.from_command_line))
         except CannotStart as error:
@@ -254,6 +270,20 @@ def count(text: str) -> int:
     if value < 1:
         raise ArgumentTypeError(f"Expected a whole number of at least 1, got {value}.")
     return value
+
+
+def concurrency(text: str) -> int | None:
+    """Parse a positive integer or "auto". As in Celery, 0 or nothing leaves the choice to the settings."""
+    if text.strip().lower() == "auto":
+        return usable_cpus()
+    return None if text in {"", "0"} else count(text)
+
+
+def pool(text: str) -> str:
+    """Return the name of a pool, unless it is one of Celery's pools that have no counterpart."""
+    if text in {"gevent", "eventlet", "custom"}:
+        raise ArgumentTypeError(f"The pool {text!r} is not supported. Use --pool=threads with -c, or --pool=prefork.")
+    return text
 
 
 def size(text: str) -> int:
