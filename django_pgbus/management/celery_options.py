@@ -140,10 +140,10 @@ def _node_name(text: str) -> str:
     """Expand a name such as "mail@%h" as Celery does. A name without "@" is the host's."""
     host = socket.gethostname()
     short, _, domain = host.partition(".")
-    values = {"h": host, "n": short, "d": domain, "i": "0", "I": ""}
+    values = {"h": host, "n": short, "d": domain, "i": "0", "I": "", "%": "%"}
     before, after = text.split("@", 1) if "@" in text else ("", text)
     try:
-        name = re.sub(r"%(\w)", lambda match: values[match[1]], f"{before or 'celery'}@{after or host}")
+        name = re.sub(r"%([\w%])", lambda match: values[match[1]], f"{before or 'celery'}@{after or host}")
     except KeyError:
         raise ArgumentTypeError(f"Expected only the placeholders %h, %n and %d, got {text!r}.") from None
     if len(name) > 63:  # A pod's name alone can have 63 characters. Celery still sees the default prefix.

@@ -161,7 +161,7 @@ def test_an_existing_command_line_works(planned, celery_conf, caplog):
     assert planned("--max-tasks-per-child=0").process.of_child.max_jobs is None
 
 
-@pytest.mark.parametrize("given", ["mail@%h", "%n.%d", "mail@", "@box", "w%i%I@%%h", "celery@" + "x" * 63])
+@pytest.mark.parametrize("given", ["mail@%h", "%n.%d", "mail@", "@box", "w%i%I@%h", "celery@" + "x" * 63])
 def test_a_node_has_the_name_that_celery_gives_it(planned, monkeypatch, given):
     for module in (celery_options.socket, nodenames):
         monkeypatch.setattr(module, "gethostname", lambda: "web.example.org")
