@@ -58,7 +58,7 @@ class SettingsChoice(NamedTuple):
 class Sources:
     """What the source contains. A place is a file and a line, such as "shop/views.py:12"."""
 
-    settings_module: str | None = None  # of this process. `override_settings()` hides it from the findings.
+    settings_module: str = ""  # of this process. `override_settings()` hides it from the findings.
     creations: list[Creation] = field(default_factory=list)
     sends_in_transactions: list[str] = field(default_factory=list)
     priorities: list[str] = field(default_factory=list)
@@ -74,7 +74,7 @@ class Sources:
 
 def scan() -> Sources:
     """Read the project's modules, except its tests."""
-    found = Sources(settings_module=settings.SETTINGS_MODULE)
+    found = Sources(settings_module=settings.SETTINGS_MODULE or "")
     for root, file in _files():
         try:
             if not RELEVANT.search(text := file.read_bytes()):
