@@ -97,6 +97,8 @@ def _successor(job: Delivery, call: payload.Payload) -> NewJob:
     id = ALLOCATE_IDS.row(count=1).id
     slot = document.slot_in(job.payload)
     around = advancing.document_after(job, options, task=job.task, queue=job.queue, id=id)
+    if failure := document.failure_in(job.payload):
+        around = around._replace(options={**around.options, document.FAILURE: failure._asdict()})
     return NewJob(
         task=job.task,
         payload=around._replace(slot=slot.isoformat() if slot else "").around(call.text),

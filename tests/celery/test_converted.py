@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from decimal import Decimal
+
 import pytest
 from celery import chord
 from django.db import transaction
@@ -161,3 +163,29 @@ def test_a_native_job_runs_after_its_conversion_is_undone(path, expected):
     invert.enqueue([1, 2])
     execute("UPDATE pgbus_messages SET task = %s", path)
     assert [result.return_value for result in run_all()] == [expected]
+
+
+@task
+def note_failure(*args, **kwargs):
+    tasks.seen.append((args, kwargs))
+
+
+@task(on_failure=note_failure, max_attempts=1)
+def refund(order, amount):
+    raise ValueError
+
+
+@pytest.mark.parametrize("serializer", ["json", "pickle"])
+def test_on_failure_gets_the_arguments(serializer, celery_conf):
+    celery_conf(accept_content=["json", "pickle"])
+    app.send_task(refund.module_path, [7], {"amount": Decimal("1.50")}, serializer=serializer)
+    run_all()
+    assert tasks.seen == [((7,), {"amount": Decimal("1.50")})]
+
+
+def test_on_failure_refuses_arguments_that_it_cannot_pass_on(celery_conf):
+    celery_conf(accept_content=["json", "pickle"])
+    result = app.send_task(refund.module_path, [7, 1j], serializer="pickle")
+    run_all()
+    assert (tasks.seen, job_of(result).state) == ([], "dead")
+    assert "InvalidPayload" in job_of(result).errors

@@ -99,6 +99,23 @@ def test_it_gets_the_arguments_and_the_cause_even_after_the_job_is_deleted(value
     assert SECRET not in repr(follower) + job.error.traceback
 
 
+@task
+def note_after_restart(value):
+    if value:
+        workflows.restart(value - 1)
+    calls.append((failed_job(),))
+
+
+@task(on_failure=note_after_restart)
+def gives_up(value):
+    raise GiveUp
+
+
+def test_it_still_knows_the_cause_after_a_restart():
+    gives_up.enqueue(2)
+    assert reasons() == ["failed"]
+
+
 def test_elsewhere_there_is_no_failed_job():
     note.call(1)
     note.enqueue(2)

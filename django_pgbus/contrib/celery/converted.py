@@ -35,6 +35,9 @@ class RunnableConvertedTask(RunnableTask):
         call.args, call.kwargs, call.worker = sent.args, sent.kwargs, worker
         if not is_first:
             return
+        # The transaction that ends the job copies its arguments for `on_failure`, and must not unpickle them.
+        if self.has_failure_task and (payload := payloads.with_arguments(job.payload, sent)) != job.payload:
+            sql.SET_PAYLOAD.count(id=job.id, delivery=job.delivery, payload=payload)
         if sql.IS_REVOKED.tuples(task_id=str(sent.headers["id"])) == [(True,)]:
             operations.cancel([job.id])
             job.discard = True

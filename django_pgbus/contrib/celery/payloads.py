@@ -90,6 +90,14 @@ def decode(payload: str, accept: Any) -> Message:
     )
 
 
+def with_arguments(payload: str, sent: Message) -> str:
+    """Return the payload with the arguments of its Base64 body filled in. Raises InvalidPayload if they cannot be stored."""
+    if "body" not in envelope(payload) or any(arguments.decode(payload)):
+        return payload
+    with arguments.any_size():
+        return payload.replace(arguments.encode([], {})[1:-1], arguments.encode(sent.args, sent.kwargs)[1:-1], 1)
+
+
 def delivery_info(headers: dict[str, Any], properties: dict[str, Any], delivery: int) -> dict[str, Any]:
     """Return Celery's `delivery_info` for a delivery of a job. Each retry is a further delivery, but a new message."""
     return {**properties["delivery_info"], "redelivered": delivery > (headers.get("retries") or 0) + 1}

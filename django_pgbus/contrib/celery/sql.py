@@ -19,6 +19,18 @@ JOBS = Statement(
     """
 )
 
+# Replaces the payload of a claimed job that has not started.
+SET_PAYLOAD = Statement(
+    sql="""
+    UPDATE pgbus_messages
+    SET payload = %(payload)s::json
+    WHERE id = %(id)s::bigint
+      AND delivery = %(delivery)s::int
+      AND leased_until IS NOT NULL
+    """,
+    locks=("messages",),
+)
+
 # The result of a job whose task has called replace(). Its id passes to the last task of the replacement.
 REPLACED = '"pgbus:replaced"'
 
