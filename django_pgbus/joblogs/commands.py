@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import io
 import logging
 import re
@@ -25,11 +26,12 @@ def run_command(command: str | BaseCommand, /, *args: Any, **options: Any) -> An
     Run a management command inside a sync task. The arguments and the result are those of Django's `call_command()`.
 
     The logger `django_pgbus.commands` gets each line of the command's `self.stdout` at INFO, and of `self.stderr` at
-    WARNING, so the lines appear in the job's log. A line is cut at 20,000 characters. `print()` is not captured.
+    WARNING, so the lines appear in the job's log. A line is cut at 20,000 characters. The output of `print()` and of
+    other programs goes to the worker's own output.
 
     If the command exits with code 0, this returns None. Any other exit code raises CommandError.
     """
-    stdout, stderr = _LoggedOutput(logging.INFO), _LoggedOutput(logging.WARNING)
+    stdout, stderr = _LoggedOutput(logging.INFO, descriptor=1), _LoggedOutput(logging.WARNING, descriptor=2)
     defaults = {"stdout": stdout, "stderr": stderr, "no_color": not options.get("force_color")}
     try:
         return call_command(command, *args, **(defaults | options))
@@ -52,11 +54,17 @@ class _LoggedOutput(io.TextIOBase):
 
     encoding = "utf-8"
 
-    def __init__(self, level: int) -> None:
+    def __init__(self, level: int, descriptor: int) -> None:
+        self.buffer = _DecodedOutput(self)
+        self._descriptor = descriptor
         self._level = level
         self._job = threads.running_task_or_handler()
         self._unfinished = ""
         self._lock = threading.RLock()  # A command may write from its threads or from a signal handler.
+
+    def fileno(self) -> int:
+        """Return the process's own descriptor, for a command that passes its output to `subprocess`."""
+        return self._descriptor
 
     def writable(self) -> bool:
         return True
@@ -76,3 +84,21 @@ class _LoggedOutput(io.TextIOBase):
         finally:
             _is_logging.reset(token)
         return len(text)
+
+
+class _DecodedOutput(io.BufferedIOBase):
+    """The `buffer` of a text stream, for a command that writes bytes."""
+
+    def __init__(self, text: _LoggedOutput) -> None:
+        self._text = text
+        self._decoder = codecs.getincrementaldecoder(text.encoding)("backslashreplace")
+
+    def fileno(self) -> int:
+        return self._text.fileno()
+
+    def writable(self) -> bool:
+        return True
+
+    def write(self, data: Any) -> int:
+        self._text.write(self._decoder.decode(bytes(data)))
+        return len(data)

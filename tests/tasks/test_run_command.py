@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import logging
 import re
+import subprocess
 import sys
 
 import pytest
@@ -110,3 +111,16 @@ def test_any_other_exit_fails_and_names_run_command():
         assert job.status == "FAILED"
         assert job.errors[-1].exception_class is SystemExit
         assert "django_pgbus.run_command" in job.errors[-1].traceback
+
+
+class UsesFiles(BaseCommand):
+    def handle(self, **options):
+        for part in (b"caf\xc3", b"\xa9 \xff\n"):
+            self.stdout.buffer.write(part)
+        subprocess.run(["echo", "from a program"], stdout=self.stdout, stderr=self.stderr.buffer, check=True)
+
+
+def test_a_command_can_write_bytes_and_pass_its_output_to_a_program(caplog, capfd):
+    run_command(UsesFiles())
+    assert caplog.messages == ["café \\xff"]
+    assert "from a program" in capfd.readouterr().out
