@@ -24,7 +24,6 @@ from django_pgbus.admin.common.objects import ObjectActionAdmin
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs.event_copies import copy_rows, visible
 from django_pgbus.admin.jobs.labels import why_skipped
-from django_pgbus.admin.jobs.search_form import parse_event_id
 from django_pgbus.conf import database
 from django_pgbus.events import stats, subscriptions
 from django_pgbus.events.handlers import handler_at
@@ -106,7 +105,7 @@ class EventsAdmin(ObjectActionAdmin):
         """Show all events, the results of a search, or a single event if the search term is an event id."""
         search = clean_parameter(request.GET, "q", MAX_SEARCH_LENGTH)
         now = job_status.read_snapshot()
-        event = parse_event_id(search)
+        event = stats.find_id(search)
         found = self._list_context(request, search, now) if event is None else self._event_context(request, event, now)
         return {
             "title": _("Events"),

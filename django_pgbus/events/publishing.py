@@ -6,11 +6,10 @@ The topic, the payload and the headers are validated before any SQL runs.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
 from typing import Any, Final
-from uuid import UUID, uuid5
+from uuid import UUID
 
 from asgiref.sync import sync_to_async
 from django.db import transaction
@@ -20,6 +19,7 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.durations import as_seconds
 from django_pgbus.events import sql
 from django_pgbus.events.event import CAUSE, CORRELATION, current, new_id
+from django_pgbus.events.text_ids import id_from_text
 from django_pgbus.events.topics import check_topic, lookups
 from django_pgbus.exceptions import InvalidPayload, InvalidTopic
 from django_pgbus.formats.document import PLAIN, Document
@@ -28,14 +28,11 @@ from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import middleware, tenant_keys, tracing
+from django_pgbus.tasks import middleware, tracing
 from django_pgbus.tasks.policy import checked_priority
 
 MAX_EVENTS_PER_STATEMENT: Final = 500
 MAX_DELAY_SECONDS: Final = 1e9
-_ID_NAMESPACE: Final = UUID("c1d5a7e2-3f48-4b96-8a0d-6e27b94f51c3")  # Changing it lets handled events run again.
-# UUID() alone also accepts misplaced hyphens, and would give different strings one id.
-_UUID_TEXT: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{32}", re.IGNORECASE)
 
 
 def publish(
@@ -286,7 +283,4 @@ def _checked_id(value: object) -> UUID:
         raise TypeError(f"event_id must be a string or a uuid.UUID, got {short_repr(value)}.")
     if not value:
         raise ValueError("event_id must identify the event, got an empty string. Pass None to get a new id.")
-    if _UUID_TEXT.fullmatch(value):
-        return UUID(value)
-    # Tenants have their own ids, so "order-1" is a different event in each. The escapes let any string be encoded.
-    return uuid5(_ID_NAMESPACE, tenant_keys.prefixed(value).encode("unicode_escape").decode())
+    return id_from_text(value)

@@ -16,6 +16,7 @@ from uuid import UUID
 
 from django_pgbus.conf import get_settings
 from django_pgbus.events import stats_sql
+from django_pgbus.events.text_ids import id_from_text
 from django_pgbus.events.topics import lookups
 from django_pgbus.queues import requirements
 from django_pgbus.queues.stats import MAX_COUNT, Count
@@ -110,6 +111,19 @@ def dead(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
 def processed(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
     """Return the archived handler jobs whose topic or handler path contains `text`, newest event first."""
     return [_copy(row) for row in stats_sql.PROCESSED.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most)]
+
+
+def find_id(text: str) -> UUID | None:
+    """Return the id of the stored event that was published with this string, or else the UUID that it spells, or None."""
+    if not (text := text.strip()):
+        return None
+    id = id_from_text(text)
+    if str(id) == text or copies(id, 1) or claims_of(id, 1):
+        return id
+    try:
+        return UUID(text)
+    except ValueError:
+        return None
 
 
 def copies(event: UUID, most: int = MAX_COPIES) -> list[Copy]:

@@ -14,6 +14,7 @@ Modules named `handlers` or `streams` in the installed apps are imported when a 
 from __future__ import annotations
 
 import inspect
+import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -38,6 +39,7 @@ from django_pgbus.tasks.policy import (
     checked_timeout,
     checked_transactional,
 )
+from django_pgbus.tasks.rules import KEY_TEMPLATE
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -133,7 +135,7 @@ def consume(
         per call, and the worker claims 100 at a time.
     start: where a new group starts reading: "beginning", "end", a position (1 or higher), or an aware datetime.
     key: a function that returns the key of an entry. Entries with the same key are handled in order. Entries whose key is
-        None are not ordered. A string gives all entries the same key; it does not name a field.
+        None are not ordered. A string gives all entries the same key; the worker warns if it names a field.
     route_to: a queue name, or a function that returns one for each entry (or None to skip the entry). The handler then
         runs as a job in that queue, once for each entry. It cannot be combined with `batch_size`, `key` or
         `transactional`.
@@ -286,7 +288,29 @@ def checked_key(value: Key | str | None) -> Key | None:
         return value
     if problem := key_problem(value):
         raise InvalidHandler(f"key {problem}. Pass a non-empty string, or a function that takes an entry.")
-    return lambda entry: value
+    if KEY_TEMPLATE.search(value):
+        raise InvalidHandler(
+            f"key must be a constant or a function, got the template {short_repr(value)}. Pass a function of the entry."
+        )
+    return _constant_key(value)
+
+
+def _constant_key(value: str) -> Key:
+    """Return a key function that warns once if the constant names a field. The entries stay in order, so none fails."""
+    has_warned = False
+
+    def key(entry: Entry) -> str:
+        nonlocal has_warned
+        if not has_warned and isinstance(entry.payload, dict) and value in entry.payload:
+            has_warned = True
+            logging.getLogger("django_pgbus").warning(
+                "All entries of the stream %(stream)s share the constant key %(key)r, so none are handled in parallel. "
+                "To order them by the field of that name, pass key=lambda entry: entry.payload[%(key)r].",
+                {"stream": entry.stream, "key": value},
+            )
+        return value
+
+    return key
 
 
 def _checked_route(value: Any) -> Any:

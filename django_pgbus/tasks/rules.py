@@ -29,6 +29,7 @@ from django_pgbus.tasks.registry import task_rules
 from django_pgbus.tasks.scrubbing import masked_key
 
 Key = Callable[..., str] | str
+KEY_TEMPLATE = re.compile(r"\{.*\}|%s|%d|%\(")  # finds a placeholder in a constant key
 _Name = tuple[str, str]  # the kind and the name of a declaration
 
 # The paths of the tasks in this process that have sensitive arguments. Those may be in the keys of any task that they reach.
@@ -171,7 +172,7 @@ def _misleading_key(rule: Rule, task: AnyTask) -> str | None:
     """Refuse a constant such as "order_id" or "order-{order_id}", which would make unrelated jobs duplicates."""
     if not isinstance(rule.key, str):
         return None
-    if rule.key not in inspect.signature(task.func).parameters and not re.search(r"\{.*\}|%s|%d|%\(", rule.key):
+    if rule.key not in inspect.signature(task.func).parameters and not KEY_TEMPLATE.search(rule.key):
         return None
     return (
         f"has the key {short_repr(rule.key)}, which seems to refer to an argument, but a string is the same key for all "

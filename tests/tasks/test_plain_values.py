@@ -7,6 +7,7 @@ from uuid import UUID, uuid4
 
 import pytest
 from django.core.files.uploadedfile import SimpleUploadedFile
+from django.urls import reverse
 
 import django_pgbus as pgbus
 from django_pgbus.compat import InvalidTask
@@ -90,11 +91,19 @@ def test_checks_compare_constant_keys(monkeypatch):
     assert [error.id for error in checks.check_order()] == ["pgbus.E030"]
 
 
-def test_consumers_and_relays_take_a_constant_key():
+@pytest.mark.parametrize(("payload", "warnings"), [({"account": 1}, 0), ("all", 0), ({"all": 1}, 2)])
+def test_consumers_and_relays_take_a_constant_key_and_warn_once_if_it_names_a_field(payload, warnings, caplog):
+    entry = pgbus.Entry(stream="ledger", position=1, payload=payload)
     with empty_registries():
         pgbus.consume("ledger", group="totals", key="all")(plain)
         relay = pgbus.relay("ledger", to="east", key="all")
-        assert [one.key(None) for one in (relay, *consumers.values())] == ["all"] * 3
+        assert [one.key(entry) for one in (relay, *consumers.values())] == ["all"] * 3
+    assert [record.levelname for record in caplog.records] == ["WARNING"] * warnings
+
+
+def test_a_consumer_refuses_a_template_as_its_key():
+    with empty_registries(), pytest.raises(pgbus.InvalidHandler):
+        pgbus.consume("ledger", group="totals", key="account-{id}")(plain)
 
 
 def stored_ids(*given):
@@ -110,6 +119,17 @@ def test_each_string_has_its_own_lasting_event_id():
     texts = ["evt_1", "EVT_1", "é", "\\xe9", "\x00", "\ud800", "x" * 100_000, f"-{id}", f"{id}-"]
     assert len(set(stored_ids(*texts, *texts))) == len(texts)
     assert stored_ids("evt_1") == [UUID("d976227c-ee9c-5abd-a402-424583c3cc1c")]  # Stored claims depend on this value.
+
+
+@pytest.mark.parametrize("page", ["subscription", "message"])
+def test_the_admin_finds_an_event_by_its_string(page, admin_client, monkeypatch):
+    many_handlers(1, "orders")
+    with monkeypatch.context() as patch:
+        patch.setattr("django_pgbus.tasks.tenant_keys.current_tenant", iter([None, "east"]).__next__)
+        ids = stored_ids("evt_1", "evt_1")
+    for text, expected in {"evt_1": ids[:1], "east:evt_1": ids[1:], "evt_2": []}.items():
+        html = admin_client.get(reverse(f"admin:pgbus_{page}_changelist"), {"q": text}).content.decode()
+        assert [id for id in ids if str(id) in html] == expected
 
 
 def test_an_upload_as_an_argument_gets_advice():

@@ -41,7 +41,7 @@ from django_pgbus.admin.jobs.actions import jobs_page
 from django_pgbus.admin.jobs.base import BaseJobAdmin
 from django_pgbus.admin.jobs.labels import MODELS, Cells, arguments_html, progress_bar
 from django_pgbus.admin.jobs.ordering import ordered_ids
-from django_pgbus.admin.jobs.search_form import PARAMETERS, InvalidSearchError, JobSearch, parse_event_id, task_hint
+from django_pgbus.admin.jobs.search_form import PARAMETERS, InvalidSearchError, JobSearch, task_hint
 from django_pgbus.admin.jobs.selection import permitted_states
 from django_pgbus.admin.jobs.tabs import QUICK_TIMEOUT_MS, tab_of, tabs
 from django_pgbus.batches.models import Batch
@@ -250,7 +250,7 @@ class AllJobsAdmin(BaseJobAdmin):
         ids = {*page.key.jobs}
         if (pk := parsed_id(text)) is not None:
             ids.add(pk)
-        if (event := parse_event_id(text)) is not None and not (external.find_jobs(text) or external.canvas_jobs(text)):
+        if (event := event_stats.find_id(text)) and not (external.find_jobs(text) or external.canvas_jobs(text)):
             ids.update(copy.id for copy in event_stats.copies(event, PER_PAGE))
             if url := self.link(request, Subscription, q=event):
                 page.notes.append({"text": _("This is an event ID. View the status of the event."), "url": url})

@@ -140,12 +140,13 @@ def pgbus_events(
 
 
 def pgbus_event(
-    id: Annotated[inputs.Text, Field(description="The event id (a UUID), as shown in the logs.", min_length=1)],
+    id: Annotated[inputs.Text, Field(description="The event's UUID, or the string given as its id.", min_length=1)],
     *,
     include_payload: inputs.IncludePayload = False,
 ) -> EventInfo:
     """Describe one event: each handler's job, the idempotency claims and the payload (redacted by default)."""
-    event = inputs.parsed(UUID, id, "Invalid event id: expected a UUID, such as 0192b3f4-0000-7000-8000-0123456789ab.")
+    if (event := stats.find_id(id)) is None:
+        raise Refused("Invalid event id: expected a UUID, or the string with which a stored event was published.")
     copies = stats.copies(event)
     if not copies:
         raise Refused(

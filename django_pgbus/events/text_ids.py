@@ -1,0 +1,21 @@
+"""Turn a string that was given as `event_id` into the stored UUID."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+from uuid import UUID, uuid5
+
+from django_pgbus.tasks import tenant_keys
+
+_ID_NAMESPACE: Final = UUID("c1d5a7e2-3f48-4b96-8a0d-6e27b94f51c3")  # Changing it lets handled events run again.
+# UUID() alone also accepts misplaced hyphens, and would give different strings one id.
+_UUID_TEXT: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{32}", re.IGNORECASE)
+
+
+def id_from_text(value: str) -> UUID:
+    """Return the UUID that the string spells, or else a hash of the string and the selected tenant."""
+    if _UUID_TEXT.fullmatch(value):
+        return UUID(value)
+    # Tenants have their own ids, so "order-1" is a different event in each. The escapes let any string be encoded.
+    return uuid5(_ID_NAMESPACE, tenant_keys.prefixed(value).encode("unicode_escape").decode())
