@@ -115,12 +115,12 @@ def test_any_other_exit_fails_and_names_run_command():
 
 class UsesFiles(BaseCommand):
     def handle(self, **options):
-        for part in (b"caf\xc3", b"\xa9 \xff\n"):
+        for part in (b"\xc3", b"\xa9 \xff\n"):
             self.stdout.buffer.write(part)
         subprocess.run(["echo", "from a program"], stdout=self.stdout, stderr=self.stderr.buffer, check=True)
 
 
 def test_a_command_can_write_bytes_and_pass_its_output_to_a_program(caplog, capfd):
     run_command(UsesFiles())
-    assert caplog.messages == ["café \\xff"]
+    assert caplog.messages == ["é \\xff"]
     assert "from a program" in capfd.readouterr().out
