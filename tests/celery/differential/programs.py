@@ -12,7 +12,7 @@ from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 
 from celery import chain, chord, group
-from django.db import transaction
+from django.db import connection, transaction
 
 from tests.celery.differential import journal, tasks
 from tests.celery.differential.app import app
@@ -41,6 +41,15 @@ def recorded(start, times=1):
 
 def ended(result):
     return lambda seen: result.ready()
+
+
+def parked(result):
+    def holds(seen):
+        with connection.cursor() as cursor:
+            cursor.execute("SELECT 1 FROM pgbus_blocked_executions WHERE strpos(payload::text, %s) > 0", [result.id])
+            return cursor.fetchone() is not None
+
+    return holds
 
 
 def active(result):
@@ -164,7 +173,8 @@ def late_failure():
 
 @program
 def wrong_arguments():
-    yield from outcome(app.send_task("add", [1]))
+    result = app.send_task("add", [1])
+    yield parked(result) if app.conf.broker_url == "pgbus://" else ended(result)
 
 
 @program

@@ -55,6 +55,18 @@ EXPECTED = {
         redis=["state unknown FAILURE NotRegistered", "log ERROR worker"],
         pgbus=["state unknown PENDING None"],
     ),
+    "wrong_arguments": Difference(
+        "Failures",
+        redis=[
+            "signal task_received add",
+            "signal task_prerun add",
+            "signal task_failure add TypeError",
+            "log ERROR celery.app.trace",
+            "signal task_postrun add state=FAILURE",
+            "state add FAILURE TypeError",
+        ],
+        pgbus=["state add PENDING None"],
+    ),
     "large_arguments": Difference(
         "Sizes",
         redis=[*run_of("measure", 2097152), "effect got 2097152"],
