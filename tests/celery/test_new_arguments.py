@@ -4,8 +4,9 @@ from functools import partial
 
 import pytest
 from celery import Task, signals
+from celery.app import trace
 
-from django_pgbus.contrib.celery import arguments, declarations
+from django_pgbus.contrib.celery import arguments, declarations, ending
 from django_pgbus.execution import runnable
 from django_pgbus.jobs import missing_code
 from django_pgbus.models import BlockedExecution, Release
@@ -97,3 +98,11 @@ def test_a_workers_release_stores_the_signature(deploy, monkeypatch):
 def test_a_call_that_may_work_waits_only_for_a_known_release(deploy, options, kwargs, may_work):
     deploy(old, **options)
     assert arguments.need_of(NAME, [], kwargs).only_if_declared is may_work
+
+
+@pytest.mark.parametrize(("base", "may_work"), [(Task, False), (Injecting, True)])
+def test_the_wrapper_from_an_earlier_run_is_not_a_hook_of_the_project(deploy, monkeypatch, base, may_work):
+    monkeypatch.setattr(trace, "task_has_custom", lambda task, name: True)  # as after a worker has optimized the tracer
+    deploy(old, base=base)
+    ending.prepare(app.tasks[NAME])
+    assert arguments.need_of(NAME, [], {"site": 2}).only_if_declared is may_work

@@ -25,7 +25,6 @@ def need_of(name: str, args: Any, kwargs: Any, kwargsrepr: str | None = None) ->
     task = celery_app().tasks[name]
     if (signature := signature_of(task)) is None or _binds(signature.bind, args, kwargs):
         return None
-    has_hook = any(hook in vars(base) for base in type(task).__mro__ if base not in Task.__mro__ for hook in _HOOKS)
     # Keywords that were added after the check in `delay()` are meant for a receiver of `task_prerun`, which removes them.
     # An app's own `send_task()` can add any. Those from `before_task_publish` are missing in the message's `kwargsrepr`.
     app_adds = any("send_task" in vars(base) for base in type(task.app).__mro__ if base not in Celery.__mro__)
@@ -34,7 +33,7 @@ def need_of(name: str, args: Any, kwargs: Any, kwargsrepr: str | None = None) ->
         for key, value in kwargs.items()
         if key in signature.parameters or (not app_adds and (kwargsrepr is None or repr(key) in str(kwargsrepr)))
     }
-    will_fail = task.typing and not has_hook and not _binds(signature.bind, args, checked)
+    will_fail = task.typing and not _has_hook(task) and not _binds(signature.bind, args, checked)
     return Need(call_shapes.KIND, name, call_shapes.shape_of(len(args), kwargs), only_if_declared=not will_fail)
 
 
@@ -50,6 +49,11 @@ def signature_of(task: Any) -> inspect.Signature | None:
         return inspect.signature(function, follow_wrapped=False)
     except (AttributeError, NameError, TypeError, ValueError):
         return None
+
+
+def _has_hook(task: Any) -> bool:
+    """Return whether the project overrides a hook. From its first run, a task's `__call__` may be a wrapper of pgbus."""
+    return any(inspect.unwrap(getattr(type(task), hook)) is not inspect.unwrap(getattr(Task, hook)) for hook in _HOOKS)
 
 
 def _binds(bind: Any, args: Any, kwargs: Any) -> bool:
