@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 from typing import Any
 
 import pytest
@@ -68,16 +67,18 @@ def fill(group: Any) -> int:
     return len(deliveries)
 
 
-def test_buffered_jobs_that_do_not_start_are_requeued_and_rarely_claimed_again(group: Any, clock: Clock) -> None:
-    """Looked at every 2 ms for ten seconds, as the consumer does: it used to claim it with every look for a while."""
-    claimed = []
-    for _ in range(5000):
+@pytest.mark.parametrize("seconds_per_round", [0.002, 0.3])
+def test_stale_jobs_are_not_claimed_again_until_a_thread_is_free(group: Any, clock: Clock, seconds_per_round) -> None:
+    assert fill(group)
+    for _ in range(1000):
+        clock.now += seconds_per_round
         group.take_stale()
-        if fill(group):
-            claimed.append(clock.now)
-        clock.now += 0.002
-    assert len(claimed) <= 3
-    assert min(after - before for before, after in itertools.pairwise(claimed)) >= BUFFER_STALE_SECONDS
+        assert not fill(group)
+    assert not group.threads.buffered
+    group.threads.busy -= 1
+    assert group.capacity() == 1
+    group.threads.taken += 1
+    assert group.capacity() > 1
 
 
 def test_a_group_written_with_a_count_of_one_claims_no_job_that_could_lose_its_place(group: Any) -> None:

@@ -87,6 +87,7 @@ class QueueGroup:
         )
         self._taken_at = (0, time.monotonic())
         self._filled_at = time.monotonic()  # when the buffer last went from empty to filled
+        self._stale_after: int | None = None  # the value of `threads.taken` when the buffer last went stale
         self._wants_more = False
         self._backoff_until = 0.0
         self.is_pacing = False  # a job of this group's queues waits for a rate limit and is due soon
@@ -215,6 +216,8 @@ class QueueGroup:
     def _buffer_size(self) -> int:
         if not (self._measured and self.spec.prefetches):
             return 0
+        if self.threads.taken == self._stale_after:  # No job has started since, so more jobs would go stale too.
+            return 0
         if self.is_pacing and self._average_seconds > LONG_JOB_SECONDS:
             return 0
         work = self.spec.threads * BUFFER_SECONDS
@@ -266,6 +269,7 @@ class QueueGroup:
         if now - max(since, self._filled_at) < BUFFER_STALE_SECONDS:
             return []
         self._average_seconds = max(self._average_seconds, now - since)
+        self._stale_after = taken
         return self.threads.take_back()
 
     def close_idle_connections(self) -> None:
