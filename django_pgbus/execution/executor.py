@@ -245,16 +245,16 @@ class Executor:
 
     def _bind_late(self, run: JobRun, runnable: Runnable) -> Outcome | None:
         """
-        Give the job the rules that it lacks, and return an outcome if they must admit it first.
+        If the job lacks rules of its task, return an outcome that adds them, because they must admit it first.
 
         This raises if a stored key or limit is unreadable. It was not enforced then, so the job must not run.
         """
         call, task = run.call, runnable.task if isinstance(runnable, RunnableTask) else None
         try:
-            is_parked = late_binding.bind_late(run.delivery, call.args, call.kwargs, runnable.rules, task)
+            gained = late_binding.gained_constraints(run.delivery, call.args, call.kwargs, runnable.rules, task)
         except OperationalError as error:
             return self.snooze_unstarted(run, "binding of new rules", error)
-        return Requeued(delivery=run.delivery, ran_for=0.0) if is_parked else None
+        return Requeued(delivery=run.delivery, ran_for=0.0, gained=gained) if gained else None
 
     def _awaiting(self, run: JobRun, need: Need) -> Outcome | None:
         """Return the outcome of a job that waits for code which this process lacks, or None if it does not wait."""

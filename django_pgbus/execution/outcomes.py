@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import time
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayload, Snooze
@@ -39,8 +39,11 @@ class Superseded(BareOutcome):
     """The job lost its lease, and another worker may have claimed it. Nothing is written for this run."""
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Requeued(BareOutcome):
     """The run was stopped by a shutdown, or a feature kept it from starting. It does not count as an attempt."""
+
+    gained: str | None = None  # the constraints to store first, if the task has rules that the job lacks
 
 
 Outcome = StoredOutcome | Requeued | Committed | Superseded

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from uuid import UUID
 
 from django_pgbus.jobs import hooks, missing_code, parked
@@ -66,6 +66,13 @@ def pick_up(deliveries: Sequence[Delivery]) -> PickedUp:
         taken = [delivery for delivery in taken if delivery not in stopped]
     picked.taken = taken
     return picked
+
+
+def set_constraints(texts: Mapping[Delivery, str | None]) -> None:
+    """Replace the stored constraints of claimed jobs. For several jobs, call `lock_leased()` first."""
+    lease_sql.SET_CONSTRAINTS.count(
+        ids=[job.id for job in texts], deliveries=[job.delivery for job in texts], texts=list(texts.values())
+    )
 
 
 def lock_leased(deliveries: Sequence[Delivery], lock_timeout: str | None) -> set[Delivery]:

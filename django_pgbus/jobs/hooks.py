@@ -14,7 +14,7 @@ has renewed.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Generic, ParamSpec, TypeVar
 
 from django_pgbus import features
@@ -99,8 +99,8 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
 
 
 @Hook
-def on_rules_added(delivery: Delivery, before: Constraints, now: Constraints) -> None:
-    """Park a claimed job if a rule that it has just gained makes jobs wait. The caller has locked its row."""
+def on_rules_added(gained: Mapping[Delivery, Constraints]) -> None:
+    """Park the claimed jobs whose new constraints have a rule that makes jobs wait. The caller has locked their rows."""
 
 
 @Hook

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from django_pgbus import signals
 from django_pgbus.jobs import constraints
-from django_pgbus.jobs.claim import lock_leased
+from django_pgbus.jobs.claim import lock_leased, set_constraints
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import KeyConflict, PickedUp
 from django_pgbus.jobs.parked import ParkRequest
@@ -30,7 +30,6 @@ from django_pgbus.postgres.after_commit import in_autocommit
 from django_pgbus.postgres.timeouts import all_or_each
 from django_pgbus.postgres.values import numbers
 from django_pgbus.queues import wake
-from django_pgbus.queues.lease_sql import SET_CONSTRAINTS
 from django_pgbus.queues.message import Delivery, token_arrays
 from django_pgbus.tasks.rules import as_declared_now
 
@@ -158,7 +157,7 @@ def _acquire_slot_and_key(
 def _store_lower_limit(delivery: Delivery, limit: BoundLimit) -> None:
     """Store a lowered limit with a locked job. Old code then notices the change, and does not promote the job again."""
     now = constraints.read(delivery.constraints).changed(lambda rule: limit if isinstance(rule, BoundLimit) else rule)
-    SET_CONSTRAINTS.count(id=delivery.id, delivery=delivery.delivery, constraints=now.text())
+    set_constraints({delivery: now.text()})
 
 
 def _mark_ended(picked: PickedUp) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from django_pgbus import signals
 from django_pgbus.jobs import constraints, parked
@@ -121,14 +121,22 @@ def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
     return atomically(transition) if limited else []
 
 
-def on_rules_added(delivery: Delivery, before: Constraints, now: Constraints) -> None:
-    """Park a job that has gained a concurrency limit or a rate limit, as its enqueue would have."""
-    limit, rate = now.get(BoundLimit), now.get(BoundRate)
-    if (rule := limit if limit != before.get(BoundLimit) else rate if rate != before.get(BoundRate) else None) is None:
+def on_rules_added(gained: Mapping[Delivery, Constraints]) -> None:
+    """Park the jobs that have gained a concurrency limit or a rate limit, as their enqueue would have."""
+    requests, had_rules = [], set()
+    for delivery, now in gained.items():
+        before = constraints.readable(delivery.constraints)
+        limit, rate = now.get(BoundLimit), now.get(BoundRate)
+        rule = limit if limit != before.get(BoundLimit) else rate if rate != before.get(BoundRate) else None
+        if rule is not None:
+            requests.append(parked.ParkRequest(delivery, rule, limit, deadline=deadline_of(delivery)))
+        if before.rules:
+            had_rules.add(delivery.id)
+    if not requests:
         return
-    gone = parked.park([parked.ParkRequest(delivery, rule, limit, deadline=deadline_of(delivery))])
-    end(one.as_ended(id) for id, one in gone.items() if one.discarded or before.rules)
-    parked.promote_after_commit([(rule.waits_for, rule.key)])
+    gone = parked.park(requests)
+    end(one.as_ended(id) for id, one in gone.items() if one.discarded or id in had_rules)
+    parked.promote_after_commit({(one.rule.waits_for, one.rule.key) for one in requests})
     wake.once_committed(lambda: signals.jobs_parked.send_robust(sender=None, count=len(gone)))
 
 

@@ -128,9 +128,9 @@ LEASE_STATES = Statement(
 SET_CONSTRAINTS = Statement(
     sql="""
     UPDATE pgbus_messages
-    SET constraints = %(constraints)s::json
-    WHERE id = %(id)s::bigint
-      AND delivery = %(delivery)s::int
+    SET constraints = (%(texts)s::text[])[array_position(%(ids)s::bigint[], id)]::json
+    WHERE id = ANY (%(ids)s::bigint[])
+      AND delivery = (%(deliveries)s::int[])[array_position(%(ids)s::bigint[], id)]
       AND leased_until IS NOT NULL
     """,
     locks=("messages",),

@@ -10,13 +10,13 @@ from django_pgbus.compat import AnyTask
 from django_pgbus.exceptions import InvalidKey, InvalidPayload
 from django_pgbus.formats import document
 from django_pgbus.formats.payload import decode
-from django_pgbus.jobs import constraints, hooks
+from django_pgbus.jobs import claim, constraints, hooks
 from django_pgbus.jobs.constraints import Bound, Constraints
 from django_pgbus.jobs.outcomes import (
     StoredJobRow,
 )
 from django_pgbus.postgres import atomically
-from django_pgbus.queues import lease_sql, requirements
+from django_pgbus.queues import requirements
 from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import report_error
 from django_pgbus.tasks import on_failure, rules, tenant_keys
@@ -29,28 +29,27 @@ def link_constraints(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, An
     return rules.bind(task, args, kwargs).changed(lambda rule: rule.without_rejection())
 
 
-def bind_late(
+def gained_constraints(
     delivery: Delivery,
     args: Sequence[Any],
     kwargs: Mapping[str, Any],
     declared: Sequence[rules.Rule] = (),
     task: AnyTask | None = None,
-) -> bool:
+) -> str | None:
     """
-    Give a claimed job the rules that it lacks, and return whether it has gained any. The caller must then requeue it.
+    Return a claimed job's constraints with the rules that it lacks, for `bind_late()`, or None if it lacks none.
 
     A job that requires UNBOUND_RULES gets all rules of its task. Any other gets those of `declared` that cover a backlog.
-    A job that must now wait is parked at once, which keeps its place, and the requeue leaves it there. `task` is
-    by default the one at the job's path. A job without an `on_failure` task also gets that of `task`.
+    `task` is by default the one at the job's path. A job without an `on_failure` task also gets that of `task`.
 
-    Raises ValueError if the job's constraints are invalid. Locks: messages, semaphore_slots, uniqueness_keys.
+    Raises ValueError if the job's constraints are invalid.
     """
     stored = constraints.read(delivery.constraints)
     is_unbound = requirements.UNBOUND_RULES in stored.requires
     new = [rule for rule in rules.missing(declared, stored) if rule.covers_backlog] if declared else ()
     failure_task = None if stored.on_failure else on_failure.described(task)
     if not (is_unbound or new or failure_task) or delivery.discard or delivery.too_late:
-        return False
+        return None
     task = with_options(task or find_task(delivery.task), document.options_in(delivery.payload))
     with tenant_keys.of_job(delivery.payload, delivery.id):
         if is_unbound:
@@ -59,16 +58,27 @@ def bind_late(
         else:
             added = tuple(bound for rule in new if (bound := _bind_for_backlog(task, rule, args, kwargs)))
     if not (added or failure_task):
-        return False
-    now = replace(_with_added(stored, added), on_failure=stored.on_failure or failure_task)
+        return None
+    return replace(_with_added(stored, added), on_failure=stored.on_failure or failure_task).text()
+
+
+def bind_late(gained: Mapping[Delivery, str]) -> None:
+    """
+    Store the constraints that claimed jobs have gained, in one transaction.
+
+    The caller must then requeue the jobs. A job that must now wait is parked at once, which keeps its place, and the
+    requeue leaves it there.
+
+    Locks: messages, semaphore_slots, uniqueness_keys.
+    """
 
     def transition() -> None:
-        if lease_sql.SET_CONSTRAINTS.count(id=delivery.id, delivery=delivery.delivery, constraints=now.text()):
-            delivery.ended = True  # The job's row is removed on purpose: the heartbeat must not report a lost lease.
-            hooks.on_rules_added(delivery, stored, now)
+        leased = {job: gained[job] for job in claim.lock_leased(list(gained), None)}
+        claim.set_constraints(leased)
+        hooks.on_rules_added({job: constraints.read(text) for job, text in leased.items()})
 
-    atomically(transition)
-    return True
+    if gained:
+        atomically(transition)
 
 
 _reported_keys: Final[set[tuple[str, str]]] = set()  # (task, option) for the key functions that have failed

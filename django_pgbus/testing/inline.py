@@ -38,7 +38,7 @@ from django_pgbus.queues import level_sql as queues_sql
 from django_pgbus.queues import requirements
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks import results
+from django_pgbus.tasks import late_binding, results
 from django_pgbus.testing import sql
 from django_pgbus.worker.config import QueueGroupSpec
 from django_pgbus.workflows import children, compensations, hooks, patience, waking
@@ -258,6 +258,8 @@ class _InlineExecutor(Executor):
         store_reports([delivery])
         LogWriter().write_ended([outcome])
         if isinstance(outcome, Requeued):
+            if outcome.gained:
+                late_binding.bind_late({delivery: outcome.gained})
             recover.requeue([delivery.token])
         elif isinstance(outcome, outcomes.StoredOutcome):
             discarded_by_id = end.transition_for(outcome)([outcome], time.monotonic())

@@ -357,7 +357,9 @@ def halt_a_key() -> int:
 
 
 def add_a_rate_limit(delivery: Any) -> None:
-    late_binding.bind_late(delivery, ["key"], {}, [Rate(to=1, per=1)])
+    gained = late_binding.gained_constraints(delivery, ["key"], {}, [Rate(to=1, per=1)])
+    assert gained
+    late_binding.bind_late({delivery: gained})
 
 
 def key_of_a_silent_run() -> str:

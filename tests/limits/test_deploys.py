@@ -3,24 +3,29 @@
 from __future__ import annotations
 
 import contextlib
+from unittest import mock
 
 import pytest
-from django.db import connection
+from django.db import DataError, connection
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import CircuitBreaker, Limit, Rate, Unique, signals, task, workflows
 from django_pgbus.breakers import hooks as breaker_hooks
 from django_pgbus.breakers.models import Breaker
 from django_pgbus.execution import runnable
-from django_pgbus.jobs import constraints, operations
+from django_pgbus.execution.executor import Executor
+from django_pgbus.execution.timeouts import TimeoutWatch
+from django_pgbus.jobs import claim, constraints, operations, recover
 from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate import policy as rates
 from django_pgbus.models import BlockedExecution
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.tasks import declarations, redriving
 from django_pgbus.tasks.registry import task_rules
 from django_pgbus.tasks.task import changed
 from django_pgbus.testing import run_enqueued
+from django_pgbus.worker.loops.completer import Completer
 from tests import queueing
 from tests.limits.constrained import claim_and_pick_up, enqueue, parked, slots
 from tests.releases import stored
@@ -197,6 +202,45 @@ def test_old_jobs_for_which_the_key_function_fails_share_the_default_key(deploy)
     run_enqueued()
     assert calls == [0, 1]
     assert [stored_rules(id).get(BoundLimit).key for id in ids] == [PATH, "1"]
+
+
+def prepare_claim():
+    return [Executor(worker="w", watch=TimeoutWatch()).prepare(job) for job in queueing.claim()]
+
+
+def settle(outcomes):
+    completer = Completer(HeldDeliveries(), mock.Mock(), lambda: None)
+    completer.is_loss = lambda error: False  # It has no connection of its own here.
+    completer._settle_or_split(outcomes)
+
+
+def test_a_claim_is_bound_in_one_transaction_without_its_lost_and_cancelled_jobs(deploy):
+    lost, cancelled, *ids = [enqueue(push, number) for number in range(6)]
+    deploy(limit=Limit(to=1, key=lambda number: f"key-{number}"))
+    outcomes = prepare_claim()
+    recover.requeue([outcomes[0].delivery.token])
+    operations.cancel([cancelled])
+    settle(outcomes)
+    assert (parked(), stored_rules(lost).rules, operations.find(cancelled).state) == (ids, (), "discarded")
+    assert [stored_rules(id).get(BoundLimit).key for id in ids] == [f"key-{number}" for number in range(2, 6)]
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT count(DISTINCT xmin::text) FROM pgbus_blocked_executions")
+        assert cursor.fetchone() == (1,)
+
+
+def test_a_job_whose_new_rules_cannot_be_stored_does_not_hold_up_its_claim(deploy, monkeypatch):
+    refused, *ids = [enqueue(push) for _ in range(3)]
+    deploy(limit=Limit(to=1))
+    store = claim.set_constraints
+
+    def refuse(texts):
+        if any(job.id == refused for job in texts):
+            raise DataError
+        store(texts)
+
+    monkeypatch.setattr(claim, "set_constraints", refuse)
+    settle(prepare_claim())
+    assert (parked(), queueing.claim()) == (ids, [])
 
 
 @pytest.mark.django_db(transaction=True)

@@ -27,6 +27,7 @@ from django_pgbus.progress.reporting import ProgressWriter
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.run_state import LOCAL, RunState
+from django_pgbus.tasks import late_binding
 from django_pgbus.worker.loops.handover import Handover
 from django_pgbus.worker.reports import Reporter
 
@@ -201,7 +202,7 @@ class Completer(ConnectedLoop):
             if isinstance(outcome, StoredOutcome):
                 self._report_unstored([outcome], self._one_by_one([outcome], overrides), overrides)
             elif isinstance(outcome, Requeued):
-                self._requeue([outcome.delivery], overrides)
+                self._requeue([outcome], overrides)
             elif isinstance(outcome, Superseded):
                 self._report_superseded(outcome.delivery)
             self._log_successes([outcome], overrides)
@@ -234,7 +235,7 @@ class Completer(ConnectedLoop):
             self._write(transition, outcomes, overrides)
         if self.handover:
             self.handover.requeue_unknown()
-        self._requeue([outcome.delivery for outcome in by_type[Requeued]], overrides)
+        self._requeue(by_type[Requeued], overrides)
         for outcome in by_type[Superseded]:
             self._report_superseded(outcome.delivery)
         # Update the statistics last. If the connection is lost above, the batch is written again and would be counted
@@ -287,7 +288,18 @@ class Completer(ConnectedLoop):
                 overrides[outcome.delivery] = None if expired and outcome.not_run else RunOutcome.FAILED
             concluding.discarded(type(self), outcome)
 
-    def _requeue(self, deliveries: Sequence[Delivery], overrides: Overrides) -> None:
+    def _bind_late(self, outcomes: Sequence[Requeued]) -> None:
+        """Store the rules that jobs have gained. After a timeout, they are requeued as they are and gain them next time."""
+        try:
+            late_binding.bind_late({one.delivery: one.gained for one in outcomes if one.gained})
+        except Exception as error:
+            if self.is_loss(error) or not unstorable.is_temporary(error):
+                raise
+            signals.report_error("binding of new rules", error)
+
+    def _requeue(self, outcomes: Sequence[Requeued], overrides: Overrides) -> None:
+        self._bind_late(outcomes)
+        deliveries = [outcome.delivery for outcome in outcomes]
         returned: Sequence[int] = ()
         try:
             returned = recover.requeue_held(deliveries)
