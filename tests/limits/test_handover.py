@@ -127,7 +127,7 @@ def test_a_job_that_is_handed_over_during_a_shutdown_is_requeued(monkeypatch):
 def a_handover(*, busy=0, buffered=0):
     """Return a `Handover` whose one queue group has four threads and runs jobs of 10 ms, and that group."""
     group = QueueGroup(a_plan().queue_groups[0], *[mock.Mock()] * 4, "test")
-    group.threads = SimpleNamespace(busy=busy, buffered=buffered, unassigned=buffered)
+    group.threads = SimpleNamespace(taken=0, busy=busy, buffered=buffered, unassigned=buffered)
     group._measured, group._average_seconds = True, 0.01
     consumer = mock.Mock(needs_thread=lambda group: False, floors=lambda group: {Level("default", 0): 0})
     others = dict.fromkeys(["held", "reporter", "stop_run", "on_outcome"], mock.Mock(add=lambda deliveries: []))
