@@ -12,7 +12,6 @@ rollback or only a restart, and leaves the releases that were deployed in betwee
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -23,7 +22,7 @@ from typing import Any, Final, NamedTuple
 from django.utils import timezone
 
 from django_pgbus.postgres.values import from_microseconds
-from django_pgbus.releases import renames, sql
+from django_pgbus.releases import contents, renames, sql
 from django_pgbus.releases.kinds import Declaration, Terms
 from django_pgbus.releases.renames import Identity
 
@@ -79,7 +78,12 @@ class View:
 
     releases: tuple[Release, ...]
     now: datetime | None  # None if there are no releases
-    _identities: dict[str, dict[str, Identity]] = field(default_factory=dict, init=False, repr=False, compare=False)
+    _identities: dict[str, dict[str, Identity]] = field(default_factory=dict, repr=False, compare=False)
+
+    def followed_by(self, releases: tuple[Release, ...], now: datetime | None) -> View:
+        """Return a later view. It keeps the identities, unless a release has changed its place or state."""
+        before, after = ([(one.fingerprint, one.state) for one in listed] for listed in (self.releases, releases))
+        return View(releases, now, self._identities if before == after else {})
 
     def names(self, kind: str) -> dict[str, Declaration]:
         """Return everything of this kind that any release declares, whether or not it is in force."""
@@ -176,12 +180,13 @@ def aware(moment: datetime) -> datetime:
 
 
 def _read(before: View) -> View:
-    cached = {release.fingerprint: (release.apps, release.declarations) for release in before.releases}
+    cached = {one.fingerprint: contents.Contents(one.apps, one.declarations) for one in before.releases}
     rows = sql.RELEASES.rows(cached=list(cached), limit=MAX_RELEASES)
+    by_fingerprint = contents.read(rows, cached)
     releases = [
         Release(
             row.fingerprint,
-            *(cached.get(row.fingerprint) or _parse(row.contents)),
+            *by_fingerprint[row.fingerprint],
             _state(row, rows),
             row.deployed_at,
             row.migrated_at is not None,
@@ -191,24 +196,13 @@ def _read(before: View) -> View:
         for row in rows
     ]
     releases.sort(key=_precedence, reverse=True)
-    return View(tuple(releases), from_microseconds(rows[0].clock) if rows else None)
+    return before.followed_by(tuple(releases), from_microseconds(rows[0].clock) if rows else None)
 
 
 def _precedence(release: Release) -> tuple[Any, ...]:
     """Order releases by whose terms apply. Code that has run before may be migrated again without ever returning."""
     is_current = release.state is State.RUNNING or (release.state is State.AWAITED and release.worked_since is None)
     return is_current, release.state >= State.AWAITED, release.deployed_at, release.state
-
-
-def _parse(contents: str) -> tuple[tuple[str, ...], dict[str, dict[str, Declaration]]]:
-    apps, kinds = json.loads(contents)
-    return tuple(apps), {
-        kind: {
-            name: Declaration(module, terms, first_name, tuple(aliases))
-            for name, (module, terms, first_name, aliases, *_) in named.items()
-        }
-        for kind, named in kinds.items()
-    }
 
 
 def _state(row: Any, rows: Iterable[Any]) -> State:

@@ -44,19 +44,44 @@ STORE = Statement(
     locks=("releases",),
 )
 
-# List the releases, the live ones first. Declarations never change, so the caller names those that it already has.
+# How `release.declarations` differ from `release.previous`, by kind and name. A removed name has the value null, and so
+# has an unchanged kind. `OFFSET 0` makes PostgreSQL decompress the previous declarations once per kind, not once per name.
+_CHANGES = """(
+    SELECT coalesce(jsonb_object_agg(kind.key, CASE WHEN kind.value IS DISTINCT FROM kind.previous THEN (
+        SELECT jsonb_object_agg(change.key, change.value)
+        FROM (
+            SELECT one.key, one.value
+            FROM jsonb_each(kind.value) AS one
+            WHERE one.value IS DISTINCT FROM kind.previous -> one.key
+            UNION ALL
+            SELECT name, NULL FROM jsonb_object_keys(kind.previous) AS name WHERE NOT kind.value ? name
+        ) AS change
+    ) END), jsonb_build_object())
+    FROM (SELECT key, value, release.previous -> key AS previous FROM jsonb_each(release.declarations) OFFSET 0) AS kind
+)"""
+
+# List the releases, the live ones first. Declarations never change, so the caller names those that it already has. The
+# others come as changes to the previous release in the order of `nth`, which keeps each service's releases together.
 RELEASES = Statement(
     sql=f"""
     SELECT release.fingerprint, release.core, release.deployed_at, release.migrated_at, release.worked_at,
-           release.first_seen_at, {_IS_LIVE} AS is_live,
+           release.first_seen_at, release.is_live, release.nth,
            CASE
                WHEN release.fingerprint <> ALL (%(cached)s::text[])
-               THEN jsonb_build_array(release.apps, release.declarations)::text
+               THEN jsonb_build_array(release.apps, {_CHANGES})::text
            END AS contents,
            statement_timestamp() AS now, {_MICROSECONDS.format("statement_timestamp()")} AS clock
-    FROM pgbus_releases AS release
-    ORDER BY is_live DESC, release.deployed_at DESC, release.fingerprint
-    LIMIT %(limit)s::int
+    FROM (
+        SELECT listed.*, row_number() OVER history AS nth, lag(listed.declarations) OVER history AS previous
+        FROM (
+            SELECT release.*, {_IS_LIVE} AS is_live
+            FROM pgbus_releases AS release
+            ORDER BY is_live DESC, release.deployed_at DESC, release.fingerprint
+            LIMIT %(limit)s::int
+        ) AS listed
+        WINDOW history AS (ORDER BY listed.apps, listed.deployed_at, listed.fingerprint)
+    ) AS release
+    ORDER BY release.is_live DESC, release.deployed_at DESC, release.fingerprint
     """
 )
 

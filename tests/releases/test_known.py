@@ -6,7 +6,7 @@ import pytest
 from django.utils import timezone
 
 from django_pgbus.models import Release, Worker
-from django_pgbus.releases import known, own, sweeps
+from django_pgbus.releases import known, own, sql, sweeps
 from django_pgbus.releases.kinds import Kind
 from django_pgbus.releases.known import GRACE, MAX_WAIT
 from django_pgbus.tasks.declarations import all_kinds
@@ -158,6 +158,42 @@ def test_a_first_name_outlives_the_alias_but_not_the_reuse_of_the_name():
     assert next_release("shop.b") == "shop.a"
     assert next_release("shop.c", aliases={"shop.b": "shop.c"}) == "shop.a"
     assert next_release("shop.c", "shop.a") == "shop.c"
+
+
+def test_past_deploys_add_only_their_changes_to_what_a_process_reads_and_keeps():
+    for deploy in range(5):
+        migrate(str(deploy), task=declared(NAME) | declared("shop.tasks.tuned", limit=deploy))
+    assert sum(row.contents.count(NAME) for row in sql.RELEASES.rows(cached=[], limit=10)) == 1
+    own.forget()
+    assert len({id(release.declarations["task"][NAME]) for release in known.view().releases}) == 1
+
+
+@pytest.mark.parametrize("is_new_process", [False, True])
+def test_each_release_is_read_as_it_was_stored(is_new_process):
+    history = {
+        "first": {"task": declared("shop.b") | declared("shop.é"), "handler": declared("shop.h")},
+        "added": {"task": declared("shop.a") | declared("shop.b") | declared("shop.zz") | declared("shop.é")},
+        "changed": {"task": declared("shop.a", limit=None) | declared("shop.c", "shop.b", ["shop.b"]), "handler": {}},
+        "emptied": {"task": {}, "handler": declared("shop.h")},
+        "nothing": {},
+        "returned": {"task": declared("shop.b")},
+    }
+    for fingerprint, kinds in history.items():
+        migrate(fingerprint, **kinds)
+        migrate(f"other {fingerprint}", apps=["billing"], **HAS)
+    start_worker("added", **history["added"])
+    if is_new_process:
+        own.forget()
+    found = {one.fingerprint: one.declarations for one in known.view().releases if one.apps == ("shop",)}
+    assert found == history
+    assert list(found["added"]["task"]) == list(Release.objects.get(pk="added").declarations["task"])
+
+
+def test_the_identities_are_worked_out_again_only_after_a_deploy():
+    migrate("old", **HAS)
+    assert known.view().identities("task") is known.view(fresh=True).identities("task")
+    migrate("new", task=declared("shop.tasks.send", NAME, [NAME]))
+    assert "shop.tasks.send" in known.view().identity("task", NAME).linked_names
 
 
 def test_the_purge_keeps_running_releases_and_the_latest(monkeypatch):
