@@ -1,5 +1,12 @@
 """The statements that find and claim ready jobs."""
 
+import json
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+from psycopg.sql import Literal
+
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import (
     LEASES_CAN_EXPIRE,
@@ -58,8 +65,29 @@ CLAIM = Statement(
 )
 
 
+def with_task_sets(statement: Statement, task_sets: Mapping[str, Iterable[str]]) -> Statement:
+    """
+    Bind the named parameters now, each to a jsonb object whose keys are tasks. The SQL tests them with `?`.
+
+    PostgreSQL then reads the names once, when it prepares the statement, instead of on every claim.
+    """
+    literals = {name: _set_literal(tasks) for name, tasks in task_sets.items()}
+    return replace(statement, sql=re.sub(r"%\((\w+)\)s", lambda found: literals.get(found[1], found[0]), statement.sql))
+
+
+def _set_literal(tasks: Iterable[str]) -> str:
+    text = json.dumps(dict.fromkeys(tasks), ensure_ascii=False, separators=(",", ":"))
+    # The driver would take % for a placeholder, and `Statement.sent` would take the others for line breaks.
+    return Literal(re.sub("[%\x85\u2028\u2029]", lambda found: f"\\u{ord(found[0]):04x}", text)).as_string()
+
+
 def _ready_for(pool: str, condition: str = "") -> str:
-    """Return the query that locks ready jobs for one pool. `_skipped` are the tasks that belong to the other pool."""
+    """
+    Return the query that locks ready jobs for one pool, and passes over the tasks of the other pool.
+
+    `_skipped` are those that the worker knew at its start, and `_learned` the rest. The CASE hides them from the planner,
+    whose choice must not depend on which tasks were frequent at the last ANALYZE.
+    """
     return f"""
         SELECT free.ctid, free.id
         FROM {levels_of(pool)}
@@ -68,7 +96,8 @@ def _ready_for(pool: str, condition: str = "") -> str:
             FROM pgbus_messages AS candidate
             WHERE {above_floor("candidate")}
               AND candidate.leased_until IS NULL
-              AND candidate.task NOT IN (SELECT unnest(%({pool}_skipped)s::text[])) {condition}
+              AND CASE WHEN %({pool}_skipped)s::jsonb ? candidate.task THEN false
+                       ELSE candidate.task NOT IN (SELECT unnest(%({pool}_learned)s::text[])) END {condition}
             ORDER BY candidate.position
             LIMIT %({pool}_limit)s::int
             FOR NO KEY UPDATE SKIP LOCKED

@@ -25,7 +25,7 @@ from django_pgbus.queues.message import Level, Token
 
 class StartMarks(NamedTuple):
     """
-    How a feature records starts in the claim. Both statements get the claim's parameters and `params`.
+    How a feature records starts in the claim. Both statements get the claim's parameters and `task_sets`.
 
     `claim` extends `claim_sql.claim_for_pools()`, and marks nothing if it takes more jobs than there are `ready_children`.
     `find` returns the `Token` of each job that the worker has leased and that `claim` may have marked.
@@ -33,7 +33,7 @@ class StartMarks(NamedTuple):
 
     claim: Statement
     find: Statement
-    params: dict[str, str]
+    task_sets: Mapping[str, Collection[str]]  # see `claim_sql.with_task_sets()`
 
 
 class _LostClaim(NamedTuple):
@@ -41,6 +41,13 @@ class _LostClaim(NamedTuple):
 
     leased_until: float  # monotonic time
     params: dict[str, Any]
+
+
+def _of_other_pool(pool: Pool, needs_child: Mapping[str, bool]) -> list[str]:
+    """Return those of the tasks that this pool passes over."""
+    if pool is Pool.EITHER:
+        return []
+    return [task for task in needs_child if needs_child[task] == (pool is Pool.THREADS)]
 
 
 class SplitClaimer:
@@ -59,7 +66,10 @@ class SplitClaimer:
         self._serves = serves
         server = LastServer()
         self._claimers = {pool: Claimer(partial(self._skipped_by, pool), server) for pool in Pool if pool in pools}
+        self._known_at_start = needs_child.copy()
+        self._statements: dict[tuple[Statement, Pool], Statement] = {}
         self._skipped: dict[Pool, str] = {}
+        self._learned: dict[Pool, str] = {}  # the part of `_skipped` that was not known at the start
         self._known_tasks = -1  # the size of `needs_child` when `_skipped` was built
         self._lost: list[_LostClaim] = []
         self._answered = [
@@ -68,15 +78,27 @@ class SplitClaimer:
 
     def _skipped_by(self, pool: Pool) -> str:
         """Return an array of the tasks that are known to belong to the other pool."""
-        if self._known_tasks != len(self._needs_child):
-            needs_child = self._needs_child.copy()
-            self._skipped = {
-                Pool.THREADS: texts(task for task in needs_child if needs_child[task]),
-                Pool.CHILDREN: texts(task for task in needs_child if not needs_child[task]),
-                Pool.EITHER: texts([]),
-            }
-            self._known_tasks = len(needs_child)
+        self._update_arrays()
         return self._skipped[pool]
+
+    def _update_arrays(self) -> None:
+        if self._known_tasks != len(self._needs_child):
+            known = self._needs_child.copy()
+            learned = {task: known[task] for task in known if task not in self._known_at_start}
+            self._skipped = {pool: texts(_of_other_pool(pool, known)) for pool in Pool}
+            self._learned = {pool: texts(_of_other_pool(pool, learned)) for pool in Pool}
+            self._known_tasks = len(known)
+
+    def _bound(self, statement: Statement, as_children: Pool) -> Statement:
+        """Return the statement with the tasks that were known at the start, so that no claim has to send them."""
+        if (statement, as_children) not in self._statements:
+            task_sets = {
+                "threads_skipped": _of_other_pool(Pool.THREADS, self._known_at_start),
+                "children_skipped": _of_other_pool(as_children, self._known_at_start),
+                **(self._marks.task_sets if self._marks else {}),
+            }
+            self._statements[statement, as_children] = claim_sql.with_task_sets(statement, task_sets)
+        return self._statements[statement, as_children]
 
     def forget(self) -> None:
         """Make both pools scan from the head of each queue again."""
@@ -119,12 +141,13 @@ class SplitClaimer:
         as_children = pools[-1]
         claimers = {pool: start or self._claimers[pool] for pool in pools}
         params: dict[str, Any] = {"worker": worker, "lease": f"{lease} seconds", "ready_children": ready_children}
+        self._update_arrays()
         for prefix, pool in ((Pool.THREADS, Pool.THREADS), (Pool.CHILDREN, as_children)):
             levels, limit = wanted.get(pool) or Wanted([], 0)
             arrays = (claimers.get(pool) or Claimer()).level_arrays(levels)
-            own = arrays | {"limit": limit, "skipped": self._skipped_by(pool)}
+            own = arrays | {"limit": limit, "learned": self._learned[pool]}
             params |= {f"{prefix}_{name}": value for name, value in own.items()}
-        rows = self._send(params, lease, may_mark=ready_children > 0 and as_children in wanted)
+        rows = self._send(params, lease, as_children, may_mark=ready_children > 0 and as_children in wanted)
 
         jobs = {row.id: row for row in rows if row.id is not None}
         found = {
@@ -153,13 +176,12 @@ class SplitClaimer:
             self._answered = [*self._answered, claimed_at] if self._lost else [max(*self._answered, claimed_at)]
         return result
 
-    def _send(self, params: dict[str, Any], lease: float, *, may_mark: bool) -> list[Any]:
+    def _send(self, params: dict[str, Any], lease: float, as_children: Pool, *, may_mark: bool) -> list[Any]:
         """Run the claim's statement. If it marks starts and fails, remember it for `requeue_lost()`."""
         if self._marks is None or not may_mark:
-            return claim_sql.CLAIM_FOR_POOLS.rows(**params)
-        params = params | self._marks.params
+            return self._bound(claim_sql.CLAIM_FOR_POOLS, as_children).rows(**params)
         try:
-            return self._marks.claim.rows(**params)
+            return self._bound(self._marks.claim, as_children).rows(**params)
         except BaseException:
             self._lost.append(_LostClaim(time.monotonic() + lease, params))
             raise
@@ -173,7 +195,7 @@ class SplitClaimer:
         now = time.monotonic()
         for lost in self._lost:
             assert self._marks is not None
-            leased = self._marks.find.rows(**lost.params)
+            leased = self._bound(self._marks.find, Pool.CHILDREN).rows(**lost.params)
             requeue([(job.id, job.delivery, job.claimed_at) for job in leased if self._is_unanswered(job.claimed_at)])
         self._lost = [lost for lost in self._lost if lost.leased_until > now]
 

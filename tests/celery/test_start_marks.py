@@ -68,6 +68,13 @@ def test_the_claim_marks_or_checks_only_what_may_start(w, celery_app):
     assert len(w.claims) == 1
 
 
+def test_a_claim_that_marks_has_no_task_among_its_parameters(w):
+    add.delay(1, 1)
+    assert flags(w) == [(True, True)]
+    [(_, params)] = w.claims
+    assert [name for name in (add.name, tasks.holds_late.name) if name in str(params)] == []
+
+
 def test_the_claim_marks_a_job_whose_sender_had_not_finalized_the_app(w, celery_app):
     with mock.patch.object(celery_app, "finalized", False):
         add.delay(1, 1)
@@ -131,7 +138,7 @@ def test_the_jobs_of_a_claim_whose_reply_was_lost_have_not_started(w, monkeypatc
 
     def loses_reply(statement, params, read):
         rows = run(statement, params, read)
-        if statement is sql.CLAIM_AND_START:
+        if "for_children" in statement.sql and statement.locks == sql.CLAIM_AND_START.locks:
             w.child.size = 0
             raise OperationalError("The reply is lost.")
         return rows

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -167,6 +168,44 @@ def test_either_pool_claims_an_unknown_task_until_it_is_known(pools):
     w.thread.size = w.child.size = 3
     w.settle()
     assert (len(w.thread.buffer), len(w.child.buffer)) == (2, 3)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="psycopg traces only on Linux.")
+@pytest.mark.parametrize("count", [2, 1000])
+def test_the_bytes_of_a_claim_do_not_depend_on_the_number_of_tasks(pools, monkeypatch, tmp_path, count):
+    put("child")  # The first claim prepares the statement.
+    w = pools(process_tasks=["child", *(f"shop.tasks.task_{n}" for n in range(1, count))])
+    w.child.take_back()
+    run, trace = Statement._run, tmp_path / "trace"
+
+    def traced(statement, params, read):
+        if "for_children" not in statement.sql:
+            return run(statement, params, read)
+        pgconn = connections["default"].connection.pgconn
+        with trace.open("w") as file:
+            pgconn.trace(file.fileno())
+            try:
+                return run(statement, params, read)
+            finally:
+                pgconn.untrace()
+
+    monkeypatch.setattr(Statement, "_run", traced)
+    put("child")
+    w.settle()
+    assert tasks_in(w.child) == ["child"]
+    assert 0 < sum(map(int, re.findall(rb"\tF\t(\d+)\t", trace.read_bytes()))) < 500
+
+
+def test_a_pool_passes_over_a_task_with_any_characters_in_its_name(pools):
+    names = ["it's", 'a "b" \\', "100% %(worker)s $1", "é\u2028-- b\n;", "x" * 200]
+    for name in names:
+        put(name)
+    put("thread")
+    w = pools(children=0, process_tasks=[*names, *map(str, range(1000))])
+    assert tasks_in(w.thread) == ["thread"]
+    w.child.size = len(names)
+    w.settle()
+    assert tasks_in(w.child) == names
 
 
 def test_a_suspect_waits_for_its_own_pool(pools):

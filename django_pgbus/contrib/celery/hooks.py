@@ -15,7 +15,6 @@ from django_pgbus.contrib.celery.lookup import celery_app
 from django_pgbus.formats.document import Document
 from django_pgbus.jobs import constraints
 from django_pgbus.jobs.outcomes import EndedJob, NewJob
-from django_pgbus.postgres.values import texts
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.split_claimer import StartMarks
 from django_pgbus.tasks import create
@@ -27,8 +26,8 @@ def start_marks(tasks: Collection[str]) -> StartMarks | None:
     """Have the claim record the starts of Celery's tasks, which spares each child a statement and a commit."""
     own = celery_app().tasks if get_settings().CELERY_APP else {}
     names = [name for name in tasks if name in own and not own[name].rate_limit]
-    params = {"celery_tasks": texts(names), "acks_late": texts(name for name in names if own[name].acks_late)}
-    return StartMarks(sql.CLAIM_AND_START, sql.MAYBE_STARTED, params) if names else None
+    task_sets = {"celery_tasks": names, "acks_late": [name for name in names if own[name].acks_late]}
+    return StartMarks(sql.CLAIM_AND_START, sql.MAYBE_STARTED, task_sets) if names else None
 
 
 def take_back(deliveries: Sequence[Delivery], worker: str) -> None:

@@ -108,7 +108,7 @@ _TASK_ID = """CASE WHEN strpos(payload::text, chr(92) || 'u') = 0
     THEN substring(payload::json #>> '{celery,headers,id}' FROM '^[^{].*') END"""
 # A job that has nothing to wait for between its claim and its start. The `celery_tasks` have no rules left to bind.
 _IS_PLAIN = f"""constraints::text IN ('[["{FEATURE}"], {{}}]', '[["{FEATURE}", "{UNBOUND_RULES}"], {{}}]')
-    AND task IN (SELECT unnest(%(celery_tasks)s::text[]))"""
+    AND %(celery_tasks)s::jsonb ? task"""
 
 # Does the work of START or IS_REVOKED in the claim, for the jobs that may start. Any other job is left to those statements:
 # one that is revoked, has started before or has a locked row. So are all jobs if one might wait for a child to start.
@@ -117,7 +117,7 @@ CLAIM_AND_START = Statement(
         more_tables=f""", cleared AS MATERIALIZED (
         SELECT job.*
         FROM (
-            SELECT id, delivery, {_TASK_ID} AS task_id, task NOT IN (SELECT unnest(%(acks_late)s::text[])) AS is_once
+            SELECT id, delivery, {_TASK_ID} AS task_id, NOT %(acks_late)s::jsonb ? task AS is_once
             FROM claimed
             WHERE {_IS_PLAIN} AND NOT suspect AND (SELECT count(*) FROM for_children) <= %(ready_children)s::int
             OFFSET 0
