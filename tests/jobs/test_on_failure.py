@@ -24,6 +24,7 @@ from tests.sessions import execute
 pytestmark = pytest.mark.django_db
 
 SECRET = "s3cr3t-value"
+KEY = "on-failure"
 calls: list = []
 
 
@@ -34,7 +35,7 @@ def _forget_calls():
 
 
 def key(*args, **kwargs):
-    return "on-failure"
+    return KEY  # With a literal, the system checks of other tests would report the conflict that these tasks need.
 
 
 @task(queue_name="cleanup")
