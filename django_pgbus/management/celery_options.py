@@ -16,6 +16,7 @@ from typing import Any, Final
 from django.core.management.base import CommandParser
 
 from django_pgbus.conf import get_settings
+from django_pgbus.worker.config import CELERY_POOLS
 
 logger: Final = logging.getLogger("django_pgbus")
 
@@ -77,7 +78,8 @@ class WorkerParser(CommandParser):
         found, unknown = parser.parse_known_args(left)
         given = vars(found)
         problems = [f"{_label(name)} is not supported. {hint}" for name, hint in REPLACEMENTS.items() if name in given]
-        if given and options.events and not (options.queues or options.equal_queues):
+        options.is_from_celery = bool(given) or options.pool in CELERY_POOLS
+        if options.is_from_celery and options.events and not (options.queues or options.equal_queues):
             problems.append(
                 "--events would run event handlers and no tasks. Use -E for Celery's option, or --queues '@*' for handlers."
             )
@@ -116,6 +118,11 @@ def log_differences(options: dict[str, Any]) -> None:
     """Log the given options that do not do what they do for `celery worker`."""
     if ignored := options.get("ignored"):
         logger.warning("Ignored options of `celery worker` that have no effect here: %s.", ", ".join(ignored))
+    if options.get("is_from_celery") and re.search("[,:]", options["queues"] or ""):
+        logger.warning(
+            "Unlike in `celery worker`, --queues empties each queue before the next, and ':' starts a thread count. "
+            "Use -Q for Celery's meaning."
+        )
     if options["events"] and not (options["queues"] or options["equal_queues"]) and get_settings().CELERY_APP:
         logger.info("Running event handlers and no Celery tasks, because of --events. Celery's option is -E.")
 

@@ -64,6 +64,10 @@ class QueueGroupSpec:
             raise ValueError("A queue group must name at least one queue. Use '*' for all task queues.")
         if not 1 <= self.threads <= MAX_THREADS:
             raise ValueError(f"A queue group must have 1 to {MAX_THREADS} threads, got {self.threads}.")
+        if self.children > MAX_THREADS:
+            raise ValueError(
+                f"A queue group can have at most {MAX_THREADS} children, got {self.children}. Lower the concurrency."
+            )
 
     def __str__(self) -> str:
         return f"{','.join([*self.queues, *(f'!{pattern}' for pattern in self.excluded)])}: {self.threads}"
@@ -259,6 +263,7 @@ def make_plan(
     child_max_memory: int | None = None,
     log_level: int | None = None,
     given_log_level: int | None = None,
+    pool_defaults: PoolDefaults | None = None,
 ) -> WorkerPlan:
     """
     Build a worker's configuration from the arguments, with defaults from the settings. Raise ValueError if it is invalid.
@@ -266,7 +271,7 @@ def make_plan(
     `events` adds a queue group for all event queues. Without `queues`, that is the only queue group. A worker that is
     given queues consumes streams only if `streams` is given too. A worker that is given only `streams` serves no queues.
     It runs all inboxes unless `inboxes` is given. `equal_queues` is `-Q`, and `concurrency` is `-c`. A child's limit
-    of 0 turns off that of the settings.
+    of 0 turns off that of the settings. `pool_defaults` are those of a feature that is not installed yet.
     """
     settings = get_settings()
     if pool == "solo":  # As in Celery, it overrides -c.
@@ -293,7 +298,7 @@ def make_plan(
         threads = settings.THREADS
     # The reloader has no children, and its first process must survive a task module that cannot be imported.
     hooks = () if reload or streams_only else features.attributes("planning", "pool_defaults")
-    wanted = next(filter(None, (hook(pool) for hook in hooks)), PoolDefaults())
+    wanted = next(filter(None, (hook(pool) for hook in hooks)), pool_defaults or PoolDefaults())
     pool = pool and CELERY_POOLS.get(pool, pool)
 
     def share(number: int) -> tuple[QueueGroupSpec, ...]:
@@ -311,6 +316,7 @@ def make_plan(
         raise ValueError(f"A worker needs at least one process, got {processes}.")
     shares = () if streams_only else tuple(map(share, range(processes)))
     has_tasks = any(not name.startswith(EVENT_QUEUE) for own in shares for group in own for name in group.queues)
+    forks_tasks = has_tasks and bool(wanted.tasks)
     process = ProcessPlan(
         queue_groups=shares[0] if shares else (),
         streams=parse_streams(streams),
@@ -326,7 +332,7 @@ def make_plan(
         pool=pool or settings.POOL,
         given_pool=pool,
         process_tasks=wanted.tasks.union(process_paths),
-        starts_children=(pool or settings.POOL) == PROCESS or (has_tasks and bool(wanted.tasks)),
+        starts_children=(pool or settings.POOL) == PROCESS or forks_tasks,
         child_max_jobs=wanted.max_jobs if child_max_jobs is None else child_max_jobs or None,
         child_max_memory=wanted.max_memory if child_max_memory is None else child_max_memory or None,
         max_jobs=max_jobs,
@@ -340,19 +346,19 @@ def make_plan(
         process=process,
         name=name,
         processes=processes,
-        preload=(not reload and _preloads_by_default(wanted)) if preload is None else preload,
+        preload=(not reload and _preloads_by_default(forks_tasks=forks_tasks)) if preload is None else preload,
         shares=shares,
         health=health,
         time_limit=time_limit,
     )
 
 
-def _preloads_by_default(wanted: PoolDefaults) -> bool:
+def _preloads_by_default(*, forks_tasks: bool) -> bool:
     """Return the setting `PRELOAD`. Without it, preload a project that `celery worker` would have forked too."""
     settings = get_settings()
     if settings.PRELOAD is not None:
         return settings.PRELOAD
-    return bool(wanted.tasks) and settings.POOL_START_METHOD == "fork" and sys.platform == "linux"
+    return forks_tasks and settings.POOL_START_METHOD == "fork" and sys.platform == "linux"
 
 
 def _celery_queue(name: str) -> str:

@@ -93,6 +93,7 @@ def test_tasks_on_threads_need_no_children(planned, celery_conf, pool, options):
         ({}, "--no-preload", "linux", False),
         ({}, "--pool=thread", "linux", False),
         ({}, "--reload", "linux", False),
+        ({}, "--events", "linux", False),
         ({"PRELOAD": False}, "", "linux", False),
         ({"PRELOAD": ""}, "", "linux", True),
         ({"POOL_START_METHOD": "spawn"}, "", "linux", False),
@@ -140,6 +141,13 @@ def test_contradictory_options_are_refused(planned, options):
         planned(*options.split())
 
 
+def test_the_error_for_an_invalid_setting_names_it(settings):
+    settings.PGBUS = PGBUS | {"THREADS": "auto"}
+    with pytest.raises(TypeError, match="THREADS"):
+        config.make_plan()
+    settings.PGBUS = PGBUS
+
+
 def test_celerys_thread_pool_has_celerys_size(planned, celery_conf):
     celery_conf(worker_concurrency=3)
     assert [planned(*line.split()).process.threads for line in ("-Pthreads", "-Pthreads -c2", "-Pthread")] == [3, 2, 10]
@@ -176,6 +184,7 @@ def test_a_node_has_the_name_that_celery_gives_it(planned, monkeypatch, given):
         ("--time-limit 60", "CELERY_TASK_TIME_LIMIT"),
         ("-P gevent", "--pool=threads"),
         ("-l info --events", "-E"),
+        ("-P prefork --events", "-E"),
         ("-l loud", "INFO"),
         ("-n %x", "%h"),
         ("-n a --name b", "--name"),
@@ -186,6 +195,20 @@ def test_a_node_has_the_name_that_celery_gives_it(planned, monkeypatch, given):
 def test_a_refused_option_names_what_to_use(planned, options, named):
     with pytest.raises(CommandError, match=named):
         planned(*options.split())
+
+
+@pytest.mark.parametrize(
+    ("line", "warns"),
+    [
+        ("--queues=a,b -l info", True),
+        ("--queues=shard:2 -P prefork", True),
+        ("--queues=a -l info", False),
+        ("--queues=a,b", False),
+    ],
+)
+def test_a_celery_command_line_learns_that_queues_has_another_meaning(planned, caplog, line, warns):
+    assert not planned(*line.split()).process.queue_groups[0].takes_turns
+    assert any("-Q" in message for message in caplog.messages) is warns
 
 
 def outcome(parser, *arguments):

@@ -136,6 +136,21 @@ def test_each_difference_is_reported_with_its_place(tmp_path):
     assert fields(document) <= set(re.findall(r"`(\w+)", row))
 
 
+def test_what_would_stop_the_worker_after_the_switch_is_found_before_it(tmp_path):
+    settings = """
+INSTALLED_APPS.insert(0, "channels")
+PGBUS = {"CELERY_BEAT": True}
+CELERY_BEAT_SCHEDULER = "redbeat.RedBeatScheduler"
+CELERY_BEAT_SCHEDULE = {"good": {"task": "shop.tasks.mail", "schedule": 60}, "bad": {"task": "shop.tasks.mail"}}
+CELERY_WORKER_CONCURRENCY = 2000
+"""
+    files = {"proj/settings.py": SETTINGS + settings, "channels/__init__.py": "", "shop/handlers.py": "import absent"}
+    done = check(tmp_path, PLAIN | files, "--json")
+    assert (done.returncode, "Traceback" in done.stderr) == (1, False), done
+    blocking = sorted(one["id"] for one in json.loads(done.stdout)["findings"] if one["blocks"])
+    assert blocking == ["pgbus.E015", "pgbus.E025", "pgbus.E040", "pgbus.E041", "pgbus.W001"]
+
+
 @pytest.mark.release
 def test_a_task_module_that_fails_is_a_finding(tmp_path):
     done = check(tmp_path, PLAIN | {"shop/tasks.py": "import only_on_workers"})

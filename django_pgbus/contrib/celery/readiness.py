@@ -22,12 +22,14 @@ from django_pgbus.conf import database_alias, get_settings, has_postgres
 from django_pgbus.contrib.celery import lookup, planning, sources
 from django_pgbus.contrib.celery.discovery import follows_setting, loaded_apps, transport_of
 from django_pgbus.contrib.celery.findings import Finding, Project, findings, not_loaded
+from django_pgbus.contrib.celery.schedules import check_beat
 from django_pgbus.tasks.lookup import as_worker, autodiscover
 from django_pgbus.worker.config import make_plan
 
 APP: Final = "django_pgbus.contrib.celery"
 APP_MODULES: Final = frozenset({"celery", "celery_app", "celeryapp"})  # where projects create their app
-FATAL: Final = frozenset({"pgbus.E002", "pgbus.E020", "pgbus.E025"})  # Silencing these does not let a worker start.
+# Silencing these does not let a worker start.
+FATAL: Final = frozenset({"pgbus.E002", "pgbus.E020", "pgbus.E025"})
 
 
 def report(path: str | None) -> dict[str, Any]:
@@ -101,8 +103,7 @@ def _load(path: str) -> tuple[Any, list[Finding]]:
 def _worker_plan() -> Iterator[Finding]:
     """Build the configuration of a `runworker` without options, and yield the error that would stop it."""
     try:
-        planning.pool_defaults(None)  # `make_plan()` calls it only once APP is installed.
-        make_plan()
+        make_plan(pool_defaults=planning.pool_defaults(None))
     except (ValueError, TypeError, ImproperlyConfigured) as error:
         yield Finding(
             id="pgbus.E025",
@@ -123,12 +124,15 @@ def _system_checks(reported: set[str]) -> Iterator[Finding]:
         )
     # The steps cover the broker, and a project that has only Celery's tasks needs no task backend once APP is installed.
     skipped = {*reported, "pgbus.E002", "pgbus.W021", *(() if apps.is_installed(APP) else ("pgbus.W004", "pgbus.W005"))}
-    for message in run_checks():
-        id, is_error = message.id or "", message.is_serious() or message.id == "pgbus.E015"
+    for message in (*run_checks(), *(() if apps.is_installed(APP) else check_beat())):
+        id = message.id or ""
+        is_error = message.is_serious() or id == "pgbus.W001"  # With W001, `runworker` is the command of Channels.
         if id not in skipped and not message.is_silenced() and (is_error or id.startswith("pgbus.")):
             prefix = "" if id.startswith("pgbus.") else "`runworker` stops for a failed system check: "
             about = [] if message.obj is None else [str(message.obj)]
             hint = message.hint or "Correct it, or add its id to SILENCED_SYSTEM_CHECKS."
+            if id == "pgbus.W001":
+                hint += " If you use `pgbus_worker`, silence this check."
             yield Finding(id=id, message=f"{prefix}{message.msg}", hint=hint, names=about, blocks=is_error)
 
 
