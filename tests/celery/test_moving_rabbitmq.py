@@ -120,6 +120,13 @@ def test_tasks_of_other_queues_stay_and_are_reported(url, rabbit):
     assert (migrate(url, "pgbus://", "-a").exit_code, len(jobs())) == (0, 3)
 
 
+def test_a_queue_that_only_a_route_names_is_reported(url, rabbit, celery_conf):
+    rabbit.configure("classic")
+    rabbit.send(queue=MAIL)
+    celery_conf(task_queues=rabbit.queues[:1], task_routes={add.name: {"queue": MAIL}})
+    assert (MAIL in migrate(url, "pgbus://", "-a").output, jobs()) == (True, [])
+
+
 def test_a_delayed_task_that_several_queues_would_get_stays(url, rabbit):
     add.apply_async([1, 2], eta=FAR)
     staying = jobs()

@@ -23,9 +23,12 @@ from django.db import Error as DatabaseError
 from kombu import Consumer, Producer, Queue
 from kombu.exceptions import OperationalError
 
+from django_pgbus.conf import get_settings
 from django_pgbus.contrib.celery import rabbitmq
 from django_pgbus.contrib.celery import receiving_sql as sql
 from django_pgbus.contrib.celery.compatibility import unsupported
+from django_pgbus.contrib.celery.findings import named_queues
+from django_pgbus.contrib.celery.lookup import import_tasks
 from django_pgbus.contrib.celery.redis_source import RedisSource
 
 OPTIONS: Final = frozenset({"source", "destination", "ack_messages", "queues", "tasks", "limit", "timeout", "forever"})
@@ -132,7 +135,9 @@ class Migration:
         with self._consuming(consumed):
             self._repeat(one_pass)
         self.delayed_left = rabbit.count_delayed()
-        return list(rabbit.remaining())
+        if get_settings().CELERY_APP:
+            import_tasks()  # A task's options may name a queue.
+        return list(rabbit.remaining(named_queues(self.app, self.app.tasks)))
 
     @contextlib.contextmanager
     def _consuming(self, names: list[str]) -> Iterator[None]:

@@ -58,9 +58,9 @@ class RabbitSource:
                 self.held[name] += 1
             yield
 
-    def remaining(self) -> Iterator[str]:
-        """Describe what is left in the app's queues. AMQP cannot list other queues."""
-        for name in (queue.name for queue in self.queues):
+    def remaining(self, routed: set[str]) -> Iterator[str]:
+        """Describe what is left in the app's declared and `routed` queues. AMQP cannot list other queues."""
+        for name in sorted(routed | {queue.name for queue in self.queues}):
             messages, consumers = self._counts(name) or (0, 0)
             if left := messages + self.held[name]:
                 yield f"{left} in the queue {name}"
