@@ -369,14 +369,15 @@ def test_a_server_that_is_too_old_is_reported(monkeypatch):
 
 
 def test_the_table_of_checks_is_complete():
-    from django_pgbus.contrib.celery import findings
+    from django_pgbus.contrib.celery import findings, readiness
 
+    modules = (checks, task_checks, findings, readiness, *features.modules("checks"))
     used = re.findall(
         r'id="pgbus\.([EWI]\d{3})"',
         "".join(
             map(
                 inspect.getsource,
-                (checks, task_checks, findings, *features.modules("checks"), *features.collect("checks", "CHECKS")),
+                (*modules, *features.collect("checks", "CHECKS")),
             )
         ),
     )

@@ -27,7 +27,6 @@ from django_pgbus.conf import get_settings
 from django_pgbus.contrib.celery import rabbitmq
 from django_pgbus.contrib.celery import receiving_sql as sql
 from django_pgbus.contrib.celery.compatibility import unsupported
-from django_pgbus.contrib.celery.findings import named_queues
 from django_pgbus.contrib.celery.lookup import import_tasks
 from django_pgbus.contrib.celery.redis_source import RedisSource
 
@@ -120,6 +119,8 @@ class Migration:
         return [f"{row.jobs} {row.state} in the queue {row.queue}" for row in rows]
 
     def _move_from_rabbitmq(self) -> list[str]:
+        from django_pgbus.contrib.celery.findings import named_queues  # A process that only sends does not need it.
+
         named = {name: self._queue(name) for name in self.queues}
         for queue in named.values():
             queue(self.source.default_channel).declare()
