@@ -8,6 +8,7 @@ from unittest import mock
 import pytest
 from django.db import DataError, connection
 from django.test.utils import CaptureQueriesContext
+from psycopg.errors import DiskFull
 
 from django_pgbus import CircuitBreaker, Limit, Rate, Unique, signals, task, workflows
 from django_pgbus.breakers import hooks as breaker_hooks
@@ -19,7 +20,7 @@ from django_pgbus.jobs import claim, constraints, operations, recover
 from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate import policy as rates
-from django_pgbus.models import BlockedExecution
+from django_pgbus.models import BlockedExecution, Delayed
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.tasks import declarations, redriving
 from django_pgbus.tasks.registry import task_rules
@@ -241,6 +242,18 @@ def test_a_job_whose_new_rules_cannot_be_stored_does_not_hold_up_its_claim(deplo
     monkeypatch.setattr(claim, "set_constraints", refuse)
     settle(prepare_claim())
     assert (parked(), queueing.claim()) == (ids, [])
+    assert list(Delayed.objects.values_list("id", "attempts")) == [(refused, 0)]
+
+
+def test_jobs_wait_without_using_an_attempt_while_the_server_cannot_store_their_new_rules(deploy):
+    cancelled, *ids = [enqueue(push, number) for number in range(3)]
+    deploy(limit=Limit(to=1))
+    outcomes = prepare_claim()
+    operations.cancel([cancelled])
+    with mock.patch.object(claim, "set_constraints", side_effect=DiskFull) as store:
+        settle(outcomes)
+    assert (store.call_count, queueing.claim(), operations.find(cancelled).state) == (1, [], "discarded")
+    assert dict(Delayed.objects.values_list("id", "attempts")) == dict.fromkeys(ids, 0)
 
 
 @pytest.mark.django_db(transaction=True)

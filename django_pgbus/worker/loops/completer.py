@@ -5,14 +5,14 @@ from __future__ import annotations
 import logging
 import time
 from collections import defaultdict, deque
-from collections.abc import Callable, MutableMapping, Sequence
+from collections.abc import Callable, Mapping, MutableMapping, Sequence
 from dataclasses import field
 from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.execution import concluding
 from django_pgbus.execution import outcomes as unstorable
-from django_pgbus.execution.executor import Committed, Outcome, Requeued, Superseded
+from django_pgbus.execution.executor import START_RETRY_SECONDS, Committed, Outcome, Requeued, Superseded
 from django_pgbus.insights.counting import Counter
 from django_pgbus.insights.recording import RunOutcome
 from django_pgbus.joblogs.storing import LogWriter
@@ -288,18 +288,32 @@ class Completer(ConnectedLoop):
                 overrides[outcome.delivery] = None if expired and outcome.not_run else RunOutcome.FAILED
             concluding.discarded(type(self), outcome)
 
-    def _bind_late(self, outcomes: Sequence[Requeued]) -> None:
-        """Store the rules that jobs have gained. After a timeout, they are requeued as they are and gain them next time."""
+    def _bind_late(self, gained: Mapping[Delivery, str]) -> list[Delivery]:
+        """Store the rules that jobs have gained, and return the jobs for which that has failed."""
         try:
-            late_binding.bind_late({one.delivery: one.gained for one in outcomes if one.gained})
+            late_binding.bind_late(gained)
         except Exception as error:
-            if self.is_loss(error) or not unstorable.is_temporary(error):
+            if self.is_loss(error):
                 raise
+            if len(gained) > 1 and not unstorable.is_temporary(error):
+                return [job for job, text in gained.items() if self._bind_late({job: text})]
             signals.report_error("binding of new rules", error)
+            return list(gained)
+        return []
+
+    def _snooze_unbound(self, deliveries: Sequence[Delivery], overrides: Overrides) -> None:
+        """Delay jobs whose new rules could not be stored. If they were requeued, they would fail again at once."""
+        now = time.monotonic()
+        snoozes = [
+            Rescheduled(delivery=job, delay=START_RETRY_SECONDS, reason="snoozed", error=None, ran_for=0.0, ended=now)
+            for job in deliveries
+        ]
+        self._write(end.snooze, snoozes, overrides)
 
     def _requeue(self, outcomes: Sequence[Requeued], overrides: Overrides) -> None:
-        self._bind_late(outcomes)
-        deliveries = [outcome.delivery for outcome in outcomes]
+        if unbound := self._bind_late({one.delivery: one.gained for one in outcomes if one.gained}):
+            self._snooze_unbound(unbound, overrides)
+        deliveries = [outcome.delivery for outcome in outcomes if outcome.delivery not in unbound]
         returned: Sequence[int] = ()
         try:
             returned = recover.requeue_held(deliveries)
