@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -79,6 +80,17 @@ def test_stale_jobs_are_not_claimed_again_until_a_thread_is_free(group: Any, clo
     assert group.capacity() == 1
     group.threads.taken += 1
     assert group.capacity() > 1
+
+
+def test_a_group_claims_ahead_again_if_only_async_jobs_follow_the_stale_ones(group: Any, clock: Clock) -> None:
+    fill(group)
+    clock.now += BUFFER_STALE_SECONDS * 1.1
+    assert group.take_stale()
+    group.threads.busy = 0
+    is_async = mock.patch("django_pgbus.worker.pools.queue_group.known", return_value=mock.Mock(is_async=True))
+    with is_async, mock.patch.object(group, "_prepare"):
+        fill(group)
+    assert group.capacity() > group.spec.threads
 
 
 def test_a_group_written_with_a_count_of_one_claims_no_job_that_could_lose_its_place(group: Any) -> None:

@@ -238,6 +238,7 @@ class QueueGroup:
             ):  # `Executor.prepare` meets the same error in a thread, and fails only this job with it.
                 runnable = None
             if runnable is not None and runnable.is_async:
+                self._stale_after = None  # This job starts without a thread, so `threads.taken` does not count it.
                 self._prepare(delivery)
             else:
                 to_threads.append(delivery)
