@@ -77,6 +77,13 @@ class Statement:
             return read(cursor)
 
 
+def statements_are_prepared() -> bool:
+    """Return whether this thread's connection prepares its statements, as a dedicated one does without a pooler."""
+    connection = connections[database()]
+    kept: CursorCache | None = getattr(connection, "pgbus_cursors", None)
+    return kept is not None and kept.session is connection.connection
+
+
 def _suggest_migrate(error: ProgrammingError, alias: str) -> None:
     """Add a hint to the message if one of our tables, columns or functions does not exist."""
     if getattr(error.__cause__, "sqlstate", None) in UNDEFINED_OBJECT:

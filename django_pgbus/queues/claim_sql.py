@@ -92,13 +92,13 @@ def _ready_for(pool: str, condition: str = "") -> str:
         SELECT free.ctid, free.id
         FROM {levels_of(pool)}
         CROSS JOIN LATERAL (
-            SELECT candidate.ctid, candidate.id
-            FROM pgbus_messages AS candidate
-            WHERE {above_floor("candidate")}
-              AND candidate.leased_until IS NULL
-              AND CASE WHEN %({pool}_skipped)s::jsonb ? candidate.task THEN false
-                       ELSE candidate.task NOT IN (SELECT unnest(%({pool}_learned)s::text[])) END {condition}
-            ORDER BY candidate.position
+            SELECT job.ctid, job.id
+            FROM pgbus_messages AS job
+            WHERE {above_floor("job")}
+              AND job.leased_until IS NULL
+              AND CASE WHEN %({pool}_skipped)s::jsonb ? job.task THEN false
+                       ELSE job.task NOT IN (SELECT unnest(%({pool}_learned)s::text[])) END {condition}
+            ORDER BY job.position
             LIMIT %({pool}_limit)s::int
             FOR NO KEY UPDATE SKIP LOCKED
         ) AS free
@@ -137,7 +137,7 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     """
     return f"""
     WITH for_children AS MATERIALIZED ({_ready_for("children")}),
-    for_threads AS MATERIALIZED ({_ready_for("threads", "AND candidate.id NOT IN (SELECT id FROM for_children)")}),
+    for_threads AS MATERIALIZED ({_ready_for("threads", "AND job.id NOT IN (SELECT id FROM for_children)")}),
     claimed AS (
         {_LEASE}
         WHERE message.ctid = ANY (ARRAY(SELECT ctid FROM for_children UNION ALL SELECT ctid FROM for_threads))

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 from django_pgbus.postgres import Statement
+from django_pgbus.postgres.statement import statements_are_prepared
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import claim_sql, start_marks
 from django_pgbus.queues.claimer import Claimed, Claimer, Floor, LastServer, PollResult, Pool, Wanted
@@ -179,12 +180,19 @@ class SplitClaimer:
     def _send(self, params: dict[str, Any], lease: float, as_children: Pool, *, may_mark: bool) -> list[Any]:
         """Run the claim's statement. If it marks starts and fails, remember it for `requeue_lost()`."""
         if self._marks is None or not may_mark:
-            return self._bound(claim_sql.CLAIM_FOR_POOLS, as_children).rows(**params)
+            return self._send_unmarked(params, as_children)
         try:
             return self._bound(self._marks.claim, as_children).rows(**params)
         except BaseException:
             self._lost.append(_LostClaim(time.monotonic() + lease, params))
             raise
+
+    def _send_unmarked(self, params: dict[str, Any], as_children: Pool) -> list[Any]:
+        if statements_are_prepared():
+            return self._bound(claim_sql.CLAIM_FOR_POOLS, as_children).rows(**params)
+        # Behind a pooler, the names are sent each time anyway. As parameters, they let psycopg cache the parsed text.
+        tasks = {"threads_learned": self._skipped[Pool.THREADS], "children_learned": self._skipped[as_children]}
+        return claim_sql.CLAIM_FOR_POOLS.rows(**params | tasks, threads_skipped="{}", children_skipped="{}")
 
     def requeue_lost(self, requeue: Callable[[list[Token]], object]) -> None:
         """

@@ -11,9 +11,10 @@ import pytest
 from django.db import connections
 
 from django_pgbus import enqueue_many, limits_rate, task
-from django_pgbus.postgres import Statement
+from django_pgbus.postgres import Statement, pooler
 from django_pgbus.postgres.listen import decode, encode
 from django_pgbus.postgres.own_connection import PIN_PLANS
+from django_pgbus.postgres.statement import MAX_CACHED_CHARACTERS
 from django_pgbus.queues import claim_sql, claimer, wake
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
@@ -196,8 +197,25 @@ def test_the_bytes_of_a_claim_do_not_depend_on_the_number_of_tasks(pools, monkey
     assert 0 < sum(map(int, re.findall(rb"\tF\t(\d+)\t", trace.read_bytes()))) < 500
 
 
-def test_a_pool_passes_over_a_task_with_any_characters_in_its_name(pools):
-    names = ["it's", 'a "b" \\', "100% %(worker)s $1", "é\u2028-- b\n;", "x" * 200]
+def test_behind_a_pooler_the_drivers_query_cache_can_hold_the_claim(pools, monkeypatch):
+    send, sent = pooler.LocalSettingsWrapper.__call__, []
+
+    def recorded(wrapper, run, *args):
+        return send(wrapper, lambda text, *rest: sent.append(text) or run(text, *rest), *args)
+
+    monkeypatch.setattr(pooler, "is_pooled", lambda connection: True)
+    monkeypatch.setattr(pooler.LocalSettingsWrapper, "__call__", recorded)
+    put("child")
+    put("thread")
+    w = pools(process_tasks=["child", *map(str, range(1000))])
+    assert (tasks_in(w.child), tasks_in(w.thread)) == (["child"], ["thread"])
+    assert max(len(text) for text in sent if "for_children" in text) <= MAX_CACHED_CHARACTERS
+
+
+@pytest.mark.parametrize("is_pooled", [False, True])
+def test_a_pool_passes_over_a_task_with_any_characters_in_its_name(pools, monkeypatch, is_pooled):
+    monkeypatch.setattr(pooler, "is_pooled", lambda connection: is_pooled)
+    names = ["it's", 'a "b" \\', "100% %(worker)s $1", "é\u2028-- b\n;", "x" * 200, "{a,b}", "\\%s\\'", "NULL"]
     for name in names:
         put(name)
     put("thread")
