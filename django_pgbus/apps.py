@@ -18,7 +18,7 @@ from django.db.models.signals import post_migrate, pre_migrate, pre_save
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus import features
-from django_pgbus.conf import database, has_postgres
+from django_pgbus.conf import database, has_postgres, is_test_run
 
 
 class PgbusConfig(AppConfig):
@@ -54,6 +54,7 @@ class PgbusConfig(AppConfig):
             if isinstance(model._meta.pk.db_default, NextId):
                 pre_save.connect(_reserve_ids, sender=model, dispatch_uid="pgbus.fixtures.id")
         pre_save.connect(_assign_position, sender=Message, dispatch_uid="pgbus.fixtures.position")
+        pre_save.connect(_expect_silent_flush, sender=self.get_model("Release"), dispatch_uid="pgbus.fixtures.flush")
 
 
 def _before_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
@@ -65,6 +66,7 @@ def _before_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
 
 def _after_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
     """Store what the code declares. `flush` also sends post_migrate, but without a migration plan."""
+    from django_pgbus.isolation import between_tests
     from django_pgbus.migrations import _syncdb
     from django_pgbus.postgres.tenants import in_tenant_schema
     from django_pgbus.queues import wake
@@ -73,6 +75,7 @@ def _after_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
 
     if in_tenant_schema(connections[using]):
         return  # A web process that creates a tenant may run older code, whose declarations must not be stored.
+    between_tests.stop_watching(using)
     _syncdb.after_tables(using)
     wake.clear_level_cache()  # `flush` has emptied the `pgbus_levels` table.
     if has_postgres() and using == database() and (plan is None or migration_wait.has_current_schema()):
@@ -84,6 +87,18 @@ def _after_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
         for after_migrate in features.attributes("apps", "after_migrate"):
             after_migrate(using, is_flush=plan is None)
     under_test.export_test_databases()
+
+
+def _expect_silent_flush(*, sender: Any, raw: bool, using: str, **kwargs: Any) -> None:
+    """When `serialized_rollback` restores the release that `migrate` stored, make up for the test's missing post_migrate."""
+    if raw and is_test_run() and using == database():
+        from django_pgbus.isolation import between_tests
+
+        def check() -> None:
+            if not sender.objects.using(using).exists():
+                _after_migrate(using=using)
+
+        between_tests.watch_for_flush(using, check)
 
 
 def _store_release() -> None:

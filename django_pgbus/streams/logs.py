@@ -19,7 +19,7 @@ from django.db import connections, transaction
 from psycopg import sql
 
 from django_pgbus import signals
-from django_pgbus.conf import database
+from django_pgbus.conf import database, is_test_run
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.sequences import advance
@@ -105,6 +105,7 @@ class StreamTable:
 # Maps (database alias, stream name) to the stream's `StreamTable` and the time at which the cached value expires. Values
 # expire because a stream's row can be deleted while its table remains. An id is never reused for another stream.
 _known: dict[tuple[str, str], tuple[StreamTable, float]] = {}
+_test_blocks: dict[tuple[str, str], object] = {}  # in tests, the `TestCase` that last looked up each stream
 
 
 def find(name: str) -> StreamTable:
@@ -114,6 +115,8 @@ def find(name: str) -> StreamTable:
     The result is cached for a few seconds, unless the current transaction created the stream.
     """
     key = (database(), name)
+    if is_test_run():
+        _forget_earlier_test(key)
     log, until = _known.get(key, (None, 0.0))
     if log is not None and time.monotonic() < until:
         return log
@@ -126,6 +129,16 @@ def find(name: str) -> StreamTable:
     if row.is_settled:
         _known[key] = (log, time.monotonic() + CACHE_SECONDS)
     return log
+
+
+def _forget_earlier_test(key: tuple[str, str]) -> None:
+    """Drop what another test has cached, because its table or partitions may be gone."""
+    from django_pgbus.isolation import between_tests
+
+    between_tests.catch_up()
+    if (block := between_tests.current_test_block()) is not _test_blocks.get(key):
+        _test_blocks[key] = block
+        _known.pop(key, None)
 
 
 def forget(name: str | None = None) -> None:

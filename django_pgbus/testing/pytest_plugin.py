@@ -6,10 +6,17 @@ pytest loads this module before Django is set up, even in projects that do not u
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from typing import Any
 
 import pytest
+
+
+def pytest_runtest_logfinish() -> None:
+    """Empty the in-memory brokers after each test, including one without a database."""
+    if transports := sys.modules.get("django_pgbus.brokers.transports"):
+        transports.clear_memory_transports()
 
 
 @pytest.fixture

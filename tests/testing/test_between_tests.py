@@ -16,7 +16,9 @@ from django_pgbus import Stream, consume, publish, task
 from django_pgbus.admin.common import menu
 from django_pgbus.brokers.config import MEMORY_TRANSPORT
 from django_pgbus.brokers.transports import get_transport
-from django_pgbus.models import StreamLog
+from django_pgbus.models import StreamLog, Subscription
+from django_pgbus.releases.models import Release
+from django_pgbus.streams import logs
 from django_pgbus.testing import consume_stream, declare_subscriptions, deliver_published, run_enqueued
 from tests.conftest import reset_pgbus
 from tests.sessions import execute
@@ -92,6 +94,45 @@ def test_a_serialized_rollback_restores_an_empty_stream(transactional_db):
         execute("TRUNCATE pgbus_streams CASCADE")
         connection.creation.deserialize_db_from_string(saved)
         assert not stream.read(0, 10)
+
+
+@pytest.mark.parametrize("turn", [1, 2])
+def test_the_broker_is_emptied_without_a_database(settings, turn):
+    settings.PGBUS = BROKERS
+    send.call()
+    assert len(get_transport().messages) == 1
+
+
+def test_nothing_outlives_a_test_with_serialized_rollback(transactional_db, settings):
+    settings.PGBUS = BROKERS
+    with empty_registries():
+        stream = Stream("flushed")
+        stream.ensure()
+        release = Release.objects.create(fingerprint="restored", apps=[], declarations={})
+        connection.creation.deserialize_db_from_string(serializers.serialize("json", [release]))
+        stream.append({})
+        send.call()
+        connection.close()  # This alone does not end a test.
+        assert (len(get_transport().messages), len(stream.read(0, 10))) == (1, 1)
+
+        execute("TRUNCATE pgbus_releases, pgbus_streams, pgbus_subscriptions CASCADE")
+        connection.close()
+        send.call()
+        assert (len(get_transport().messages), len(stream.read(0, 10))) == (1, 0)
+        assert Subscription.objects.exists()
+
+
+class StreamLookupTests(TestCase):
+    @classmethod
+    def setUpTestData(cls):
+        logs.ensure("cached")
+        StreamLog.objects.filter(name="cached").update(created_at="2020-01-01T00:00Z")  # as if by `migrate`
+
+    def test_each_test_looks_the_stream_up_once(self):
+        with self.assertNumQueries(1):
+            assert logs.find("cached") is logs.find("cached")
+
+    test_it_again = test_each_test_looks_the_stream_up_once
 
 
 def test_a_stream_handler_does_not_set_the_context_of_the_test(db):

@@ -26,8 +26,8 @@ from django_pgbus.brokers.transports.base import (
     rejection,
 )
 from django_pgbus.conf import database_alias, is_test_run
-from django_pgbus.control import blocks_of_test_case
 from django_pgbus.exceptions import BrokerUnavailable
+from django_pgbus.isolation import between_tests
 
 
 class _StoredMessage(NamedTuple):
@@ -186,14 +186,13 @@ class MemoryTransport(Transport):
         """Clear the broker if the TestCase that used it has rolled back, for which Django sends no signal."""
         if not is_test_run():
             return
+        between_tests.catch_up()
         if self._test is not None:
             connection, block = self._test
             if block not in connection.atomic_blocks:
                 self.clear()
-        connection = connections[database_alias()]
-        ours = sum(hasattr(block, "pgbus_savepoint") for block in connection.atomic_blocks)
-        if depth := blocks_of_test_case(connection) - ours:
-            self._test = connection, connection.atomic_blocks[depth - 1]
+        if (block := between_tests.current_test_block()) is not None:
+            self._test = connections[database_alias()], block
 
     def _check_available(self) -> None:
         self._follow_test()

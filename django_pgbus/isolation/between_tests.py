@@ -1,0 +1,64 @@
+"""Notice that one of the project's tests has ended, in the cases for which Django sends no signal."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from django.db import connections
+from django.db.backends.signals import connection_created
+
+from django_pgbus.conf import database_alias
+from django_pgbus.control import blocks_of_test_case
+
+
+class _Watch(NamedTuple):
+    connection: Any
+    name: str  # After the last test, the same connection leads to the real database.
+    check: Callable[[], None]
+
+
+_watches: dict[str, _Watch] = {}
+
+
+def current_test_block() -> object | None:
+    """Return the atomic block that the running `TestCase` will roll back, if this thread is in one."""
+    connection: Any = connections[database_alias()]
+    ours = sum(hasattr(block, "pgbus_savepoint") for block in connection.atomic_blocks)
+    depth = blocks_of_test_case(connection) - ours
+    return connection.atomic_blocks[depth - 1] if depth else None
+
+
+def watch_for_flush(using: str, check: Callable[[], None]) -> None:
+    """
+    Call `check` whenever this thread's connection reopens, until `stop_watching()`.
+
+    The flush after a test with `serialized_rollback` sends no signal, but Django then closes the connection.
+    """
+    if current_test_block() is None:
+        connection = connections[using]
+        _watches[using] = _Watch(connection, connection.settings_dict["NAME"], check)
+        connection_created.connect(_on_connected)
+
+
+def stop_watching(using: str) -> None:
+    """Note that the flush has been dealt with."""
+    _watches.pop(using, None)
+
+
+def catch_up() -> None:
+    """Make the check of `watch_for_flush()` now, for code that reads its state without a query."""
+    if _is_watched(connection := connections[database_alias()]):
+        with suppress(Exception):  # This test may not be allowed to use the database.
+            connection.ensure_connection()
+
+
+def _is_watched(connection: Any) -> bool:
+    watch = _watches.get(connection.alias)
+    return watch is not None and watch.connection is connection and watch.name == connection.settings_dict["NAME"]
+
+
+def _on_connected(*, connection: Any, **kwargs: Any) -> None:
+    if _is_watched(connection):
+        _watches[connection.alias].check()
