@@ -151,6 +151,14 @@ CELERY_WORKER_CONCURRENCY = 2000
     assert blocking == ["pgbus.E015", "pgbus.E025", "pgbus.E040", "pgbus.E041", "pgbus.W001"]
 
 
+@pytest.mark.parametrize(
+    "setting", ["worker_log_format", pytest.param("worker_task_log_format", marks=pytest.mark.release)]
+)
+def test_an_invalid_log_format_blocks(tmp_path, setting):
+    done = check(tmp_path, PLAIN | {"proj/settings.py": SETTINGS + f"CELERY_{setting.upper()} = '{{message}}'"})
+    assert (done.returncode, "pgbus.E025" in done.stdout, setting in done.stdout) == (1, True, True), done
+
+
 @pytest.mark.release
 def test_a_task_module_that_fails_is_a_finding(tmp_path):
     done = check(tmp_path, PLAIN | {"shop/tasks.py": "import only_on_workers"})

@@ -66,6 +66,17 @@ def set_up(app: Any, level: int, hostname: str, given_level: int | None = None) 
         logging.captureWarnings(capture=False)  # Nothing would show them.
 
 
+def check_formats(app: Any) -> None:
+    """Raise ValueError for a log format that would make `set_up()` fail."""
+    if signals.setup_logging.has_listeners():  # The formats are then not used.
+        return
+    for setting in ("worker_log_format", "worker_task_log_format"):
+        try:
+            logging.Formatter(app.conf[setting])
+        except (ValueError, TypeError) as error:
+            raise ValueError(f"{setting} must be a format such as '%(message)s', got {app.conf[setting]!r}.") from error
+
+
 def _loggers() -> list[logging.Logger]:
     return [one for one in list(logging.root.manager.loggerDict.values()) if isinstance(one, logging.Logger)]
 

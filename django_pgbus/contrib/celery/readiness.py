@@ -19,7 +19,7 @@ from django.test import override_settings
 from django.urls import get_resolver
 
 from django_pgbus.conf import database_alias, get_settings, has_postgres
-from django_pgbus.contrib.celery import lookup, planning, sources
+from django_pgbus.contrib.celery import logs, lookup, planning, sources
 from django_pgbus.contrib.celery.discovery import follows_setting, loaded_apps, transport_of
 from django_pgbus.contrib.celery.findings import Finding, Project, findings, not_loaded
 from django_pgbus.contrib.celery.schedules import check_beat
@@ -51,7 +51,7 @@ def report(path: str | None) -> dict[str, Any]:
         with as_worker():
             found += _system_checks({finding.id for finding in found})
             if project.has_all_tasks and has_postgres():
-                found += _worker_plan()
+                found += _worker_plan(app)
     silenced = set(settings.SILENCED_SYSTEM_CHECKS) - FATAL
     found = [replace(finding, blocks=False) if finding.id in silenced else finding for finding in found]
     return {
@@ -100,10 +100,11 @@ def _load(path: str) -> tuple[Any, list[Finding]]:
         return app, [not_loaded(error)]
 
 
-def _worker_plan() -> Iterator[Finding]:
+def _worker_plan(app: Any) -> Iterator[Finding]:
     """Build the configuration of a `runworker` without options, and yield the error that would stop it."""
     try:
         make_plan(pool_defaults=planning.pool_defaults(None))
+        logs.check_formats(app)
     except (ValueError, TypeError, ImproperlyConfigured) as error:
         yield Finding(
             id="pgbus.E025",
