@@ -409,7 +409,7 @@ def _cancel(ids: list[int], state: str, terms: Terms, *, force: bool = False) ->
         yield NO_LONGER_DEAD, set(ids) - done
         return
     asked = interrupted_ids(ids) if force else set()
-    outcome = operations.cancel([id for id in ids if id not in asked], force=force)
+    outcome = operations.cancel([id for id in ids if id not in asked], force=force, recover=True)
     abandoned = abandoned_ids(outcome.marked)
     yield CANCELLED, outcome.settled
     yield INTERRUPTED if force else ASKED_TO_STOP, outcome.marked - abandoned

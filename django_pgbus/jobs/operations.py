@@ -11,12 +11,12 @@ from typing import Final
 from django.db import transaction
 
 from django_pgbus import signals
-from django_pgbus.conf import database
+from django_pgbus.conf import database, get_settings
 from django_pgbus.jobs import hooks, parked
 from django_pgbus.jobs import sql as jobs_sql
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import Discarded, DiscardedRow, EndedJob, FoundJobRow, ReadyRow, RunNow, notify_ready
-from django_pgbus.jobs.recover import requeue
+from django_pgbus.jobs.recover import discard_expired, requeue
 from django_pgbus.jobs.sql import FIND
 from django_pgbus.postgres import atomically, retrying
 from django_pgbus.queues import insert_sql, operation_sql, queue, stats, wake
@@ -83,12 +83,13 @@ def unrepeatable(ids: Collection[int]) -> set[int]:
     return {id for found in hooks.unrepeatable(ids) for id in found}
 
 
-def cancel(ids: Iterable[int], *, force: bool = False, children: bool = True) -> Discarded:
+def cancel(ids: Iterable[int], *, force: bool = False, children: bool = True, recover: bool = False) -> Discarded:
     """
     Archive waiting jobs as discarded, ask running jobs to stop, and report what happened to each.
 
     A running job's worker is notified after the commit, and with `force` it also interrupts a sync task. The children
-    of a workflow are cancelled after the commit, unless `children` is False.
+    of a workflow are cancelled after the commit, unless `children` is False. With `recover`, a job whose lease has
+    expired is archived at once, as a worker of its queue would do.
 
     A job that has restarted stands for the latest job of its series, which is reported under its own id.
 
@@ -101,7 +102,7 @@ def cancel(ids: Iterable[int], *, force: bool = False, children: bool = True) ->
     for _ in range(MAX_CANCEL_TRIES):
         if not wanted:
             break
-        jobs, running = retrying(partial(_cancel_once, wanted, force=force, children=children))
+        jobs, running = retrying(partial(_cancel_once, wanted, force=force, children=children, recover=recover))
         ended.update(job.id for job in jobs)
         marked |= running
         if not (missed := set(wanted) - ended - marked):
@@ -121,13 +122,15 @@ def successors(ids: Collection[int]) -> dict[int, int]:
     return {id: latest for found in hooks.successors(ids) for id, latest in found.items()} if ids else {}
 
 
-def _cancel_once(wanted: list[int], *, force: bool, children: bool) -> tuple[list[EndedJob], set[int]]:
-    """Return the waiting jobs that were archived, and the ids of the running jobs that got a cancel request."""
+def _cancel_once(wanted: list[int], *, force: bool, children: bool, recover: bool) -> tuple[list[EndedJob], set[int]]:
+    """Return the jobs that were archived, and the ids of the running jobs that got a cancel request."""
     with transaction.atomic(using=database()):
         jobs = list(map(EndedJob.from_row, operation_sql.DISCARD_READY.rows(ids=wanted)))
         if marked := {row.id for row in operation_sql.MARK_DISCARD.rows(ids=wanted)}:
             if force:
                 operation_sql.MARK_INTERRUPT.count(ids=sorted(marked))
+            if recover:
+                jobs += discard_expired(sorted(marked), get_settings().VISIBILITY_TIMEOUT)
             wake.once_committed(lambda: wake.notify([wake.CANCELLED]))
             if children:
                 hooks.on_cancel_requested(marked, force=force)

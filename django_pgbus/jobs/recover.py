@@ -200,16 +200,23 @@ def requeue_expired(ids: Iterable[int], lease: float) -> list[int]:
         )
         requeued_ids = {row.id for row in released}
         if rest := [id for id in wanted if id not in requeued_ids]:
-            unknown = [None] * len(rest)
-            marked = lease_sql.DISCARD_MARKED.rows(
-                ids=rest, deliveries=unknown, claimed_at=unknown, lease=f"{lease} seconds"
-            )
-            end(_discarded(row, was_cut_off=True) for row in marked)
+            end(discard_expired(rest, lease))
         return released
 
     released = atomically(transition) if wanted else []
     notify_ready(released)
     return [row.id for row in released]
+
+
+def discard_expired(ids: list[int], lease: float) -> list[EndedJob]:
+    """
+    Archive those of the jobs that are cancelled and whose leases have expired. The caller passes them to `end()`.
+
+    Locks: messages (skipping).
+    """
+    unknown = [None] * len(ids)
+    marked = lease_sql.DISCARD_MARKED.rows(ids=ids, deliveries=unknown, claimed_at=unknown, lease=f"{lease} seconds")
+    return [_discarded(row, was_cut_off=True) for row in marked]
 
 
 def requeue_holders(holders: Sequence[tuple[int, int]]) -> set[int]:

@@ -279,6 +279,20 @@ def test_a_later_delivery_of_the_same_job_is_another_run(admin_client: Client) -
     assert slots() == {first: 1}
 
 
+@pytest.mark.parametrize("action", ["discard", "force_cancel"])
+def test_cancelling_an_unresponsive_holder_frees_its_key_without_a_worker(admin_client: Client, action: str) -> None:
+    alive = enqueue(one, "b")
+    run()
+    first, second = enqueue(one, "a"), enqueue(one, "a")
+    old = run()
+    expire_leases(first)
+    for id in (first, alive):
+        admin_client.post(reverse(f"admin:pgbus_message_{action}", args=[id]), {"post": "yes"})
+    assert slots() == {second: 1, alive: 1}
+    assert not Message.objects.filter(pk=first).exists()
+    assert complete(old) == set()
+
+
 def test_an_unresponsive_holder_is_released_by_the_plain_confirmation(admin_client: Client) -> None:
     first, second = enqueue(one, "a"), enqueue(one, "a")
     old = run()

@@ -140,7 +140,7 @@ def test_a_job_that_moved_before_the_action_is_named(
 ) -> None:
     discard = lifecycle.discard
 
-    def meanwhile(ids: Any, force: bool) -> Any:
+    def meanwhile(ids: Any, **options: bool) -> Any:
         Message.objects.filter(pk=places.ready.pk).delete()
         return discard(ids)
 

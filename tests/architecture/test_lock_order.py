@@ -423,7 +423,10 @@ CASES: dict[str, list[Case]] = {
     ],
     "jobs.operations.run_now": [lambda w: partial(operations.run_now, [w.snoozed.id, w.parked_until_due, w.ready])],
     "jobs.operations.requeue_running": [lambda w: partial(operations.requeue_running, [d.id for d in EVERY_KIND(w)])],
-    "jobs.operations.cancel": [lambda w: partial(operations.cancel, [*w.all, w.handed_back, w.event_back])],
+    "jobs.operations.cancel": [
+        lambda w: partial(operations.cancel, [*w.all, w.handed_back, w.event_back]),
+        lambda w: partial(operations.cancel, [*w.all, w.handed_back, w.event_back], recover=True),
+    ],
     "jobs.operations.cancel_queued": [
         lambda w: partial(operations.cancel_queued, [*w.all, w.handed_back, w.event_back])
     ],
@@ -447,6 +450,7 @@ CASES: dict[str, list[Case]] = {
     "jobs.recover.requeue_expired": [
         lambda w: partial(recover.requeue_expired, [w.lapsed.id, w.marked.id, w.over.id], LEASE)
     ],
+    "jobs.recover.discard_expired": [lambda w: partial(recover.discard_expired, [w.marked.id], LEASE)],
     "jobs.recover.requeue_holders": [lambda w: partial(recover.requeue_holders, pairs(w.lapsed))],
     "jobs.recover.requeue_runs": [
         lambda w: partial(recover.requeue_runs, [recover.RequeueRequest(*d.token) for d in EVERY_KIND(w)])

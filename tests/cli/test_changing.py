@@ -178,7 +178,7 @@ def test_an_interruption_keeps_the_finished_batches(monkeypatch):
     first, second = queueing.put(2)
     discard = lifecycle.discard
 
-    def interrupted(ids, force):
+    def interrupted(ids, **options):
         if second in ids:
             raise KeyboardInterrupt
         return discard(ids)
