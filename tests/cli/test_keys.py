@@ -17,13 +17,14 @@ from django_pgbus.reporting import keys as key_names
 from django_pgbus.reporting import scan
 from django_pgbus.tasks.masking import MASK
 from tests.admin import rows
+from tests.admin.conftest import long_up  # noqa: F401
 from tests.admin.markup import listed_ids
 from tests.admin.test_locks import address, answer, ask, levels, shown
 from tests.admin.test_stopped_keys import TOKEN, call, secretive
 from tests.cli.terminal import Keyboard, document, pgbus
 from tests.factories import BlockedExecutionFactory, MessageFactory, SemaphoreFactory, SlotFactory, UniquenessKeyFactory
 from tests.limits.constrained import enqueue, keys, one, parked, run, slots, unique
-from tests.queueing import complete, dead_letter, state
+from tests.queueing import complete, dead_letter, expire_leases, state
 
 pytestmark = [pytest.mark.django_db(transaction=True)]
 
@@ -31,6 +32,16 @@ pytestmark = [pytest.mark.django_db(transaction=True)]
 def found(text, option="--search"):
     locks = document("locks", option, text)
     return [key["key"] for kind in ("unique", "concurrency") for key in locks[kind]]
+
+
+@pytest.mark.usefixtures("long_up")
+def test_an_unresponsive_holder_is_marked():
+    holder = enqueue(one, "a")
+    run()
+    assert document("locks")["concurrency"][0]["unresponsive_jobs"] == []
+    expire_leases(holder)
+    assert document("locks")["concurrency"][0]["unresponsive_jobs"] == [holder]
+    assert f"{holder} (unresponsive)" in pgbus("locks").out
 
 
 def test_on_call_free_a_stuck_lock():

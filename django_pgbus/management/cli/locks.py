@@ -11,6 +11,7 @@ from django.core.management.base import CommandError
 from django_pgbus.actions import keys as actions
 from django_pgbus.actions.base import Action
 from django_pgbus.limits import secret_keys
+from django_pgbus.limits.concurrency.stats import Lease
 from django_pgbus.limits.rate.policy import MAX_TO
 from django_pgbus.limits.secret_keys import ListedKey
 from django_pgbus.management.cli import console
@@ -82,6 +83,9 @@ def _run(terminal: Terminal, options: Options) -> None:
                 "overridden": one.override is not None,
                 "slots": one.slots,
                 "jobs": [holder.message for holder in one.holders],
+                "unresponsive_jobs": [
+                    holder.message for holder in one.holders if holder.lease is Lease.SILENT and not one.halted_by
+                ],
                 "parked": one.parked,
                 "longest_wait_seconds": one.oldest,
             }
@@ -140,7 +144,7 @@ def _render(terminal: Terminal, locks: Document) -> None:
                 _limit(one) if one["overridden"] else one["limit"],
                 one["parked"],
                 console.duration(one["longest_wait_seconds"]),
-                ", ".join(map(str, one["jobs"][:HOLDERS_SHOWN])) + (", …" if one["jobs"][HOLDERS_SHOWN:] else ""),
+                _holders(one),
             )
             for one in locks["concurrency"]
         ],
@@ -161,6 +165,13 @@ def _render(terminal: Terminal, locks: Document) -> None:
         terminal.table(head, rows)
     if not filled:
         terminal.note("No keys found.")
+
+
+def _holders(key: Document) -> str:
+    """Return the first jobs that hold a key's slots, starting with the unresponsive ones."""
+    silent = key["unresponsive_jobs"]
+    jobs = [f"{id} (unresponsive)" for id in silent] + [str(id) for id in key["jobs"] if id not in silent]
+    return ", ".join(jobs[:HOLDERS_SHOWN]) + (", …" if jobs[HOLDERS_SHOWN:] else "")
 
 
 def _limit(key: Document) -> str:
