@@ -69,7 +69,7 @@ def run(plan: Plan, out: OutputWrapper) -> bool:
             plan.workers,
             logs=logs(),
             environment={"SHOP_GATEWAY_URL": gateway.url},
-            excluded_queue=stuck_orders.ANNEX if plan.serve else "",
+            excluded_queue=stuck_orders.reserve_annex() if plan.serve else "",
         )
         server = open_site(plan, stack, workers.environment, progress) if plan.serve else None
         stack.enter_context(workers)

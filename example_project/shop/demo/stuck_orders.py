@@ -16,7 +16,7 @@ from django.db import connection
 
 from django_pgbus import cancel
 from django_pgbus.limits.concurrency import stats
-from django_pgbus.models import Message
+from django_pgbus.models import Message, QueueState
 from shop.demo.stalls import STALL_TIMEOUT_SECONDS
 from shop.demo.workers import Workers, WorkersError
 from shop.packing import add_document, jam_marker, order_key, print_label
@@ -78,6 +78,12 @@ class StuckOrders:
                     f"The packing jobs made no progress for {STALL_TIMEOUT_SECONDS} s. See the logs in {self._logs}."
                 )
             time.sleep(POLL_SECONDS)
+
+
+def reserve_annex() -> str:
+    """Register the annex's queue and return its name. Workers warn if they exclude a queue that nothing uses yet."""
+    QueueState.objects.get_or_create(queue=ANNEX)
+    return ANNEX
 
 
 def instructions(url: str) -> list[str]:
