@@ -103,6 +103,14 @@ class Deployment:
         assert "template INFO Shipped order" in self.log(stage, "worker")
 
 
+def print_unfinished(site, redis, collector):
+    """Explain a failure of the test. The template's LOGGING disables the loggers that would."""
+    with pytest.importorskip("redis").from_url(redis) as client:
+        print("Counted parts of the chord:", [client.zrange(key, 0, -1) for key in client.keys("celery-taskset*.j")])
+    print("Sent but not run:", set(site.effects("sent")) - set(site.effects("ran")))
+    print("Failures:", failures(collector))
+
+
 def failures(collector):
     return [
         event["exception"]["values"][-1]["value"] if "exception" in event else str(event.get("logentry"))
@@ -149,6 +157,7 @@ def test_every_task_runs_once_on_the_way_there_and_back(tmp_path):
         site.closed.set()
         load.result()
         site.open("end")
+        stack.callback(print_unfinished, site, redis, collector)
         site.stop("back", "beat")
         site.until(lambda: site.effects("total") and len(set(site.effects("sent")) - set(site.effects("ran"))) == 1)
         site.stop("back", "worker")
