@@ -44,6 +44,7 @@ class PgbusConfig(AppConfig):
         from django_pgbus.log import core  # noqa: F401
         from django_pgbus.postgres import values  # noqa: F401  (it notes the encoding of each new connection)
         from django_pgbus.queues.models import Message, NextId
+        from django_pgbus.releases.models import Release
 
         features.modules("log")
         for ready in features.attributes("apps", "ready"):
@@ -54,7 +55,7 @@ class PgbusConfig(AppConfig):
             if isinstance(model._meta.pk.db_default, NextId):
                 pre_save.connect(_reserve_ids, sender=model, dispatch_uid="pgbus.fixtures.id")
         pre_save.connect(_assign_position, sender=Message, dispatch_uid="pgbus.fixtures.position")
-        pre_save.connect(_expect_silent_flush, sender=self.get_model("Release"), dispatch_uid="pgbus.fixtures.flush")
+        pre_save.connect(_expect_silent_flush, sender=Release, dispatch_uid="pgbus.fixtures.flush")
 
 
 def _before_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:

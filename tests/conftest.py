@@ -120,9 +120,11 @@ def restart_stream_positions(alias):
 @pytest.fixture(autouse=True)
 def _no_release():
     """Keep a worker that ran in this process from making it a worker in the next test."""
+    from django_pgbus.isolation import between_tests
     from django_pgbus.releases import first_names, own
 
     yield
+    between_tests.stop_watching("default")  # A test that loads a release would give later tests another query.
     own.forget()
     first_names.forget()
 
