@@ -16,7 +16,7 @@ from uuid import UUID
 
 from django_pgbus.conf import get_settings
 from django_pgbus.events import stats_sql
-from django_pgbus.events.text_ids import id_from_text
+from django_pgbus.events.text_ids import id_from_text, parse_event_id
 from django_pgbus.events.topics import lookups
 from django_pgbus.queues import requirements
 from django_pgbus.queues.stats import MAX_COUNT, Count
@@ -120,10 +120,7 @@ def find_id(text: str) -> UUID | None:
     id = id_from_text(text)
     if str(id) == text or copies(id, 1) or claims_of(id, 1):
         return id
-    try:
-        return UUID(text)
-    except ValueError:
-        return None
+    return parse_event_id(text)
 
 
 def copies(event: UUID, most: int = MAX_COPIES) -> list[Copy]:

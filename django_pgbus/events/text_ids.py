@@ -13,6 +13,14 @@ _ID_NAMESPACE: Final = UUID("c1d5a7e2-3f48-4b96-8a0d-6e27b94f51c3")  # Changing 
 _UUID_TEXT: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{32}", re.IGNORECASE)
 
 
+def parse_event_id(text: str) -> UUID | None:
+    """Return the string as an event id, or None if it is not a UUID."""
+    try:
+        return UUID(text.strip())
+    except ValueError:
+        return None
+
+
 def id_from_text(value: str) -> UUID:
     """Return the UUID that the string spells, or else a hash of the string and the selected tenant."""
     if _UUID_TEXT.fullmatch(value):

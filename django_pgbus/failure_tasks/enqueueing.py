@@ -22,9 +22,8 @@ JOBS_PER_STATEMENT: Final = 100
 def enqueue_after(ended: Statement, ids: Sequence[int]) -> None:
     """Enqueue the `on_failure` task of each job that the statement `ended` returns, in the caller's transaction."""
     for start in range(0, len(ids), JOBS_PER_STATEMENT):
-        by_task: dict[str, list[NewJob]] = defaultdict(
-            list
-        )  # `create()` needs jobs that differ only in their payloads.
+        # `create()` needs jobs that differ only in their payloads.
+        by_task: dict[str, list[NewJob]] = defaultdict(list)
         for row in ended.rows(ids=list(ids[start : start + JOBS_PER_STATEMENT])):
             if task := constraints.readable(row.constraints).on_failure:
                 by_task[repr(task)].append(_job_after(row, task))

@@ -17,6 +17,9 @@ HAS_COMPENSATIONS: Final = (
     "EXISTS (SELECT FROM pgbus_compensations WHERE job_id = pgbus_archive.id) AS has_compensations"
 )
 
+# The condition of the index `pgbus_blocked_queue`. It is always true, so only a statement that states it uses that index.
+PARKED_BY_QUEUE: Final = "length(waits_for) > 0"
+
 # Whether a job has an `on_failure` task that has yet to be enqueued, as a condition and as a column.
 FAILURE_TASK_PENDING: Final = """constraints::text ~ '"on_failure_pending": true'"""
 HAS_FAILURE_TASK: Final = f"({FAILURE_TASK_PENDING}) IS TRUE AS has_failure_task"

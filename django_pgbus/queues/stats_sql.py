@@ -6,10 +6,10 @@ there are. The row budget (`budget`) is divided among the queues, so that a hund
 """
 
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import PAUSED
+from django_pgbus.queues.fragments import PARKED_BY_QUEUE, PAUSED
 
-# The queue of each parked job. The condition is always true, and selects the index `pgbus_blocked_queue`.
-_PARKED = "parked AS NOT MATERIALIZED (SELECT queue FROM pgbus_blocked_executions WHERE length(waits_for) > 0)"
+# The queue of each parked job.
+_PARKED = f"parked AS NOT MATERIALIZED (SELECT queue FROM pgbus_blocked_executions WHERE {PARKED_BY_QUEUE})"
 
 
 def distinct_queues(name: str, table: str) -> str:

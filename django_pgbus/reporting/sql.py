@@ -2,7 +2,7 @@
 
 from django_pgbus.limits.stats_sql import COUNT_STOPPED
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import first_failure
+from django_pgbus.queues.fragments import PARKED_BY_QUEUE, first_failure
 
 # --- The read-only statements of the job search -------------------------------------------------------------
 # Each one reads a bounded number of rows.
@@ -91,8 +91,8 @@ def _indexed(condition: str, order: str, **of_place: str) -> Statement:
 OF_BATCH = _indexed("batch_id BETWEEN %(value)s::bigint AND %(value)s::bigint", "batch_id, id")
 OF_EVENT = _indexed("event_id BETWEEN %(value)s::uuid AND %(value)s::uuid", "event_id, id")
 OF_EVENTS = _indexed("event_id IS NOT NULL", "event_id")
-# The archive has no index on the queue. The condition for parked jobs is that of `pgbus_blocked_queue`.
-OF_QUEUE = _indexed("queue BETWEEN %(value)s::text AND %(value)s::text", "queue", parked="length(waits_for) > 0")
+# The archive has no index on the queue.
+OF_QUEUE = _indexed("queue BETWEEN %(value)s::text AND %(value)s::text", "queue", parked=PARKED_BY_QUEUE)
 OF_WORKFLOWS = Statement(
     sql="SELECT ARRAY(SELECT DISTINCT job_id FROM pgbus_steps ORDER BY job_id LIMIT %(limit)s::int) AS ids"
 )

@@ -15,6 +15,7 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.conf import database
+from django_pgbus.events.text_ids import parse_event_id
 from django_pgbus.jobs import constraints, stats
 from django_pgbus.limits import secret_keys
 from django_pgbus.postgres.values import first_missing
@@ -236,14 +237,6 @@ class JobSearch:
                 if (name, value) != ("state", ALL_STATES)
             ],
         }
-
-
-def parse_event_id(text: str) -> UUID | None:
-    """Return the string as an event id, or None if it is not a UUID."""
-    try:
-        return UUID(text.strip())
-    except ValueError:
-        return None
 
 
 def awaited(waits_for: str) -> str:

@@ -53,7 +53,7 @@ class RunnableConvertedTask(RunnableTask):
             job.payload = document.with_job_options(job.payload, **options)
         stored = constraints.read(job.constraints)
         if any(not rule.covers_backlog for rule in rules.missing(self.rules, stored)):
-            job.constraints = replace(stored, requires=stored.requires | {UNBOUND_RULES}).text()
+            job.constraints = stored.requiring(UNBOUND_RULES).text()
 
 
 class Replay(Task):  # type: ignore[misc]

@@ -64,7 +64,7 @@ def _constraints(name: str) -> Constraints:
     app = (path := get_settings().CELERY_APP) and _find_app(path)
     task = app.tasks.get(name) if app and app.finalized else None
     if task is None:
-        return Constraints(requires=REQUIRED.requires | {UNBOUND_RULES})
+        return REQUIRED.requiring(UNBOUND_RULES)
     rate = rate_of(task)
     return replace(REQUIRED, rules=(rate.bind(stored(name), shown(name)),)) if rate else REQUIRED
 
