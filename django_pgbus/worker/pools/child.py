@@ -8,6 +8,8 @@ The worker process keeps the job's lease and stores its outcome. They talk over 
              child:  ("ready", threads), ("state", State), ("checked", State or None), ("start", method), ("ended", End)
     checks   worker: a `Check`, which a second thread of the child answers with "checked"
 
+A short job gets no check. From the first one on, each side looks at the job every `CHECK_SECONDS`, and sends what is new.
+
 The messages hold only plain values. An error travels as the text that is stored. Which fields of a job they carry
 follows from the direction that each field declares; see `queues/run_state.py`.
 """
@@ -54,6 +56,7 @@ from django_pgbus.worker.shutdown import STOP_SIGNALS
 from django_pgbus.worker.supervisor import process_group
 
 INTERRUPT_SIGNAL: Final = signal.SIGUSR1
+CHECK_SECONDS: Final = 0.1
 IDLE_CHECK_MILLISECONDS: Final = 1000
 OOM_SCORE_INCREASE: Final = 500
 
@@ -69,7 +72,7 @@ class Assignment(NamedTuple):
 
 
 class Check(NamedTuple):
-    """What the worker process tells a child about its running job, several times a second."""
+    """What the worker process tells a child about its running job."""
 
     token: Token
     fields: Fields
@@ -203,6 +206,7 @@ class _Server:
         self._executor = Executor(worker=str(setup.worker), watch=self._watch, armed=lambda: self._report("state"))
         self._job: Delivery | None = None
         self._sending = threading.Lock()
+        self._without_news: State | None = None  # the next state if nothing happens
         self._refusals: deque[tuple[shortages.Shortage, bool]] = deque()
         shortages.listeners.append(lambda shortage, is_first: self._refusals.append((shortage, is_first)))
 
@@ -262,24 +266,41 @@ class _Server:
         return prepared.sync()
 
     def _answer_checks(self) -> None:
+        arrival = select.poll()
+        arrival.register(self._checks, select.POLLIN)
         with contextlib.suppress(EOFError, OSError):
             while True:
                 check: Check = self._checks.recv()
-                shortages.Demand.anyone = max(shortages.Demand.anyone, check.demand[0])
-                shortages.Demand.worker = check.demand[1]
-                if (job := self._job) is not None and job.token == check.token:
-                    if job.ended:  # A transactional job has archived itself, which looks like a lost lease.
-                        check.fields[Delivery].pop("superseded", None)
-                    update(job, check.fields)
-                    if job.interrupt:
-                        self._watch.force(job)
-                self._watch.interrupt(time.monotonic())
+                self._obey(check)
                 self._report("checked")
+                while self._job_of(check) and not arrival.poll(CHECK_SECONDS * 1000):
+                    self._obey(check)  # It still holds, and the job may only now be open to an interruption.
+                    self._report("state", only_news=True)
         os.killpg(0, signal.SIGKILL)  # The worker process has ended.
 
-    def _report(self, kind: str) -> None:
+    def _job_of(self, check: Check) -> Delivery | None:
+        job = self._job
+        return job if job is not None and job.token == check.token else None
+
+    def _obey(self, check: Check) -> None:
+        if job := self._job_of(check):
+            shortages.Demand.anyone = max(shortages.Demand.anyone, check.demand[0])
+            shortages.Demand.worker = check.demand[1]
+            fields = {kind: values.copy() for kind, values in check.fields.items()}
+            if job.ended:  # A transactional job has archived itself, which looks like a lost lease.
+                fields[Delivery].pop("superseded", None)
+            update(job, fields)
+            if job.interrupt:
+                self._watch.force(job)
+        self._watch.interrupt(time.monotonic())
+
+    def _report(self, kind: str, *, only_news: bool = False) -> None:
         with self._sending:
-            self._jobs.send((kind, self._job and self._state(self._job, fields_for_worker(self._job))))
+            state = None if self._job is None else self._state(self._job, fields_for_worker(self._job))
+            if only_news and state in (None, self._without_news):
+                return
+            self._without_news = state and state._replace(progress=None, refusals=[], log=None)
+            self._jobs.send((kind, state))
 
     def _state(self, job: Delivery, fields: Fields, outcome: Outcome | None = None) -> State:
         progress = None

@@ -28,11 +28,12 @@ from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.policy import Policy
 from django_pgbus.worker.console import FLUSH_SECONDS
 from django_pgbus.worker.pools import child as protocol
+from django_pgbus.worker.pools.child import CHECK_SECONDS
 from django_pgbus.worker.pools.template import Starter
 from django_pgbus.worker.recycling import resident_memory_of
 from django_pgbus.worker.supervisor import process_group
 
-CHECK_SECONDS: Final = 0.1  # between two exchanges with a child about its running job
+QUIET_SECONDS: Final = 1.0  # between two checks that have no news, and only show that the child is alive
 START_SECONDS: Final = 300.0  # how long a child's start may take. Its hooks may load a large model.
 EXIT_SECONDS: Final = 10.0  # how long a child gets for its shutdown hooks and its remaining threads
 ABORT_MARGIN_SECONDS: Final = 1.0  # replaces `HARD_MARGIN_SECONDS` for a job that cannot catch its timeout
@@ -59,6 +60,8 @@ class Child:
         self._arrival.register(self._jobs, select.POLLIN)
         self._is_ready = False
         self._is_checking = False  # a check is unanswered. Sending more could fill the pipe.
+        self._last_check: protocol.Check | None = None
+        self._repeat_check_at = 0.0
         self._memory = 0
         self.has_worked = False
         self.is_leaving = False
@@ -118,7 +121,9 @@ class Child:
                 case (kind, state):
                     if kind == "checked":
                         self._is_checking = False
-                    if state is not None:
+                    if state is None:  # The check has overtaken the job.
+                        self._last_check = None
+                    else:
                         _apply(state, job)
                         due_at = state.check_at
                         times_out_at = state.times_out_at
@@ -137,9 +142,13 @@ class Child:
     def _check(self, job: Delivery, *, is_overdue: bool) -> None:
         self._memory = resident_memory_of(self.pid) or self._memory
         if not self._is_checking:
-            fields = protocol.fields_for_child(job)
+            demand = (shortages.Demand.anyone, shortages.Demand.worker)
+            check = protocol.Check(job.token, protocol.fields_for_child(job), demand)
+            if check == self._last_check and not is_overdue and time.monotonic() < self._repeat_check_at:
+                return
+            self._last_check, self._repeat_check_at = check, time.monotonic() + QUIET_SECONDS
             with contextlib.suppress(BrokenPipeError):  # The other channel shows how the child has ended.
-                self._checks.send(protocol.Check(job.token, fields, (shortages.Demand.anyone, shortages.Demand.worker)))
+                self._checks.send(check)
             self._is_checking = True
         elif self._process.exitcode is not None and not self._arrival.poll(0):
             raise EOFError  # A process that C code has forked keeps the channel open.
