@@ -89,10 +89,10 @@ def _ready_for(pool: str, condition: str = "") -> str:
     whose choice must not depend on which tasks were frequent at the last ANALYZE.
     """
     return f"""
-        SELECT free.ctid, free.id
+        SELECT free.ctid, free.id, free.task
         FROM {levels_of(pool)}
         CROSS JOIN LATERAL (
-            SELECT job.ctid, job.id
+            SELECT job.ctid, job.id, job.task
             FROM pgbus_messages AS job
             WHERE {above_floor("job")}
               AND job.leased_until IS NULL
@@ -124,19 +124,28 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     """
     Return the SQL of one claim for a queue group's children and threads, each with its own levels, floors and limit.
 
-    `for_children` locks jobs first, `for_threads` locks others, and `claimed` leases both. A row has the columns of
-    CLAIM, and:
+    `for_children` locks jobs first, `for_threads` locks others, and `claimed` leases both. After one job for each of the
+    `free_children`, `for_children` ends before the first job that is not of the `ahead_tasks`. PostgreSQL reads `offered`
+    on demand, so it does not lock the jobs behind that one. A row has the columns of CLAIM, and:
 
+    - `is_cut`: whether `for_children` has ended before such a job.
     - `for_child`: whether the job was claimed for the children.
     - `is_marked`: true if a feature has recorded the job's start, false if it has only checked the job, or else NULL.
     - `threads_ends`, `children_ends`: the position of the last ready job in each of that pool's levels. The floors need
       them even if nothing was claimed, so there is then one row whose job columns are NULL.
 
     A feature that records starts (see `hooks.start_marks`) passes `more_tables`, which continues the WITH list and
-    begins with a comma, and the expression for `is_marked`. Both may read the three tables above.
+    begins with a comma, and the expression for `is_marked`. Both may read these tables.
     """
     return f"""
-    WITH for_children AS MATERIALIZED ({_ready_for("children")}),
+    WITH offered AS MATERIALIZED ({_ready_for("children")}),
+    cut AS MATERIALIZED (
+        SELECT place - 1 AS jobs
+        FROM (SELECT task, row_number() OVER (ROWS UNBOUNDED PRECEDING) AS place FROM offered) AS job
+        WHERE place > %(free_children)s::int AND task <> ALL (%(ahead_tasks)s::text[])
+        LIMIT 1
+    ),
+    for_children AS MATERIALIZED (SELECT ctid, id FROM offered LIMIT (SELECT jobs FROM cut)),
     for_threads AS MATERIALIZED ({_ready_for("threads", "AND job.id NOT IN (SELECT id FROM for_children)")}),
     claimed AS (
         {_LEASE}
@@ -144,7 +153,7 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
         {_RETURN_CLAIMED}
     ) {more_tables}
     SELECT claimed.*, claimed.id IN (SELECT id FROM for_children) AS for_child, {is_marked} AS is_marked,
-           ends.threads AS threads_ends, ends.children AS children_ends
+           ends.threads AS threads_ends, ends.children AS children_ends, EXISTS (SELECT FROM cut) AS is_cut
     FROM (SELECT {_last_ready("threads")} AS threads, {_last_ready("children")} AS children OFFSET 0) AS ends
     LEFT JOIN claimed ON true
     """

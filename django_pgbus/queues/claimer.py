@@ -55,11 +55,20 @@ class Wanted(NamedTuple):
     limit: int
 
 
+class Children(NamedTuple):
+    """What a claim needs to know about the children of a queue group."""
+
+    free: int  # how many more jobs could start without waiting for another job
+    ready: int  # how many more could start without waiting for a child to start, too
+    ahead_tasks: Sequence[str] = ()  # the only tasks whose jobs may be claimed beyond `free`
+
+
 class Claimed(NamedTuple):
     """What a claim has returned for one pool."""
 
     deliveries: list[Delivery]
     has_more: bool  # the pool's limit may have left jobs behind
+    is_cut: bool = False  # the claim has ended before a job that needs a free child
 
 
 @dataclass(slots=True)
@@ -180,7 +189,7 @@ class Claimer:
     def claim_for_pools(
         self,
         wanted: Mapping[Pool, Wanted],
-        ready_children: int,
+        children: Children,
         worker: UUID,
         lease: float,
         start: Claimer | None = None,

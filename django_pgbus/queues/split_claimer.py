@@ -20,7 +20,7 @@ from django_pgbus.postgres import Statement
 from django_pgbus.postgres.statement import statements_are_prepared
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import claim_sql, start_marks
-from django_pgbus.queues.claimer import Claimed, Claimer, Floor, LastServer, PollResult, Pool, Wanted
+from django_pgbus.queues.claimer import Children, Claimed, Claimer, Floor, LastServer, PollResult, Pool, Wanted
 from django_pgbus.queues.message import Level, Token
 
 
@@ -127,7 +127,7 @@ class SplitClaimer:
     def claim_for_pools(
         self,
         wanted: Mapping[Pool, Wanted],
-        ready_children: int,
+        children: Children,
         worker: UUID,
         lease: float,
         start: Claimer | None = None,
@@ -141,14 +141,21 @@ class SplitClaimer:
         pools = [Pool.EITHER] if Pool.EITHER in wanted else [Pool.THREADS, Pool.CHILDREN]
         as_children = pools[-1]
         claimers = {pool: start or self._claimers[pool] for pool in pools}
-        params: dict[str, Any] = {"worker": worker, "lease": f"{lease} seconds", "ready_children": ready_children}
+        params: dict[str, Any] = {
+            "worker": worker,
+            "lease": f"{lease} seconds",
+            "free_children": children.free,
+            "ready_children": children.ready,
+            "ahead_tasks": texts(children.ahead_tasks),
+        }
         self._update_arrays()
         for prefix, pool in ((Pool.THREADS, Pool.THREADS), (Pool.CHILDREN, as_children)):
             levels, limit = wanted.get(pool) or Wanted([], 0)
             arrays = (claimers.get(pool) or Claimer()).level_arrays(levels)
             own = arrays | {"limit": limit, "learned": self._learned[pool]}
             params |= {f"{prefix}_{name}": value for name, value in own.items()}
-        rows = self._send(params, lease, as_children, may_mark=ready_children > 0 and as_children in wanted)
+        may_mark = as_children in wanted and (children.ready > 0 or bool(children.ahead_tasks))
+        rows = self._send(params, lease, as_children, may_mark=may_mark)
 
         jobs = {row.id: row for row in rows if row.id is not None}
         found = {
@@ -157,9 +164,15 @@ class SplitClaimer:
         }
         last_ready = {Pool.THREADS: rows[0].threads_ends, as_children: rows[0].children_ends}
         claimed_positions = {row.position for row in rows}
+        if rows[0].is_cut:  # The claim has read only as far as one with this limit.
+            wanted = {**wanted, as_children: wanted[as_children]._replace(limit=len(found[as_children]))}
         is_any_full = any(pool not in wanted or len(found[pool]) >= wanted[pool].limit for pool in claimers)
         result = {}
         for pool, (levels, limit) in wanted.items():
+            is_cut = pool is as_children and rows[0].is_cut
+            if is_cut and not limit:
+                result[pool] = Claimed([], has_more=True, is_cut=True)
+                continue
             deliveries = claimers[pool].read_claim(found[pool], levels, limit, began, lease)
             for one in deliveries:
                 start_marks.note(one, is_marked=jobs[one.id].is_marked)
@@ -171,7 +184,7 @@ class SplitClaimer:
                 # and the next claim must find it.
                 if level in ends and (is_any_full or ends[level] in claimed_positions):
                     claimers[pool].floors[level].record_claim(began, ends[level])
-            result[pool] = Claimed(deliveries, has_more)
+            result[pool] = Claimed(deliveries, has_more, is_cut)
         if jobs:
             claimed_at = rows[0].claimed_at
             self._answered = [*self._answered, claimed_at] if self._lost else [max(*self._answered, claimed_at)]

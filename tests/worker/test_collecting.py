@@ -10,8 +10,10 @@ import pytest
 
 from django_pgbus.execution.executor import Committed, Requeued
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
+from django_pgbus.queues import start_marks
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Level
+from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.worker.loops import completer as module
 from django_pgbus.worker.reports import Reporter, ReportReader, Reports
 from django_pgbus.worker.supervisor import worker_process as read_pacing
@@ -88,6 +90,26 @@ def test_an_urgent_outcome_ends_the_collection(completer, outcome):
     completer.put(outcome())
     assert completer.wakes == 2
     assert completer.after(0.004) == [2]
+
+
+@pytest.mark.parametrize(
+    ("fields", "writes"), [({}, []), ({"at_most_once": True}, [1]), ({"reports_success": True}, [1])]
+)
+def test_a_celery_success_is_collected_only_if_the_task_may_run_again(completer, fields, writes):
+    outcome = success(constraints='[["celery"], {}]', **fields)
+    start_marks.note(outcome.delivery, is_marked=outcome.delivery.at_most_once)
+    completer.put(outcome)
+    assert completer.after(0.004) == writes
+
+
+@pytest.mark.parametrize(
+    ("constraints", "writes"), [(None, [3]), ('[["celery"], {}]', [3]), (f'[["{UNBOUND_RULES}"], {{}}]', [1, 1, 1])]
+)
+def test_a_backlog_gains_a_new_rule_in_one_write_even_if_its_jobs_arrive_singly(completer, constraints, writes):
+    for _ in range(3):
+        completer.put(Requeued(delivery=job(constraints=constraints), ran_for=0.0, gained="{}"))
+        completer.after(0.02)
+    assert completer.writes == writes
 
 
 def test_the_first_outcome_after_a_quiet_period_is_written_promptly(completer):

@@ -37,6 +37,9 @@ class ChildShelf(Shelf):
     has_children = True
     ready_children = 0
 
+    def offer_children(self, reserved):
+        return claimer.Children(free=self.size, ready=self.ready_children)
+
 
 @pytest.fixture
 def pools(monkeypatch, clock):  # noqa: F811

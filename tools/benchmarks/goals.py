@@ -183,6 +183,7 @@ GOALS: Final = {
             "P16.memory_of_two": Part(1.15, "memory with two children each", at_most=True),
             "P16.start_of_two": Part(1.4, "CPU time of the start with two children each", at_most=True),
             "P16.drain": Part(1.25, "drain of a task that inserts one row"),
+            "P16.late_drain": Part(1.15, "the same drain with `acks_late` on both sides"),
             "P16.cpu": Part(1.3, "CPU per job at 20 a second", at_most=True),
             "P16.compute": Part(0.95, "CPU-bound tasks"),
             "P16.connections": Part(1.0, "connections per busy child, besides the worker's own", "", at_most=True),

@@ -111,7 +111,7 @@ _IS_PLAIN = f"""constraints::text IN ('[["{FEATURE}"], {{}}]', '[["{FEATURE}", "
     AND %(celery_tasks)s::jsonb ? task"""
 
 # Does the work of START or IS_REVOKED in the claim, for the jobs that may start. Any other job is left to those statements:
-# one that is revoked, has started before or has a locked row. So are all jobs if one might wait for a child to start.
+# one that is revoked, has started before or has a locked row. No start is recorded if any job might wait for a child.
 CLAIM_AND_START = Statement(
     sql=claim_for_pools(
         more_tables=f""", cleared AS MATERIALIZED (
@@ -119,10 +119,11 @@ CLAIM_AND_START = Statement(
         FROM (
             SELECT id, delivery, {_TASK_ID} AS task_id, NOT %(acks_late)s::jsonb ? task AS is_once
             FROM claimed
-            WHERE {_IS_PLAIN} AND NOT suspect AND (SELECT count(*) FROM for_children) <= %(ready_children)s::int
+            WHERE {_IS_PLAIN} AND NOT suspect
             OFFSET 0
         ) AS job
         WHERE job.task_id IS NOT NULL
+          AND (NOT job.is_once OR (SELECT count(*) FROM for_children) <= %(ready_children)s::int)
           -- A plain 0 would let a plan that was made for an empty table read the whole index of revocations.
           AND NOT EXISTS (SELECT FROM pgbus_celery_ids WHERE task_id = job.task_id AND job_id = (SELECT 0) OFFSET 0)
     ), marked AS (

@@ -21,7 +21,7 @@ from uuid import UUID
 from django_pgbus.jobs import claim
 from django_pgbus.limits.rate import pacing
 from django_pgbus.queues import requirements
-from django_pgbus.queues.claimer import Claimed, Claimer, Floor, Wanted
+from django_pgbus.queues.claimer import Children, Claimed, Claimer, Floor, Wanted
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.queues.split_claimer import SplitClaimer
 from django_pgbus.worker.claiming.demand import Demand
@@ -112,8 +112,9 @@ class Claims:
 
     def _claim_suspect(self, group: QueueGroup) -> int:
         """Claim one suspect, if there is any. Return how much of the group's capacity that has used."""
-        deliveries = self._claim_from_queues({group: Wanted(group.suspects, 1)})[group].deliveries
+        deliveries, _, is_cut = self._claim_from_queues({group: Wanted(group.suspects, 1)})[group]
         if not deliveries:
+            self._suspects_left |= is_cut
             return 0
         self._suspects_left = True  # More may be queued behind it.
         return 1 if self.demand.suspects.admit(deliveries[0]) else 0
@@ -182,9 +183,12 @@ class Claims:
         if not groups:
             return {}
         by_pool = {group.pool: wanted[group] for group in groups}
-        ready_children = sum(group.ready_children for group in groups)
+        offers = (group.offer_children(self.intake.reserved(group)) for group in groups)
+        children = next(filter(None, offers), Children(free=0, ready=0))
         with self.idleness.sending_claim():
-            claimed = self.claimer.claim_for_pools(by_pool, ready_children, self.worker, self.lease, start)
+            claimed = self.claimer.claim_for_pools(by_pool, children, self.worker, self.lease, start)
+        for group in groups:
+            group.after_claim(claimed[group.pool])
         self._pass_on({group: claimed[group.pool].deliveries for group in groups})
         return {group: claimed[group.pool] for group in groups}
 

@@ -16,7 +16,7 @@ from django_pgbus.execution.executor import START_RETRY_SECONDS, Committed, Outc
 from django_pgbus.insights.counting import Counter
 from django_pgbus.insights.recording import RunOutcome
 from django_pgbus.joblogs.storing import LogWriter
-from django_pgbus.jobs import end, recover
+from django_pgbus.jobs import constraints, end, recover
 from django_pgbus.jobs.outcomes import EXPIRED, Cancelled, DeadLettered, Rescheduled, StoredOutcome, Success
 from django_pgbus.log import logger
 from django_pgbus.log.core import log_success
@@ -24,6 +24,7 @@ from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import DISK_FULL, sqlstate
 from django_pgbus.progress.reporting import ProgressWriter
+from django_pgbus.queues import requirements, start_marks
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.run_state import LOCAL, RunState
@@ -101,7 +102,7 @@ class Completer(ConnectedLoop):
     def _delay_for(self, outcome: Outcome, now: float) -> float:
         """Return for how many seconds to collect other outcomes before this one is written."""
         max_delay = LONG_COLLECT_SECONDS
-        if outcome.delivery.constraints is not None:
+        if outcome.delivery.constraints is not None and not _holds_nothing(outcome):
             known = self.handover.max_delay(outcome) if self.handover else None
             max_delay = COLLECT_SECONDS if known is None else known
         is_busy = now < self._written_at + QUIET_SECONDS and not self.prompt
@@ -367,11 +368,28 @@ class Completer(ConnectedLoop):
             concluding.superseded(type(self), delivery)
 
 
+def _holds_nothing(outcome: Outcome) -> bool:
+    """Return whether a job with constraints is known to hold no slot or key. A claim checks only jobs without rules."""
+    if _binds_backlog(outcome):
+        return not constraints.readable(outcome.delivery.constraints).rules
+    return start_marks.is_checked(outcome.delivery)
+
+
+def _binds_backlog(outcome: Outcome) -> bool:
+    """Return whether the job has gained rules that were deployed after its enqueue, as the jobs behind it will."""
+    if not (isinstance(outcome, Requeued) and outcome.gained):
+        return False
+    return requirements.UNBOUND_RULES not in constraints.readable(outcome.delivery.constraints).requires
+
+
 def _can_wait(outcome: Outcome) -> bool:
-    """Return whether this is the success of a short job that no link, batch or cancel request is waiting for."""
+    """Return whether a crash may lose this outcome, and no link, batch, report or cancel request is waiting for it."""
     delivery = outcome.delivery
+    if _binds_backlog(outcome):
+        return not start_marks.is_marked(delivery)
     return (
         type(outcome) in (Success, Committed)
+        and not (delivery.at_most_once or delivery.reports_success)
         and outcome.ran_for < LONG_COLLECT_SECONDS
         and delivery.batch is None
         and delivery.next_link is None

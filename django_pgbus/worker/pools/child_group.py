@@ -1,9 +1,15 @@
-"""The queue group that runs jobs in the process pool. Its sibling serves the same queues with threads and coroutines."""
+"""
+The queue group that runs jobs in the process pool. Its sibling serves the same queues with threads and coroutines.
+
+It claims ahead into the buffer that every group has, but only for the tasks that it has run lately and that may run again.
+Any other job stays in its queue until a child is free, and so do the jobs behind it.
+"""
 
 from __future__ import annotations
 
 import time
 from functools import partial
+from typing import Final
 
 from django_pgbus.exceptions import TaskTimeout, WorkerLost
 from django_pgbus.execution import scope
@@ -11,17 +17,22 @@ from django_pgbus.execution.executor import JobRun, Outcome, Requeued
 from django_pgbus.execution.outcomes import outcome_if_skipped
 from django_pgbus.execution.runnable import Runnable, known
 from django_pgbus.execution.stop_signal import Grace
+from django_pgbus.queues.claimer import Children, Claimed
 from django_pgbus.queues.message import Delivery
 from django_pgbus.worker.pools.processes import NotStarted, ProcessPool
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.pools.template import Starter
 
+MAX_AHEAD_TASKS: Final = 50  # Each claim sends their names.
+
 
 class ChildGroup(QueueGroup):
-    """Each of this group's threads waits for one child. It claims a job only for a free child."""
+    """Each of this group's threads waits for one child."""
 
     has_children = True
     cannot_start = False  # The latest job has found no child that could start.
+    _ahead_tasks: tuple[str, ...] = ()  # If two threads add a task at once, the next run adds the lost one.
+    _claims_ahead = False  # The latest claim that met any job has met only those of `_ahead_tasks`.
 
     def attach(self, sibling: QueueGroup | None, starter: Starter) -> None:
         """Complete the group. Call this before it gets a job."""
@@ -34,31 +45,52 @@ class ChildGroup(QueueGroup):
         """Pass each job to a thread of its own."""
         super().put(deliveries, wake_each=True)
 
-    @property
-    def ready_children(self) -> int:
-        """Return how many more jobs could start without waiting for a child to start."""
-        return self.children.ready - self.threads.buffered
+    def offer_children(self, reserved: int) -> Children:
+        """Describe this group's children for a claim. It has yet to get `reserved` claimed jobs."""
+        buffered = self.threads.buffered
+        return Children(
+            free=self.spec.threads - self.threads.busy - buffered - reserved,
+            ready=self.children.ready - buffered,
+            ahead_tasks=self._ahead_tasks if self._buffer_size() else (),
+        )
+
+    def after_claim(self, claimed: Claimed) -> None:
+        """Stop claiming ahead among jobs that need a free child, because such claims would return nothing."""
+        if claimed.is_cut:
+            self._claims_ahead = False
+        elif claimed.deliveries:
+            self._claims_ahead = all(job.task in self._ahead_tasks for job in claimed.deliveries)
 
     def close_idle_connections(self) -> None:
         """End the idle children, whose connections may be persistent."""
         self.children.stop_idle()
 
     def _buffer_size(self) -> int:
-        return 0
+        # A single child keeps the order of its jobs. A claim of rate-limited jobs cannot tell which of them may run again.
+        if not self._claims_ahead or self.spec.threads == 1 or self.is_pacing:
+            return 0
+        # Children go on working during a claim, so topping up the buffer would take one small claim after another.
+        size = super()._buffer_size()
+        return size if self.threads.buffered * 2 <= size else 0
 
     def execute(self, delivery: Delivery) -> None:
         """Run a job in a child, and report the outcome."""
         if delivery.task not in self._own_tasks or delivery.not_picked_up is not None:
             return super().execute(delivery)  # The executor ends the job without calling its function.
+        began = time.monotonic()
         try:
             runnable = known(delivery)
             assert runnable is not None
+            if not runnable.policy.at_most_once and delivery.task not in self._ahead_tasks:
+                self._ahead_tasks = (delivery.task, *self._ahead_tasks)[:MAX_AHEAD_TASKS]
             outcome = outcome_if_skipped(delivery) or self._run_in_child(delivery, runnable)
         except BaseException as error:
             outcome = self._executor.outcome_after_internal_error(JobRun.unprepared(self._executor, delivery), error)
-        return self._ended(outcome)
+        return self._ended(outcome, busy_for=time.monotonic() - began)  # including the wait for a child to start
 
     def _run_in_child(self, delivery: Delivery, runnable: Runnable) -> Outcome:
+        if delivery.draining:  # The children are exiting, so each job of the buffer would start a new one.
+            return Requeued(delivery=delivery, ran_for=0.0)
         try:
             ended = self.children.run(delivery, runnable.policy, partial(self._begin, delivery, runnable))
         except NotStarted as error:

@@ -20,7 +20,7 @@ from django_pgbus.conf import PROCESS, THREAD
 from django_pgbus.execution.awaiting import await_uncancelled
 from django_pgbus.execution.executor import START_RETRY_SECONDS, Executor, JobRun, Outcome, Requeued
 from django_pgbus.execution.runnable import Runnable, known, load
-from django_pgbus.queues.claimer import Pool
+from django_pgbus.queues.claimer import Children, Claimed, Pool
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.signals import call_safely
 from django_pgbus.worker import config
@@ -114,10 +114,12 @@ class QueueGroup:
         """Return whether to claim a task's jobs for this group: they are not known to belong to its sibling."""
         return self.sibling is None or self.needs_child.get(task, self.has_children) == self.has_children
 
-    @property
-    def ready_children(self) -> int:
-        """Return how many more jobs could start without waiting for a child to start."""
-        return 0
+    def offer_children(self, reserved: int) -> Children | None:
+        """Describe this group's children for a claim, if it has any. It has yet to get `reserved` claimed jobs."""
+        return None
+
+    def after_claim(self, claimed: Claimed) -> None:
+        """Take note of a claim from the queues, even an empty one. Only a group with children needs this."""
 
     def set_levels(self, levels: dict[Level, bool]) -> None:
         """Select and order the levels (queue and priority) to claim from. `levels` maps each to whether it is paused."""
@@ -381,8 +383,9 @@ class QueueGroup:
         self._backoff_until = time.monotonic() + START_RETRY_SECONDS
         return self._executor.snooze_unstarted(run, part, error)
 
-    def _ended(self, outcome: Outcome) -> None:
-        ran_for = outcome.ran_for
+    def _ended(self, outcome: Outcome, busy_for: float | None = None) -> None:
+        """Report an outcome. `busy_for` is how long the job has occupied its thread, if that differs from its run time."""
+        ran_for = outcome.ran_for if busy_for is None else busy_for
         self._average_seconds += ((ran_for - self._average_seconds) * AVERAGE_WEIGHT) if self._measured else ran_for
         self._measured = True
         outcome.delivery.ended = True

@@ -12,6 +12,7 @@ process pool runs. The systems take turns at each measurement:
     pss_mb            their memory after a third of `--jobs`, and one CPU-bound task for each child
     two_*             the last two figures with two children
     drain             tasks that insert one row, a second, from a backlog of `--jobs`
+    late_drain        the same with `task_acks_late`
 """
 
 from __future__ import annotations
@@ -66,6 +67,8 @@ def run(bench: Bench) -> Report:
             figures.update({f"{one.name}_{prefix}{name}": rounded(value) for name, value in weight.items()})
         for figures in runs:
             figures |= {f"{one.name}_drain": rounded(one.drain(backlog, inf), 0) for one in systems}
+            for one in systems:
+                figures[f"{one.name}_late_drain"] = rounded(one.drain(backlog, inf, acks_late=True), 0)
         for one in systems:
             checks.update(one.faults())
     settings = {"seconds": seconds, "backlog": backlog, "runs": bench.runs, **machine.describe()}
@@ -80,6 +83,7 @@ def run(bench: Bench) -> Report:
             P16__memory_of_two=median_ratio(runs, "pool_two_pss_mb", "redis_two_pss_mb"),
             P16__start_of_two=median_ratio(runs, "pool_two_start_cpu_s", "redis_two_start_cpu_s"),
             P16__drain=median_ratio(runs, "pool_drain", "redis_drain"),
+            P16__late_drain=median_ratio(runs, "pool_late_drain", "redis_late_drain"),
             P16__cpu=median_ratio(runs, f"pool_{SLOW}_cpu_ms", f"redis_{SLOW}_cpu_ms"),
             P16__compute=median_ratio(runs, "pool_compute_rate", "redis_compute_rate"),
             P16__connections=max(run["pool_job_connections"] for run in runs) / CHILDREN,

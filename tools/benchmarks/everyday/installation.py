@@ -40,6 +40,7 @@ POSTGRES: Final = {"fsync": "on", "synchronous_commit": "on", "full_page_writes"
 DATABASE: Final = "everyday"
 TIMEOUT: Final = 90.0  # the longest wait for a worker to run the jobs that were sent
 SETTLE_SECONDS: Final = 2.0  # A worker may run its first job before all of its children have started.
+ACKNOWLEDGE_SECONDS: Final = 0.5  # If a worker is killed sooner, a later one with `acks_late` repeats its last tasks.
 COUNTERS: Final = f"SELECT xact_commit + xact_rollback, sessions FROM pg_stat_database WHERE datname = '{DATABASE}'"
 # The sessions of the worker's own threads, and those of its jobs. The producer and the benchmark each have one too.
 CONNECTIONS: Final = f"""
@@ -145,7 +146,7 @@ class Installation:
         self._wait(lambda: self._rows() >= self._sent)
         return _per_job(before, after, waits)
 
-    def drain(self, backlog: int, seconds: float) -> float:
+    def drain(self, backlog: int, seconds: float, *, acks_late: bool = False) -> float:
         """Return the jobs a second that a new worker runs from a backlog, until it is empty or `seconds` have passed."""
         self.kill_worker()
         done = self._rows()
@@ -155,7 +156,7 @@ class Installation:
         self._sent = done + backlog
         self._database.execute("VACUUM ANALYZE")
         began = time.time()
-        self._worker = self._start(self.queue.worker, stdout=self._output)
+        self._worker = self._start(self.queue.worker, acks_late=acks_late, stdout=self._output)
         progress = f"SELECT count(*), min(at), max(at) FROM everyday_row WHERE at > {began}"
 
         def finished() -> bool:
@@ -164,6 +165,8 @@ class Installation:
 
         self._wait(finished, pause=0.25)
         count, first, last = self._database.execute(progress).fetchall()[0]
+        if count >= backlog:
+            time.sleep(ACKNOWLEDGE_SECONDS)
         self.kill_worker()
         return float((count - 1) / (last - first))
 
@@ -235,11 +238,11 @@ class Installation:
         query = "SELECT waited FROM everyday_row WHERE at BETWEEN %s AND %s"
         return [row[0] for row in self._database.execute(query, [before.at, after.at])]
 
-    def _start(self, arguments: str, **streams: Any) -> subprocess.Popen[bytes]:
+    def _start(self, arguments: str, *, acks_late: bool = False, **streams: Any) -> subprocess.Popen[bytes]:
         environment = os.environ | {
             "PYTHONPATH": os.pathsep.join(str(folder) for folder in (self.queue.package, ROOT) if folder),
             "DJANGO_SETTINGS_MODULE": f"{PROJECT}.settings",
-            "BENCH_EVERYDAY": json.dumps(self._settings),
+            "BENCH_EVERYDAY": json.dumps(self._settings | {"acks_late": acks_late}),
         }
         command = [self.queue.python, "-m", *shlex.split(arguments)]
         return subprocess.Popen(command, env=environment, cwd=self._log.parent, stderr=self._output, **streams)

@@ -33,6 +33,7 @@ elif KIND == "celery":
     if settings.DATABASES["default"]["CONN_MAX_AGE"]:
         app.conf.CELERY_DB_REUSE_MAX = 1_000_000  # Celery otherwise closes the connection after every task.
     app.conf.worker_pool = settings.EVERYDAY["celery_pool"]
+    app.conf.task_acks_late = settings.EVERYDAY["acks_late"]
     app.conf.imports = settings.EVERYDAY["celery_imports"]
     send = app.task(name="insert_row")(insert_row).delay
 

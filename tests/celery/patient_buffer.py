@@ -1,0 +1,5 @@
+"""A worker that imports this module fills and keeps its buffers, however slow its jobs or the machine are."""
+
+from django_pgbus.worker.pools import queue_group
+
+queue_group.BUFFER_SECONDS = queue_group.BUFFER_STALE_SECONDS = 3600.0
