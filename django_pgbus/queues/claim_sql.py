@@ -24,13 +24,13 @@ _LEASE = """UPDATE pgbus_messages AS message
         claimed_at = statement_timestamp(),
         worker = %(worker)s::uuid"""
 _RETURN_CLAIMED = f"""\
-    RETURNING message.position, message.id, message.queue, message.priority, message.suspect, message.delivery,
-              message.attempts, message.task, message.backend, message.payload::text, message.errors::text,
-              (extract(epoch FROM message.enqueued_at) * 1000000)::bigint AS enqueued_at,
-              message.constraints::text, message.batch_id, message.event_id, message.topic,
-              extract(epoch FROM statement_timestamp() - message.ready_at)::float8 AS waited,
+    RETURNING position, id, queue, priority, suspect, delivery,
+              attempts, task, backend, payload::text, errors::text,
+              (extract(epoch FROM enqueued_at) * 1000000)::bigint AS enqueued_at,
+              constraints::text, batch_id, event_id, topic,
+              extract(epoch FROM statement_timestamp() - ready_at)::float8 AS waited,
               (SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint) AS claimed_at,
-              CASE WHEN message.event_id IS NOT NULL THEN (
+              CASE WHEN event_id IS NOT NULL THEN (
                   SELECT {SERVER_IDENTITY}
               ) END AS server"""
 
@@ -89,10 +89,10 @@ def _ready_for(pool: str, condition: str = "") -> str:
     whose choice must not depend on which tasks were frequent at the last ANALYZE.
     """
     return f"""
-        SELECT free.ctid, free.id, free.task
+        SELECT free.*
         FROM {levels_of(pool)}
         CROSS JOIN LATERAL (
-            SELECT job.ctid, job.id, job.task
+            SELECT ctid, id, task
             FROM pgbus_messages AS job
             WHERE {above_floor("job")}
               AND job.leased_until IS NULL
@@ -110,10 +110,10 @@ def _last_ready(pool: str) -> str:
     """Return an array with the position of the last ready job, of any task, in each of the pool's levels."""
     return f"""ARRAY(
         SELECT (
-            SELECT last.position
+            SELECT position
             FROM pgbus_messages AS last
-            WHERE {above_floor("last")} AND last.leased_until IS NULL
-            ORDER BY last.position DESC
+            WHERE {above_floor("last")} AND leased_until IS NULL
+            ORDER BY position DESC
             LIMIT 1
         )
         FROM {levels_of(pool)}
@@ -139,13 +139,13 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     """
     return f"""
     WITH offered AS MATERIALIZED ({_ready_for("children")}),
-    cut AS MATERIALIZED (
+    cut AS (
         SELECT place - 1 AS jobs
         FROM (SELECT task, row_number() OVER (ROWS UNBOUNDED PRECEDING) AS place FROM offered) AS job
         WHERE place > %(free_children)s::int AND task <> ALL (%(ahead_tasks)s::text[])
         LIMIT 1
     ),
-    for_children AS MATERIALIZED (SELECT ctid, id FROM offered LIMIT (SELECT jobs FROM cut)),
+    for_children AS (SELECT * FROM offered LIMIT (SELECT jobs FROM cut)),
     for_threads AS MATERIALIZED ({_ready_for("threads", "AND job.id NOT IN (SELECT id FROM for_children)")}),
     claimed AS (
         {_LEASE}
@@ -153,8 +153,8 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
         {_RETURN_CLAIMED}
     ) {more_tables}
     SELECT claimed.*, claimed.id IN (SELECT id FROM for_children) AS for_child, {is_marked} AS is_marked,
-           ends.threads AS threads_ends, ends.children AS children_ends, EXISTS (SELECT FROM cut) AS is_cut
-    FROM (SELECT {_last_ready("threads")} AS threads, {_last_ready("children")} AS children OFFSET 0) AS ends
+           ends.*, EXISTS (SELECT FROM cut) AS is_cut
+    FROM (SELECT {_last_ready("threads")} AS threads_ends, {_last_ready("children")} AS children_ends OFFSET 0) AS ends
     LEFT JOIN claimed ON true
     """
 
