@@ -299,8 +299,8 @@ class Executor:
             run.outcome = Success(run.delivery, encoded, now - run.call.began, now)
         if run.call.observers or run.runnable.has_success_receivers():
             run.call.defer_ending(endings.succeeded, run.call, value)
-        elif not run.delivery.may_be_taken_over(now):  # At most a log line follows, which is worth no statement.
-            endings.succeeded(run.call, value)
+        elif run.call.subject is not None and not run.delivery.may_be_taken_over(now):
+            endings.succeeded(run.call, value)  # At most the subject is logged, which is worth no statement.
         return run.outcome
 
     async def _aattempt(self, run: JobRun) -> tuple[Any, str]:
@@ -332,7 +332,7 @@ class Executor:
                     with self._middleware_limit(run):
                         async with wrapping.acontext_of(run.call):
                             await endings.asucceeded(run.call, value)
-            elif not run.delivery.may_be_taken_over(now):
+            elif run.call.subject is not None and not run.delivery.may_be_taken_over(now):
                 await endings.asucceeded(run.call, value)
         return success
 

@@ -175,7 +175,7 @@ class Runnable:
         return False
 
     def send_succeeded(self, call: Call, value: Any) -> None:
-        """Send the signals for a successful call."""
+        """Send the signals for a successful call. This is skipped if it has neither receivers nor a subject to log."""
 
     async def asend_succeeded(self, call: Call, value: Any) -> None:
         """Send the signals for a successful call, from the event loop."""
@@ -380,6 +380,8 @@ def _kind_of_job(delivery: Delivery) -> str:
 
 def known(delivery: Delivery) -> Runnable | None:
     """Return the job's runnable if this process has already loaded it, otherwise None."""
+    if delivery.constraints is None and delivery.topic is None and delivery.payload.startswith(PLAIN_PREFIX):
+        return _loaded["task"].get(delivery.task)  # the common case, which is looked up twice for every job
     found = _loaded[_kind_of_job(delivery)].get(delivery.task)
     return found and _for_job(found, delivery)
 

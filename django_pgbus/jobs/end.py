@@ -11,6 +11,7 @@ discarded instead, because it was cancelled or has expired}, and omit the jobs t
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from operator import attrgetter
 from typing import Any, TypeVar
 
 from django.db import DatabaseError
@@ -250,7 +251,7 @@ def _store(
 
     If no job uses a feature, the statement runs alone, without BEGIN. `state` is that of the jobs that are not discarded.
     """
-    ordered = sorted(outcomes, key=lambda outcome: outcome.delivery.id)
+    ordered = sorted(outcomes, key=attrgetter("delivery.id"))
     if not (affected := {one.delivery.id: one for one in filter(_uses_feature, ordered)}):
         return retrying(lambda: write(ordered)) if ordered else {}
 

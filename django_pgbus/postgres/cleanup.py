@@ -23,7 +23,7 @@ def is_left_open(connection: Any) -> bool:
         return False
     # Code that uses the driver's connection directly can change autocommit without Django's knowledge.
     return bool(
-        session.autocommit != connection.autocommit or session.info.transaction_status != TransactionStatus.IDLE
+        session.autocommit != connection.autocommit or session.pgconn.transaction_status != TransactionStatus.IDLE
     )
 
 

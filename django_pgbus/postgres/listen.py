@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import json
-import selectors
+import select
 import time
 import uuid
 from typing import Any, Final
@@ -141,13 +141,9 @@ class Listener:
             session.pgconn.consume_input()
         if messages := self._arrived(session):
             return messages
-        # select() fails on descriptors above 1023, except on Windows, which has no poll().
-        with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
-            selector.register(session.fileno(), selectors.EVENT_READ)
-            if interrupt is not None:
-                selector.register(interrupt, selectors.EVENT_READ)
-            if selector.select(max(0.0, seconds)):
-                session.pgconn.consume_input()
+        descriptors = [session.fileno()] if interrupt is None else [session.fileno(), interrupt]
+        if _wait_until_readable(descriptors, max(0.0, seconds)):
+            session.pgconn.consume_input()
         return self._arrived(session)
 
     def _arrived(self, session: psycopg.Connection[Any]) -> list[Any]:
@@ -161,6 +157,16 @@ class Listener:
             except ValueError:
                 continue  # Not JSON, so another application sent it on this channel.
         return messages
+
+
+def _wait_until_readable(descriptors: list[int], seconds: float) -> bool:
+    """Return whether a descriptor has become readable in time. Building a selector for each wait would be slower."""
+    if not hasattr(select, "poll"):  # Windows. Elsewhere, select() fails on descriptors above 1023.
+        return bool(select.select(descriptors, [], [], seconds)[0])
+    poll = select.poll()
+    for descriptor in descriptors:
+        poll.register(descriptor, select.POLLIN)
+    return bool(poll.poll(seconds * 1000))
 
 
 def _backend(session: psycopg.Connection[Any]) -> int:

@@ -74,7 +74,7 @@ def _is_written(level: int) -> bool:
 
 def asks_for_debug(handler: logging.Handler) -> bool:
     """Return whether the handler writes only when DEBUG is on."""
-    for log_filter in handler.filters:  # noqa: SIM110  (faster than any(), and this runs twice per job)
+    for log_filter in handler.filters:  # noqa: SIM110  (faster than any(), and this runs for every job)
         if type(log_filter) is RequireDebugTrue:
             return True
     return False

@@ -99,9 +99,11 @@ def described(task: AnyTask | None) -> FailureTask | None:
 def _inherited_secrets(task: AnyTask, follower: AnyTask) -> list[str]:
     """Return the parameters of `follower` to mask. That is all of them if a secret may arrive under another name."""
     names = [name for name in getattr(task, "sensitive", ()) if not name.startswith(PREFIX)]
-    return names if not names or _layout(task) == _layout(follower) else ["*"]
+    if names and _layout(task.func, int(task.takes_context)) != _layout(follower.func, int(follower.takes_context)):
+        return ["*"]
+    return names
 
 
-def _layout(task: AnyTask) -> list[tuple[str, int]]:
-    parameters = list(inspect.signature(task.func).parameters.values())
-    return [(one.name, one.kind) for one in parameters[bool(task.takes_context) :]]
+@lru_cache(maxsize=1024)  # Each enqueue describes the task again.
+def _layout(func: Callable[..., Any], skipped: int) -> list[tuple[str, int]]:
+    return [(one.name, one.kind) for one in inspect.signature(func).parameters.values()][skipped:]

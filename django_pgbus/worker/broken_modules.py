@@ -18,7 +18,7 @@ class BrokenModules:
     def __init__(self, plan: ProcessPlan, import_errors: Mapping[str, BaseException]) -> None:
         self._plan = plan
         self._unchecked = import_errors  # They count as broken until the stored releases show otherwise.
-        self._broken: set[str] = set()
+        self.names: set[str] = set()
         self._broken_at_start: set[str] = set()  # Only a restart declares their schedules and rules.
 
     def check(self) -> None:
@@ -41,17 +41,17 @@ class BrokenModules:
 
     def note_success(self, task: str) -> None:
         """Learn from a job that has succeeded that its module can be imported again."""
-        for module in self._broken - self._broken_at_start if self._broken else ():
+        for module in self.names - self._broken_at_start:
             if task.startswith(f"{module}."):
-                self._broken.discard(module)
+                self.names.discard(module)
 
     def troubles(self) -> list[str]:
         """Return the reasons for `/ready`. They omit the errors, because that endpoint is public."""
-        return [f"cannot import {module}" for module in sorted({*self._unchecked, *self._broken})]
+        return [f"cannot import {module}" for module in sorted({*self._unchecked, *self.names})]
 
     def _add(self, module: str, error: str) -> None:
-        if module not in self._broken:
-            self._broken.add(module)
+        if module not in self.names:
+            self.names.add(module)
             signals.task_module_broken.send_robust(sender=None, module=module, error=error)
 
 

@@ -468,7 +468,7 @@ class WorkerProcess:
                     self._stream_loop.on_notifications([stream], keep_polling=not isinstance(notification, Calm))
                 case [kind, *_] if kind == SCHEDULES_CHANGED:
                     self._scheduler.schedules_changed()
-                case ["ready", str(queue), *_] if not self._plan.serves(queue):
+                case ["ready", str(queue), *_] if not any(group.serves(queue) for group in self._groups):
                     pass  # Traffic in other workers' queues must not make this process poll.
                 case _:
                     for_consumer.append(notification)
@@ -503,7 +503,7 @@ class WorkerProcess:
                 shortage = Shortage(outcome.shortage)
                 # A refused connection has already lowered the limit, when the job began to wait.
                 self._throttle.on_shortage(shortage, not ConnectionWait.of(outcome.delivery).waited_for)
-        elif isinstance(outcome, (Success, Committed)):
+        elif self._broken_modules.names and isinstance(outcome, (Success, Committed)):
             self._broken_modules.note_success(outcome.delivery.task)
         self._completer.put(outcome)
 

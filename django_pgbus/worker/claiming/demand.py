@@ -64,7 +64,7 @@ class Demand:
         for group in self.groups:
             if group in self.behind:
                 levels[group] = group.levels()
-            elif any(group.spec.serves(level.queue) for level in notified) or self.pacer.room(group):
+            elif any(group.serves(level.queue) for level in notified) or self.pacer.room(group):
                 levels[group] = group.levels(possible)
         return levels
 
@@ -82,7 +82,7 @@ class Demand:
     def on_limit_reached(self, group: QueueGroup) -> None:
         """Record that `group` may have left jobs for lack of capacity."""
         # Only a group with a sibling reports every gain in capacity. Any other has to keep trying for its notified jobs.
-        if group.sibling is None and any(group.spec.serves(level.queue) for level in self.notified.pending):
+        if group.sibling is None and any(group.serves(level.queue) for level in self.notified.pending):
             self.fast_poll.open()
 
     def end_claim(self, *, has_more: bool, suspects_left: bool) -> None:

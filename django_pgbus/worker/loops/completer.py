@@ -236,7 +236,8 @@ class Completer(ConnectedLoop):
             self._write(transition, outcomes, overrides)
         if self.handover:
             self.handover.requeue_unknown()
-        self._requeue(by_type[Requeued], overrides)
+        if requeued := by_type[Requeued]:
+            self._requeue(requeued, overrides)
         for outcome in by_type[Superseded]:
             self._report_superseded(outcome.delivery)
         # Update the statistics last. If the connection is lost above, the batch is written again and would be counted
