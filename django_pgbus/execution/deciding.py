@@ -10,6 +10,7 @@ with `next_step()`, and leave the report in `Call.send_ending` for `concluding.p
     a child crashed, or had a hard timeout    Executor.outcome_after_child_ended()      after_error_outside_call()
     a hard timeout ended a worker process     the supervisor, in killed.py              after_worker_killed()
     a worker process crashed                  jobs/recover.py, which only requeues      after_earlier_attempts(), later
+    a new rule could not be applied           Executor.prepare(), or the completer      after_failed_binding()
     the worker's own code raised              the executor or a pool                    after_internal_error()
 
 The supervisor stores its outcome itself. The completer stores the others.
@@ -198,6 +199,26 @@ def after_earlier_attempts(run: JobRun) -> DeadLettered | None:
     call.defer_ending(endings.found_exhausted, run.sender, delivery, call, error)
     return DeadLettered(
         delivery=delivery, reason="exhausted", error=None, ran_for=0.0, ended=time.monotonic(), not_run=True
+    )
+
+
+def after_failed_binding(delivery: Delivery, error: BaseException) -> Rescheduled:
+    """
+    Return the outcome of a job that could not get its task's new rules. It waits as it does in any shortage.
+
+    The completer must not run the project's code, so a job without excuses left fails its attempt after its next claim.
+    """
+    count = shortages.excuses_used(delivery) + 1
+    # The error's own message may quote the job's arguments.
+    text = f"The task's new rules could not be applied to the job ({path_of(error)}); see the worker log."
+    return Rescheduled(
+        delivery=delivery,
+        delay=shortages.delay_after(count) if count <= shortages.MAX_EXCUSES else 0.0,
+        reason="snoozed",
+        error=json.dumps(outcomes.error_entry(delivery, error, text, "") | {"shortages": count}),
+        ran_for=0.0,
+        ended=time.monotonic(),
+        shortage=shortages.Shortage.NEW_RULES.value,
     )
 
 

@@ -247,14 +247,27 @@ class Executor:
         """
         If the job lacks rules of its task, return an outcome that adds them, because they must admit it first.
 
-        This raises if a stored key or limit is unreadable. It was not enforced then, so the job must not run.
+        This raises if a stored key or limit is unreadable. It was not enforced then, so the job must not run. It also
+        raises if adding the rules has failed too often.
         """
         call, task = run.call, runnable.task if isinstance(runnable, RunnableTask) else None
         try:
             gained = late_binding.gained_constraints(run.delivery, call.args, call.kwargs, runnable.rules, task)
         except OperationalError as error:
-            return self.snooze_unstarted(run, "binding of new rules", error)
-        return Requeued(delivery=run.delivery, ran_for=0.0, gained=gained) if gained else None
+            report_error("binding of new rules", error)
+            return self._stop_binding(run) or deciding.after_failed_binding(run.delivery, error)
+        if not gained:
+            return None
+        return self._stop_binding(run) or Requeued(delivery=run.delivery, ran_for=0.0, gained=gained)
+
+    def _stop_binding(self, run: JobRun) -> Outcome | None:
+        """End a job that has expired while it waited for its new rules, and raise if it has no excuses left."""
+        tries = shortages.excuses_used(run.delivery)
+        if tries and outcomes.expires_within(run.call, 0.0):
+            return outcomes.expire(run.sender, run.call)
+        if tries > shortages.MAX_EXCUSES:
+            raise OperationalError(f"The task's new rules could not be applied in {tries} tries; see the worker log.")
+        return None
 
     def _awaiting(self, run: JobRun, need: Need) -> Outcome | None:
         """Return the outcome of a job that waits for code which this process lacks, or None if it does not wait."""

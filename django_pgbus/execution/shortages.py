@@ -53,11 +53,12 @@ class Shortage(StrEnum):
     READ_ONLY = "read_only"
     DISK_FULL = "disk_full"
     NO_CHILDREN = "no_children"  # not of the database, and only shown: the process pool backs off by itself
+    NEW_RULES = "new_rules"  # only shown too, because other jobs can run; see `deciding.after_failed_binding()`
 
     @property
     def is_limit(self) -> bool:
         """Return whether connections are what is lacking."""
-        return self not in {Shortage.READ_ONLY, Shortage.DISK_FULL, Shortage.NO_CHILDREN}
+        return self not in {Shortage.READ_ONLY, Shortage.DISK_FULL, Shortage.NO_CHILDREN, Shortage.NEW_RULES}
 
 
 # libpq reports a refused connection only as text, without a SQLSTATE.

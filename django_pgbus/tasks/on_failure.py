@@ -106,4 +106,4 @@ def _inherited_secrets(task: AnyTask, follower: AnyTask) -> list[str]:
 
 @lru_cache(maxsize=1024)  # Each enqueue describes the task again.
 def _layout(func: Callable[..., Any], skipped: int) -> list[tuple[str, int]]:
-    return [(one.name, one.kind) for one in inspect.signature(func).parameters.values()][skipped:]
+    return [(one.name, one.kind) for one in list(inspect.signature(func).parameters.values())[skipped:]]

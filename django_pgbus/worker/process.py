@@ -499,7 +499,9 @@ class WorkerProcess:
         if isinstance(outcome, Rescheduled):
             self._consumer.due_in(outcome.delivery.queue, outcome.delay)
             self._broken_modules.note(outcome.need)
-            if outcome.shortage:
+            if outcome.shortage == Shortage.NEW_RULES:
+                self._completer.note_unbound(outcome)
+            elif outcome.shortage:
                 shortage = Shortage(outcome.shortage)
                 # A refused connection has already lowered the limit, when the job began to wait.
                 self._throttle.on_shortage(shortage, not ConnectionWait.of(outcome.delivery).waited_for)
@@ -566,11 +568,13 @@ class WorkerProcess:
             database=confirmed,
             troubles=[trouble for loop in list(self._threads) if (trouble := loop.trouble())]
             + self._broken_modules.troubles()
-            + (["a child of the process pool could not start"] if self._lacks_children() else []),
+            + (["a child of the process pool could not start"] if self._other_shortage() else []),
         )
 
-    def _lacks_children(self) -> Shortage | None:
-        return Shortage.NO_CHILDREN if any(group.cannot_start for group in self._child_groups) else None
+    def _other_shortage(self) -> Shortage | None:
+        if any(group.cannot_start for group in self._child_groups):
+            return Shortage.NO_CHILDREN
+        return Shortage.NEW_RULES if time.monotonic() < self._completer.unbound_until else None
 
     def _stored_status(self) -> dict[str, Any]:
         """
@@ -580,7 +584,7 @@ class WorkerProcess:
         """
         if StopSignal.received:
             return self._status() | {"state": "stopping"}
-        shortage = (self._throttle.shortage or self._lacks_children()) if self._state == "running" else None
+        shortage = (self._throttle.shortage or self._other_shortage()) if self._state == "running" else None
         return self._status() | ({"state": shortage.value} if shortage else {})
 
     def _status(self) -> dict[str, Any]:

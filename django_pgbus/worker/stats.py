@@ -51,7 +51,7 @@ class WorkerStats:
     dispatcher: bool
     features: Sequence[str] = ()
     suffix: str = ""
-    shortage: Shortage | None = None  # why a running worker claims fewer jobs
+    shortage: Shortage | None = None  # why a running worker claims fewer jobs, or delays some
 
     @property
     def label(self) -> str:

@@ -3,26 +3,28 @@
 from __future__ import annotations
 
 import contextlib
+from datetime import timedelta
 from unittest import mock
 
 import pytest
-from django.db import DataError, connection
+from django.db import DataError, OperationalError, connection
 from django.test.utils import CaptureQueriesContext
 from psycopg.errors import DiskFull
 
 from django_pgbus import CircuitBreaker, Limit, Rate, Unique, signals, task, workflows
 from django_pgbus.breakers import hooks as breaker_hooks
 from django_pgbus.breakers.models import Breaker
-from django_pgbus.execution import runnable
+from django_pgbus.execution import runnable, shortages
 from django_pgbus.execution.executor import Executor
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs import claim, constraints, operations, recover
 from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate import policy as rates
-from django_pgbus.models import BlockedExecution, Delayed
+from django_pgbus.models import BlockedExecution, DeadLetter, Delayed
 from django_pgbus.queues.leases import HeldDeliveries
-from django_pgbus.tasks import declarations, redriving
+from django_pgbus.reporting.health import health_report
+from django_pgbus.tasks import declarations, redriving, tenant_keys
 from django_pgbus.tasks.registry import task_rules
 from django_pgbus.tasks.task import changed
 from django_pgbus.testing import run_enqueued
@@ -30,7 +32,8 @@ from django_pgbus.worker.loops.completer import Completer
 from tests import queueing
 from tests.limits.constrained import claim_and_pick_up, enqueue, parked, slots
 from tests.releases import stored
-from tests.running import run_burst
+from tests.running import a_worker, run_burst
+from tests.sessions import until
 
 pytestmark = pytest.mark.django_db
 PATH = f"{__name__}.push"
@@ -254,6 +257,46 @@ def test_jobs_wait_without_using_an_attempt_while_the_server_cannot_store_their_
         settle(outcomes)
     assert (store.call_count, queueing.claim(), operations.find(cancelled).state) == (1, [], "discarded")
     assert dict(Delayed.objects.values_list("id", "attempts")) == dict.fromkeys(ids, 0)
+
+
+@pytest.fixture(params=[(tenant_keys, "of_job", OperationalError), (claim, "set_constraints", DiskFull)])
+def unbindable(request, deploy, monkeypatch):
+    """Return the id of a job whose new limit always meets a database error."""
+    id = enqueue(push.using(expires=3600), 1)
+    deploy(limit=Limit(to=1))
+    module, name, error = request.param
+    monkeypatch.setattr(module, name, mock.Mock(side_effect=error))
+    monkeypatch.setattr(shortages, "delay_after", lambda excuses: 0.0)
+    return id
+
+
+def try_binding():
+    recover.move_due(["default"])
+    settle(prepare_claim())
+
+
+def test_a_binding_that_always_fails_ends_as_a_dead_letter(unbindable):
+    for _ in range(shortages.MAX_EXCUSES + 1):
+        try_binding()
+        assert Delayed.objects.get().attempts == 0
+    try_binding()
+    assert (list(DeadLetter.objects.values_list("id", "attempts")), calls) == ([(unbindable, 1)], [])
+
+
+def test_a_job_expires_while_its_binding_fails(unbindable):
+    try_binding()
+    Delayed.objects.update(enqueued_at=Delayed.objects.get().enqueued_at - timedelta(days=1))
+    try_binding()
+    assert operations.find(unbindable).state == "discarded"
+
+
+@pytest.mark.ci
+@pytest.mark.django_db(transaction=True)
+def test_the_status_reports_a_failed_binding_without_a_throttled_worker(unbindable, monkeypatch):
+    monkeypatch.setattr(shortages, "delay_after", lambda excuses: 900.0)
+    with a_worker(beat=0.1):
+        until(lambda: "unapplied_rules" in {problem.code for problem in health_report().problems})
+        assert "throttled_workers" not in {problem.code for problem in health_report().problems}
 
 
 @pytest.mark.django_db(transaction=True)

@@ -10,9 +10,9 @@ from dataclasses import field
 from typing import Any, Final
 
 from django_pgbus import signals
-from django_pgbus.execution import concluding
+from django_pgbus.execution import concluding, deciding
 from django_pgbus.execution import outcomes as unstorable
-from django_pgbus.execution.executor import START_RETRY_SECONDS, Committed, Outcome, Requeued, Superseded
+from django_pgbus.execution.executor import Committed, Outcome, Requeued, Superseded
 from django_pgbus.insights.counting import Counter
 from django_pgbus.insights.recording import RunOutcome
 from django_pgbus.joblogs.storing import LogWriter
@@ -47,6 +47,7 @@ MAX_PENDING_OUTCOMES: Final = 2 * MAX_OUTCOMES_PER_WRITE
 MAX_WRITE_RETRIES: Final = 20
 # A success with a result of up to this length waits for disk space without a limit, because a dead letter is no smaller.
 SMALL_RESULT_CHARACTERS: Final = 2000
+SHOW_UNBOUND_SECONDS: Final = 30.0  # how long `pgbus status` still reports a failed binding after its job is due again
 
 # Jobs that the run statistics count under a different category than their outcome suggests. None means "do not count".
 Overrides = MutableMapping[Delivery, RunOutcome | None]
@@ -82,6 +83,7 @@ class Completer(ConnectedLoop):
         self.done = 0
         self.failed = 0
         self.superseded = 0
+        self.unbound_until = 0.0  # monotonic time until which the worker shows `Shortage.NEW_RULES`
 
     def put(self, outcome: Outcome) -> None:
         """Queue an outcome for writing. Thread-safe."""
@@ -290,31 +292,29 @@ class Completer(ConnectedLoop):
                 overrides[outcome.delivery] = None if expired and outcome.not_run else RunOutcome.FAILED
             concluding.discarded(type(self), outcome)
 
-    def _bind_late(self, gained: Mapping[Delivery, str]) -> list[Delivery]:
-        """Store the rules that jobs have gained, and return the jobs for which that has failed."""
+    def _bind_late(self, gained: Mapping[Delivery, str]) -> dict[Delivery, Exception]:
+        """Store the rules that jobs have gained, and return the error of each job for which that has failed."""
         try:
             late_binding.bind_late(gained)
         except Exception as error:
             if self.is_loss(error):
                 raise
             if len(gained) > 1 and not unstorable.is_temporary(error):
-                return [job for job, text in gained.items() if self._bind_late({job: text})]
+                return {job: failed[job] for job, text in gained.items() if (failed := self._bind_late({job: text}))}
             signals.report_error("binding of new rules", error)
-            return list(gained)
-        return []
+            return dict.fromkeys(gained, error)
+        return {}
 
-    def _snooze_unbound(self, deliveries: Sequence[Delivery], overrides: Overrides) -> None:
-        """Delay jobs whose new rules could not be stored. If they were requeued, they would fail again at once."""
-        now = time.monotonic()
-        snoozes = [
-            Rescheduled(delivery=job, delay=START_RETRY_SECONDS, reason="snoozed", error=None, ran_for=0.0, ended=now)
-            for job in deliveries
-        ]
-        self._write(end.snooze, snoozes, overrides)
+    def note_unbound(self, outcome: Rescheduled) -> None:
+        """Record that a job waits because it could not get its new rules. Any thread may call this."""
+        self.unbound_until = max(self.unbound_until, outcome.ended + outcome.delay + SHOW_UNBOUND_SECONDS)
 
     def _requeue(self, outcomes: Sequence[Requeued], overrides: Overrides) -> None:
         if unbound := self._bind_late({one.delivery: one.gained for one in outcomes if one.gained}):
-            self._snooze_unbound(unbound, overrides)
+            waits = [deciding.after_failed_binding(job, error) for job, error in unbound.items()]
+            self._write(end.snooze, waits, overrides)
+            for wait in waits:
+                self.note_unbound(wait)
         deliveries = [outcome.delivery for outcome in outcomes if outcome.delivery not in unbound]
         returned: Sequence[int] = ()
         try:
