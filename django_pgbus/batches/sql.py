@@ -160,7 +160,7 @@ FINISH = Statement(
       AND batch.finished_at IS NULL
     RETURNING batch.id, batch.description, batch.properties::text AS properties, batch.callbacks::text AS callbacks,
               batch.total, batch.succeeded, batch.failed, batch.key,
-              EXISTS (SELECT FROM pgbus_steps AS step WHERE step.batch_id = batch.id) AS awaited -- by a workflow
+              EXISTS (SELECT FROM pgbus_steps AS step WHERE step.batch_id = batch.id OFFSET 0) AS awaited -- by a workflow
     """,
     locks=("batches",),
     again=("batches",),

@@ -5,6 +5,7 @@ from django_pgbus.queues.fragments import (
     ATTEMPTS,
     HAS_COMPENSATIONS,
     HAS_FAILURE_TASK,
+    IS_PARENT,
     JOB,
     SERVER_IDENTITY,
     is_ordered,
@@ -347,9 +348,7 @@ DISCARD_PARKED = Statement(
     SELECT {JOB}, 'discarded'
     FROM gone
     RETURNING id, batch_id,
-              EXISTS (
-                  SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
-              ) AS is_parent,
+              {IS_PARENT},
               {HAS_COMPENSATIONS}, {HAS_FAILURE_TASK}
     """,
     locks=("blocked_executions",),

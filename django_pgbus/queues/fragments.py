@@ -14,8 +14,13 @@ JOB: Final = (
 
 # A column for the RETURNING clause of an INSERT into `pgbus_archive`: whether the job has called on_cancel().
 HAS_COMPENSATIONS: Final = (
-    "EXISTS (SELECT FROM pgbus_compensations WHERE job_id = pgbus_archive.id) AS has_compensations"
+    "EXISTS (SELECT FROM pgbus_compensations WHERE job_id = pgbus_archive.id OFFSET 0) AS has_compensations"
 )
+
+# Another such column: whether the job has called gather(). `IS TRUE` keeps the planner off the partial index on `batch_id`.
+IS_PARENT: Final = """EXISTS (
+    SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND (step.batch_id IS NOT NULL) IS TRUE OFFSET 0
+) AS is_parent"""
 
 # The condition of the index `pgbus_blocked_queue`. It is always true, so only a statement that states it uses that index.
 PARKED_BY_QUEUE: Final = "length(waits_for) > 0"

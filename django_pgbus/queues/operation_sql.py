@@ -1,7 +1,7 @@
 """The statements of an operator's actions: discard, redrive, pause and resume. "Run now" is `insert_sql.RUN_NOW`."""
 
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import HAS_COMPENSATIONS, HAS_FAILURE_TASK, JOB, job
+from django_pgbus.queues.fragments import HAS_COMPENSATIONS, HAS_FAILURE_TASK, IS_PARENT, JOB, job
 
 # `is_parent`, here and below, is true for a workflow that has enqueued child jobs, which must be cancelled too.
 DISCARD_READY = Statement(
@@ -22,9 +22,7 @@ DISCARD_READY = Statement(
     SELECT {JOB}, 'discarded'
     FROM gone
     RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery, {HAS_FAILURE_TASK},
-              EXISTS (
-                  SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
-              ) AS is_parent,
+              {IS_PARENT},
               {HAS_COMPENSATIONS}
     """,
     locks=("messages",),
@@ -47,9 +45,7 @@ DISCARD_DELAYED = Statement(
     SELECT {JOB}, 'discarded'
     FROM gone
     RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery, {HAS_FAILURE_TASK},
-              EXISTS (
-                  SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
-              ) AS is_parent,
+              {IS_PARENT},
               {HAS_COMPENSATIONS}
     """,
     locks=("delayed",),
@@ -198,9 +194,7 @@ DISCARD_DEAD = Statement(
     SELECT {JOB}, 'discarded', 'It was a dead letter.', worker, started_at
     FROM gone
     RETURNING id,
-              EXISTS (
-                  SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
-              ) AS is_parent,
+              {IS_PARENT},
               EXISTS (SELECT FROM pgbus_semaphore_slots WHERE message_id = pgbus_archive.id OFFSET 0) AS holds_slot,
               {HAS_COMPENSATIONS}
     """,

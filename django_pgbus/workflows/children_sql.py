@@ -108,7 +108,7 @@ OF_PARENTS = Statement(
         SELECT id FROM pgbus_blocked_executions WHERE batch_id BETWEEN step.batch_id AND step.batch_id
     ) AS child (id)
     WHERE step.job_id = ANY (%(parents)s::bigint[])
-      AND step.batch_id IS NOT NULL
+      AND (step.batch_id IS NOT NULL) IS TRUE -- not by the partial index
       AND step.state <> 'done'
     ORDER BY child.id
     """
@@ -117,9 +117,8 @@ OF_PARENTS = Statement(
 DISCARDED_PARENTS = Statement(
     sql="""
     SELECT DISTINCT step.job_id
-    FROM pgbus_steps AS step
-    WHERE step.batch_id = ANY (%(batches)s::bigint[])
-      AND (SELECT outcome FROM pgbus_archive WHERE id = step.job_id) = 'discarded'
+    FROM (SELECT job_id FROM pgbus_steps WHERE batch_id = ANY (%(batches)s::bigint[]) OFFSET 0) AS step
+    WHERE (SELECT outcome FROM pgbus_archive WHERE id = step.job_id) = 'discarded'
     ORDER BY step.job_id
     """
 )

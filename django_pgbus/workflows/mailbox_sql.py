@@ -4,6 +4,10 @@ from django_pgbus.postgres import Statement
 
 # A key is matched with `BETWEEN key AND key` and named in ORDER BY. With `=`, the planner may read the table in id order
 # and filter it, if its statistics say that one key is very common.
+#
+# If a table seems empty, the planner may look for an id by reading the whole index on (key, id). So ids are matched in the
+# same way, and a locked row is found again by `ctid`. That misses a row which was updated during the statement, so
+# statements that must not skip a row name its key instead.
 
 
 def _reaches(sender: str, receiver: str) -> str:
@@ -64,7 +68,7 @@ POST_ONCE = Statement(
 TAKE = Statement(
     sql=f"""
     DELETE FROM pgbus_workflow_messages AS message
-    WHERE message.id = (
+    WHERE message.key = %(key)s::text AND message.id = (
         SELECT oldest.id
         FROM pgbus_workflow_messages AS oldest
         WHERE oldest.key BETWEEN %(key)s::text AND %(key)s::text
@@ -82,7 +86,7 @@ TAKE = Statement(
 CLEAR = Statement(
     sql="""
     DELETE FROM pgbus_workflow_messages AS message
-    WHERE message.id = ANY (ARRAY(
+    WHERE message.key = %(key)s::text AND message.id = ANY (ARRAY(
         SELECT unread.id
         FROM pgbus_workflow_messages AS unread
         WHERE unread.key BETWEEN %(key)s::text AND %(key)s::text
@@ -112,8 +116,8 @@ KEYS_WITH_MESSAGES = Statement(
 PURGE_EXPIRED = Statement(
     sql="""
     DELETE FROM pgbus_workflow_messages AS message
-    WHERE message.id = ANY (ARRAY(
-        SELECT expired.id
+    WHERE message.ctid = ANY (ARRAY(
+        SELECT expired.ctid
         FROM pgbus_workflow_messages AS expired
         WHERE expired.expires_at <= statement_timestamp()
           AND expired.expires_at >= to_timestamp(%(after)s::float8)
@@ -259,13 +263,17 @@ LOCK_PARKED = Statement(
 END_WAITS = Statement(
     sql=f"""
     DELETE FROM pgbus_workflow_waits AS ended
-    WHERE ended.job_id = ANY (ARRAY(
-        SELECT wait.job_id
-        FROM pgbus_workflow_waits AS wait
-        WHERE wait.job_id = ANY (%(ids)s::bigint[])
-          AND wait.delivery = (%(deliveries)s::int[])[array_position(%(ids)s::bigint[], wait.job_id)]
-          AND NOT {IS_ASLEEP}
-        FOR UPDATE OF wait SKIP LOCKED
+    WHERE ended.ctid = ANY (ARRAY(
+        SELECT locked.ctid
+        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[]) AS seen (job_id, delivery)
+        CROSS JOIN LATERAL (
+            SELECT wait.ctid
+            FROM pgbus_workflow_waits AS wait
+            WHERE wait.job_id BETWEEN seen.job_id AND seen.job_id AND wait.delivery = seen.delivery
+              AND NOT {IS_ASLEEP}
+            ORDER BY wait.job_id
+            FOR UPDATE OF wait SKIP LOCKED
+        ) AS locked
     ))
     """,
     locks=("workflow_waits",),
@@ -309,11 +317,12 @@ MARK_MESSAGES = Statement(
     sql="""
     UPDATE pgbus_workflow_messages AS message
     SET checked = true
-    WHERE message.id = ANY (ARRAY(
-        SELECT seen.id
-        FROM pgbus_workflow_messages AS seen
-        WHERE seen.id = ANY (%(ids)s::bigint[])
-        FOR UPDATE SKIP LOCKED
+    WHERE message.ctid = ANY (ARRAY(
+        SELECT locked.ctid
+        FROM unnest(%(ids)s::bigint[]) AS seen (id)
+        CROSS JOIN LATERAL (
+            SELECT ctid FROM pgbus_workflow_messages WHERE id BETWEEN seen.id AND seen.id ORDER BY id FOR UPDATE SKIP LOCKED
+        ) AS locked
     ))
     """,
     locks=("workflow_messages",),
@@ -322,14 +331,18 @@ MARK_MESSAGES = Statement(
 # The delivery number must match, because the job may have begun another wait since the sweep read this one.
 MARK_WAITS = Statement(
     sql="""
-    UPDATE pgbus_workflow_waits AS wait
+    UPDATE pgbus_workflow_waits
     SET checked = true
-    WHERE wait.job_id = ANY (ARRAY(
-        SELECT seen.job_id
-        FROM pgbus_workflow_waits AS seen
-        WHERE seen.job_id = ANY (%(ids)s::bigint[])
-          AND seen.delivery = (%(deliveries)s::int[])[array_position(%(ids)s::bigint[], seen.job_id)]
-        FOR UPDATE SKIP LOCKED
+    WHERE ctid = ANY (ARRAY(
+        SELECT locked.ctid
+        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[]) AS seen (job_id, delivery)
+        CROSS JOIN LATERAL (
+            SELECT wait.ctid
+            FROM pgbus_workflow_waits AS wait
+            WHERE wait.job_id BETWEEN seen.job_id AND seen.job_id AND wait.delivery = seen.delivery
+            ORDER BY wait.job_id
+            FOR UPDATE OF wait SKIP LOCKED
+        ) AS locked
     ))
     """,
     locks=("workflow_waits",),
@@ -345,7 +358,8 @@ MARK_CONCURRENT_WAITS = Statement(
         CROSS JOIN LATERAL (
             SELECT wait.ctid
             FROM pgbus_concurrent_waits AS wait
-            WHERE wait.job_id = seen.job_id AND wait.step = seen.step AND wait.delivery = seen.delivery
+            WHERE wait.job_id BETWEEN seen.job_id AND seen.job_id AND wait.step = seen.step AND wait.delivery = seen.delivery
+            ORDER BY wait.job_id
             FOR UPDATE SKIP LOCKED
         ) AS locked
     ))

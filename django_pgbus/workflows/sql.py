@@ -122,8 +122,16 @@ PURGE = Statement(
     sql="""
     WITH waits AS (
         DELETE FROM pgbus_workflow_waits
-        WHERE job_id = ANY (ARRAY(
-            SELECT job_id FROM pgbus_workflow_waits WHERE job_id = ANY (%(jobs)s::bigint[]) FOR UPDATE SKIP LOCKED
+        WHERE ctid = ANY (ARRAY(
+            SELECT locked.ctid
+            FROM unnest(%(jobs)s::bigint[]) AS job (id)
+            CROSS JOIN LATERAL ( -- `mailbox_sql.py` explains this form
+                SELECT ctid
+                FROM pgbus_workflow_waits
+                WHERE job_id BETWEEN job.id AND job.id
+                ORDER BY job_id
+                FOR UPDATE SKIP LOCKED
+            ) AS locked
         ))
     )
     DELETE FROM pgbus_steps

@@ -9,6 +9,7 @@ expects one row however many arrive, and a full scan looks cheaper than a lookup
 from __future__ import annotations
 
 import re
+from contextlib import contextmanager
 from functools import partial
 from typing import NamedTuple
 
@@ -17,7 +18,7 @@ from django.db import connection
 
 from django_pgbus.postgres.own_connection import BY_INDEX, PIN_PLANS
 from tests.architecture.plans import explained, explained_prepared
-from tests.architecture.statements import all_statements
+from tests.architecture.statements import all_statements, numbered
 from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.sessions import execute, sessions
 from tests.waiting import poll
@@ -42,12 +43,22 @@ FILL = {
     "pgbus_stream_keys": "(id, lease_id, group_id, key) SELECT n, n / 10, n / 100, 'k' || n",
     "pgbus_stream_exceptions": "(id, group_id, position, key) SELECT n, n / 100, n, 'k' || n",
     "pgbus_stream_routed": "(group_id, position) SELECT n / 100, n",
+    "pgbus_steps": "(job_id, name, kind, number, state, batch_id, atomic, delivery, started_at) "
+    "SELECT n / 10, 's' || n, 'gather', n, 'done', n, false, 1, now()",
+    "pgbus_workflow_waits": "(job_id, delivery, step, key) SELECT n, 1, 's', 'k' || n",
+    "pgbus_concurrent_waits": "(job_id, delivery, step, key) SELECT n / 2, 1, 's' || n, 'k' || n",
+    "pgbus_workflow_messages": "(id, key, value, sent_at, expires_at) SELECT n, 'k' || n, '1', now(), now()",
+    "pgbus_workflow_message_ids": "(key, message_id, expires_at) SELECT 'k' || n, 'm', now()",
+    "pgbus_compensations": "(job_id, name, task, queue, priority, backend, payload) "
+    "SELECT n, 's', 't', 'default', 0, 'default', '{}'",
 }
-MODULES = {"queues", "jobs", "limits", "rate", "uniqueness", "events", "batches", "streams"}
+MODULES = {"queues", "jobs", "limits", "rate", "uniqueness", "events", "batches", "streams", "workflows"}
 # Statistics for operators, and the statements for each stream's own table.
 SKIPPED_FILES = {"stats_sql", "logs_sql"}
 # Reports for operators, which share a module with the workers' statements.
 REPORTS = {"jobs.AT_KEYS", "jobs.CONTENTS", "jobs.COUNTS", "uniqueness.KEYS", "uniqueness.OLDEST", "uniqueness.TOTAL"}
+# Only a job's own connection runs this, and plans it for each call.
+NEVER_PREPARED = {"workflows.END_EARLIER_WAIT"}
 
 # What is read from its beginning on purpose, by the name it has in the statement.
 WALKED = {
@@ -59,6 +70,12 @@ WALKED = {
     # by a sweep, once in a minute or in five
     "events.PURGE_ORPHANED": {"claim_1"},
     "streams.PURGE_DEAD": {"exception_1"},
+    # only the gathers, and only if a redriven job has expired
+    "queues.PURGE_ARCHIVE": {"step_1"},
+    # only the rows that the sweep has yet to check, up to a limit
+    "workflows.UNCHECKED_MESSAGES": {"pgbus_workflow_messages"},
+    "workflows.UNCHECKED_WAITS": {"pgbus_workflow_waits"},
+    "workflows.UNCHECKED_CONCURRENT_WAITS": {"pgbus_concurrent_waits"},
     # while jobs wait for a paused key
     "rate.SLOTS_OF_PAUSED": {"slot"},
     # when a process has ended, or a person rewinds
@@ -78,7 +95,7 @@ def statements():
         and (component := match[1]) in MODULES
         and match[2] not in SKIPPED_FILES
         and (statement := match[3])
-        and f"{component}.{statement}" not in REPORTS
+        and f"{component}.{statement}" not in REPORTS | NEVER_PREPARED
         and "pgbus_" in found.sql
     }
 
@@ -107,37 +124,53 @@ def vacuum(session, table):
     return session.sql(f"SELECT relallvisible = relpages FROM pg_class WHERE oid = '{table}'::regclass") == [(True,)]
 
 
-@pytest.fixture(scope="module", params=STATES)
-def planner(request, django_db_setup, django_db_blocker):
-    """A session that sees copies of the tables in one of the states."""
-    had, counted, came = STATES[request.param]
-    with django_db_blocker.unblock(), sessions() as planner:
-        planner.sql("DROP SCHEMA IF EXISTS pgbus_whole CASCADE")
-        planner.sql("CREATE SCHEMA pgbus_whole")
-        planner.sql("SET search_path = pgbus_whole, public")
+@contextmanager
+def empty_copies(schema):
+    """Yield a session that sees empty copies of the tables."""
+    with sessions() as planner:
+        planner.sql(f"DROP SCHEMA IF EXISTS {schema} CASCADE")
+        planner.sql(f"CREATE SCHEMA {schema}")
+        planner.sql(f"SET search_path = {schema}, public")
         planner.sql("CREATE TABLE pgbus_stream_0 (position bigint PRIMARY KEY, appended_at timestamptz, payload json)")
         planner.sql("CREATE SEQUENCE pgbus_stream_0_position")
-        for table, rows in FILL.items():
+        for table in FILL:
             planner.sql(f"CREATE TABLE {table} (LIKE public.{table} INCLUDING ALL) WITH (autovacuum_enabled = false)")
-            planner.sql(f"INSERT INTO {table} {rows} FROM generate_series(1, {had}) AS n")
-            planner.sql(f"DELETE FROM {table} WHERE ctid = ANY (ARRAY(SELECT ctid FROM {table} OFFSET {counted}))")
-            poll(partial(vacuum, planner, table), seconds=60, pause=0.05)
-            planner.sql(f"INSERT INTO {table} {rows} FROM generate_series({had} + 1, {had + came}) AS n")
         planner.sql("SET jit = off")
         planner.sql("SET plan_cache_mode = force_generic_plan")
         try:
             yield planner
         finally:
-            planner.sql("DROP SCHEMA pgbus_whole CASCADE")
+            planner.sql(f"DROP SCHEMA {schema} CASCADE")
             planner.sql("RESET ALL")
+            planner.sql("DEALLOCATE ALL")
+
+
+@pytest.fixture(scope="module", params=STATES)
+def planner(request, django_db_setup, django_db_blocker):
+    """A session that sees copies of the tables in one of the states."""
+    had, counted, came = STATES[request.param]
+    with django_db_blocker.unblock(), empty_copies("pgbus_whole") as planner:
+        for table, rows in FILL.items():
+            planner.sql(f"INSERT INTO {table} {rows} FROM generate_series(1, {had}) AS n")
+            planner.sql(f"DELETE FROM {table} WHERE ctid = ANY (ARRAY(SELECT ctid FROM {table} OFFSET {counted}))")
+            poll(partial(vacuum, planner, table), seconds=60, pause=0.05)
+            planner.sql(f"INSERT INTO {table} {rows} FROM generate_series({had} + 1, {had + came}) AS n")
+        yield planner
 
 
 def read_whole(sql, pins=PIN_PLANS):
     """Return the names, in a statement, of the tables that it reads without knowing where in an index to begin."""
-    number = len(set(re.findall(r"%\((\w+)\)s", sql)))
     with connection.connection.transaction(force_rollback=True):
         pins.tuples()
-        nodes = explained_prepared(sql, ", ".join(["NULL"] * number))  # The plan is a generic one: no value counts.
+        return whole_scans(explained_prepared(sql, nulls(sql)))
+
+
+def nulls(sql):
+    """Return arguments for a statement. Their values do not affect a generic plan."""
+    return ", ".join("NULL" for _ in set(re.findall(r"%\((\w+)\)s", sql)))
+
+
+def whole_scans(nodes):
     return {
         plan["Alias"]
         for plan in nodes
@@ -162,6 +195,41 @@ def test_each_statement_finds_its_rows_by_an_index(planner, pins):
     }
     left_out = OF_A_PERSON if pins is BY_INDEX else set()
     assert {name: tables for name, tables in found.items() if tables and name not in left_out} == {}
+
+
+def prepare_all(texts):
+    for name, sql in texts.items():
+        connection.connection.execute(f'PREPARE "{name}" AS {numbered(sql)}')
+
+
+def scans_of_prepared(texts):
+    """Return the unintended scans of whole tables in the plans that the session keeps."""
+    found = {}
+    for name, sql in texts.items():
+        nodes = explained(f'EXECUTE "{name}"({nulls(sql)})'.removesuffix("()"))
+        found[name] = whole_scans(nodes) - WALKED.get(name, set())
+    return {name: tables for name, tables in found.items() if tables}
+
+
+@pytest.mark.parametrize(
+    "pins", [PIN_PLANS, pytest.param(BY_INDEX, marks=pytest.mark.release)], ids=["at work", "sweeping"]
+)
+def test_a_statement_prepared_on_empty_tables_reads_no_whole_table_after_a_burst(pins):
+    left_out = OF_A_PERSON if pins is BY_INDEX else set()
+    texts = {name: one.sql for name, one in statements().items() if name not in left_out}
+    unpinned = {"unpinned": "SELECT task FROM pgbus_messages WHERE id = %(id)s::bigint"}
+    with empty_copies("pgbus_burst") as session:
+        session.sql(f"VACUUM ANALYZE {', '.join(FILL)}")
+        session.do(prepare_all, texts | unpinned)
+        assert session.do(scans_of_prepared, unpinned)  # Without the pins, even a lookup by id scans the table.
+        session.do(pins.tuples)
+        assert session.do(scans_of_prepared, texts) == {}
+        for table, rows in FILL.items():
+            session.sql(f"INSERT INTO {table} {rows} FROM generate_series(1, 30000) AS n")
+        assert session.do(scans_of_prepared, texts) == {}
+        for table in FILL:
+            session.sql(f"ANALYZE {table}")
+        assert session.do(scans_of_prepared, texts) == {}
 
 
 @pytest.mark.parametrize("planner", ["full"], indirect=True)
