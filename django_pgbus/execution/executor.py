@@ -62,6 +62,7 @@ from django_pgbus.execution.runnable import Call, Fate, Runnable, RunnableTask, 
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.formats.document import PLAIN_PREFIX
 from django_pgbus.jobs import end, hooks
+from django_pgbus.jobs.constraints import readable
 from django_pgbus.jobs.outcomes import Success
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
@@ -222,7 +223,7 @@ class Executor:
         if not delivery.payload.startswith(PLAIN_PREFIX) and outcomes.expires_within(call, 0.0):
             call.observers = ()  # `on_outcome()` follows only a run.
             return outcomes.expire(run.sender, call)
-        if delivery.constraints is not None and not all(hooks.may_start(delivery)):
+        if delivery.constraints and readable(delivery.constraints).rules and not all(hooks.may_start(delivery)):
             call.observers = ()
             return Requeued(delivery=delivery, ran_for=0.0)
         return None

@@ -14,6 +14,7 @@ from django_pgbus.execution.outcomes import Outcome
 from django_pgbus.execution.runnable import Call, Runnable
 from django_pgbus.formats.document import has_chain, options_in
 from django_pgbus.jobs import end, hooks
+from django_pgbus.jobs.constraints import readable
 from django_pgbus.jobs.outcomes import Excuse, Success
 from django_pgbus.postgres.early_commit import has_reached_commit
 from django_pgbus.queues.message import Delivery
@@ -99,7 +100,7 @@ class JobRun:
         """
         if self.call.observers:
             self.call.value = value
-        if self.delivery.constraints is not None:
+        if self.delivery.constraints and readable(self.delivery.constraints).rules:
             hooks.on_returned(self.delivery)
         try:
             text = "null" if value is None else self.runnable.encoded(value)

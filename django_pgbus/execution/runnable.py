@@ -373,7 +373,7 @@ def _kind_of_job(delivery: Delivery) -> str:
     """Return the job's kind. A feature that the job requires is its kind if a loader has that name."""
     if delivery.constraints is not None:
         for feature in constraints.readable(delivery.constraints).requires:
-            if any(feature in found for found in features.attributes("running", "LOADERS")):
+            if feature in loaders or any(feature in found for found in features.attributes("running", "LOADERS")):
                 return feature
     return kind_of(delivery.topic)
 

@@ -100,7 +100,11 @@ def decode(text: str, *, typed: bool = True) -> tuple[list[Any], dict[str, Any]]
     With `typed=False`, values such as UUIDs and dates stay the strings that they are stored as, so the result can be
     shown as JSON.
     """
-    document = decode_value(text)
+    return arguments_in(decode_value(text), typed=typed)
+
+
+def arguments_in(document: Any, *, typed: bool = True) -> tuple[list[Any], dict[str, Any]]:
+    """Do as `decode` for a payload that is already parsed. This changes `document`."""
     if isinstance(document, dict):  # A `match` statement would take three times as long.
         if TYPES in document and typed:
             restore(document, document[TYPES])

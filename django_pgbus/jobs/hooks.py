@@ -94,7 +94,8 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
     """
     Acquire what newly claimed jobs need before they run, and return those that must not run now. `taken` is ignored.
 
-    `deliveries` are the jobs with constraints that the earlier features have let through.
+    `deliveries` are the jobs with constraints that the earlier features have let through. A worker skips this hook if
+    no job of a claim has a rule or is idempotent.
     """
 
 
@@ -105,7 +106,7 @@ def on_rules_added(gained: Mapping[Delivery, Constraints]) -> None:
 
 @Hook
 def may_start(delivery: Delivery) -> bool:
-    """Return whether a job with constraints, which `acquire` has let through, may still start. If not, it is requeued."""
+    """Return whether a job with rules, which `acquire` has let through, may still start. If not, it is requeued."""
 
 
 @Hook
@@ -126,7 +127,7 @@ def on_taken_away(ids: Collection[int]) -> None:
 @Hook
 def on_returned(delivery: Delivery) -> None:
     """
-    Note that the function of a job with constraints has returned, or has done its work and waits (`waits_after_work`).
+    Note that the function of a job with rules has returned, or has done its work and waits (`waits_after_work`).
 
     This may run in an event loop, so it must not block.
     """

@@ -23,7 +23,7 @@ def need_of(name: str, args: Any, kwargs: Any, kwargsrepr: str | None = None) ->
     ):
         return None
     task = celery_app().tasks[name]
-    if (signature := signature_of(task)) is None or _binds(signature.bind, args, kwargs):
+    if (signature := signature_of(task)) is None or _accepts(task, signature, args, kwargs):
         return None
     # Keywords that were added after the check in `delay()` are meant for a receiver of `task_prerun`, which removes them.
     # An app's own `send_task()` can add any. Those from `before_task_publish` are missing in the message's `kwargsrepr`.
@@ -33,7 +33,7 @@ def need_of(name: str, args: Any, kwargs: Any, kwargsrepr: str | None = None) ->
         for key, value in kwargs.items()
         if key in signature.parameters or (not app_adds and (kwargsrepr is None or repr(key) in str(kwargsrepr)))
     }
-    will_fail = task.typing and not _has_hook(task) and not _binds(signature.bind, args, checked)
+    will_fail = task.typing and not _has_hook(task) and not _accepts(task, signature, args, checked)
     return Need(call_shapes.KIND, name, call_shapes.shape_of(len(args), kwargs), only_if_declared=not will_fail)
 
 
@@ -56,9 +56,17 @@ def _has_hook(task: Any) -> bool:
     return any(inspect.unwrap(getattr(type(task), hook)) is not inspect.unwrap(getattr(Task, hook)) for hook in _HOOKS)
 
 
-def _binds(bind: Any, args: Any, kwargs: Any) -> bool:
+def _accepts(task: Any, signature: inspect.Signature, args: Any, kwargs: Any) -> bool:
+    # All unknown keywords bind alike. One stands for them, so that the cache holds none of a message's data.
+    return _binds(task, len(args), frozenset([key if key in signature.parameters else "" for key in kwargs]))
+
+
+@lru_cache(maxsize=4096)
+def _binds(task: Any, positional: int, keywords: frozenset[str]) -> bool:
+    signature = signature_of(task)
+    assert signature is not None
     try:
-        bind(*args, **kwargs)
+        signature.bind(*range(positional), **dict.fromkeys(keywords))
     except TypeError:
         return False
     return True

@@ -161,7 +161,8 @@ class Ending:
 
         def from_start() -> None:
             del context.children[children:]
-            own = copy.deepcopy(canvas)  # Sending changes a signature, and the report may be repeated.
+            # Sending changes a signature, and the report may be repeated.
+            own = copy.deepcopy(canvas) if any(canvas.values()) else canvas
             if self.commit.was_dead:
                 requests.rejoin_chord(self._request, own)
             context.update(own)
@@ -197,6 +198,8 @@ def _is_claimed(backend: Any, group_id: str) -> bool:
 
 def _continue_canvas(app: Any, context: Any, value: Any) -> None:
     """Send a task's callbacks and the next link of its chain, in the same form as the tracer."""
+    if not (context.callbacks or context.chain):
+        return
     priority = context.delivery_info.get("priority") if app.conf.task_inherit_parent_priority else None
     options = {"parent_id": context.id, "root_id": context.root_id or context.id, "priority": priority}
     callbacks = [maybe_signature(one, app=app) for one in context.callbacks or ()]

@@ -77,11 +77,12 @@ def id_text(found: Any) -> str:
 
 def decode(payload: str, accept: Any) -> Message:
     """Return the stored message. Raises kombu's ContentDisallowed if `accept`, Celery's `accept_content`, forbids it."""
-    kept = envelope(payload)
+    document = json.loads(payload)
+    kept = dict(document.get("celery", {}))
     if "body" in kept:
         body = _body(kept | {"body": base64.b64decode(kept["body"])})
     else:  # The project may have registered its own decoder for JSON.
-        body = typed_json.dumps([*arguments.decode(payload), kept["embed"]])
+        body = typed_json.dumps([*arguments.arguments_in(document), kept["embed"]])
     accept = serialization.prepare_accept_content(accept)
     args, kwargs, embed = serialization.loads(body, kept["content-type"], kept["content-encoding"], accept=accept)
     options = [kept["headers"], kept["properties"]]

@@ -80,7 +80,7 @@ class Intake:
                 self.stop_run(older)
             self.reporter.claimed(deliveries)
             group.on_claimed(deliveries)
-        if any(delivery.constraints is not None for delivery in deliveries):
+        if any(delivery.constraints is not None and _has_needs(delivery) for delivery in deliveries):
             return self._put_constrained(group, deliveries)
         group.put(deliveries)
         return deliveries
@@ -145,6 +145,12 @@ class Intake:
         self.requeuer.flush()
         self.requeuer.requeue(self._contended.take())
         self.pacer.paced.give_back()
+
+
+def _has_needs(delivery: Delivery) -> bool:
+    """Return whether a job has anything to acquire or wait for. Most Celery jobs only require a feature."""
+    bound = constraints.readable(delivery.constraints)
+    return bool(bound.rules) or bound.idempotent or delivery.rate_token is not None
 
 
 def try_acquire(deliveries: list[Delivery], is_loss: Callable[[Exception], bool]) -> PickedUp:
