@@ -27,6 +27,10 @@ def new(self, user, site=None):
     return [user, site]
 
 
+def takes_any_keyword(self, user, **more):
+    return [user]
+
+
 class Injecting(Task):
     def __call__(self, **kwargs):
         return self.run(user=1, **kwargs)
@@ -98,6 +102,17 @@ def test_a_workers_release_stores_the_signature(deploy, monkeypatch):
 def test_a_call_that_may_work_waits_only_for_a_known_release(deploy, options, kwargs, may_work):
     deploy(old, **options)
     assert arguments.need_of(NAME, [], kwargs).only_if_declared is may_work
+
+
+def test_each_shape_of_call_and_each_version_gets_its_own_answer(deploy):
+    calls = [([1], {}), ([1, 2], {}), ([1], {"site": 2}), ([1], {"user": 2}), ([1], {"a": 2, "b": 3})]
+    for function, accepted in [
+        (old, [True, False, False, False, False]),
+        (new, [True, True, True, False, False]),
+        (takes_any_keyword, [True, False, True, False, True]),
+    ]:
+        deploy(function)
+        assert [arguments.need_of(NAME, *call) is None for call in calls * 2] == accepted * 2
 
 
 @pytest.mark.parametrize(("base", "may_work"), [(Task, False), (Injecting, True)])

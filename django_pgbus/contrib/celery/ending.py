@@ -67,8 +67,9 @@ class Ending:
             if self.returned_at - began > TRUST_CONNECTION_SECONDS:
                 sending.close_broken_connections()
         if type(task.backend) is _Backend:
-            self._hidden = {"callbacks": task.request.callbacks, "chain": task.request.chain}
-            task.request.update(callbacks=None, chain=None)
+            context = task.request
+            self._hidden = {"callbacks": context.callbacks, "chain": context.chain}
+            context.update(callbacks=None, chain=None)
         return value
 
     def is_for(self, task_id: Any, context: Any) -> bool:

@@ -54,6 +54,8 @@ def celery_app() -> Any:
     """Return the app with its tasks. Outside a worker, it lacks those of modules that cannot be imported."""
     app = configured_app()
     with _lock:
+        if app in _loaded_as_worker:
+            return app
         if is_worker():
             return load_as_worker()
         if app not in _failures and (error := import_tasks()):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from types import SimpleNamespace
 from typing import Any, Final
 
@@ -19,6 +20,7 @@ from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.results import history
 
 TIMED_OUT: Final = f"{TaskTimeout.__module__}.TaskTimeout"
+_class_named: Final = cache(symbol_by_name)  # Celery's worker also looks it up once.
 
 
 def request_of(job: Delivery | FoundJobRow, replay: Any = None, **callbacks: Any) -> Any:
@@ -34,7 +36,7 @@ def request_of(job: Delivery | FoundJobRow, replay: Any = None, **callbacks: Any
     message = SimpleNamespace(
         headers=sent.headers, properties=sent.properties, delivery_info=info, body=body, payload=body
     )
-    return symbol_by_name(task.Request)(
+    return _class_named(task.Request)(
         message, app=app, task=task, hostname=process.worker.hostname, decoded=True, **callbacks
     )
 

@@ -20,13 +20,13 @@ import contextlib
 import contextvars
 import dataclasses
 import os
+import pickle
 import select
 import signal
 import threading
 import time
 from collections import deque
-from datetime import datetime
-from functools import partial
+from functools import cache, partial
 from multiprocessing.connection import Connection
 from pathlib import Path
 from types import FrameType, SimpleNamespace
@@ -62,13 +62,13 @@ OOM_SCORE_INCREASE: Final = 500
 
 # The values of fields by their names, under the class that has them: `Delivery` or a `RunState`.
 Fields = dict[type, dict[str, Any]]
+# A job for a child, and the pickled time at which the worker's release was first seen; see releases/known.py.
+Assignment = tuple[Delivery, bytes]
 
-
-class Assignment(NamedTuple):
-    """A job that the worker process gives to a child."""
-
-    job: Delivery
-    release_seen_at: datetime | None  # when the worker's release was first seen; see releases/known.py
+# Pickle imports each class in a message, on both sides, which is most of its cost. So the two messages of every job
+# are plain tuples, and their constant parts are pickled once.
+_pickled: Final = cache(pickle.dumps)
+_unpickled: Final = cache(pickle.loads)
 
 
 class Check(NamedTuple):
@@ -98,18 +98,29 @@ class End(NamedTuple):
     is_last: bool  # the child exits now
     is_stopped: bool  # the run was interrupted, so its threads and programs must end before the outcome is stored
 
+    def packed(self) -> tuple[Any, ...]:
+        """Return the form that is sent."""
+        return {_pickled(kind): values for kind, values in self.state.fields.items()}, self.state[1:], self[1:]
+
+    @classmethod
+    def unpacked(cls, packed: tuple[Any, ...]) -> End:
+        """Undo `packed()`."""
+        fields, rest_of_state, rest = packed
+        return cls(State({_unpickled(kind): values for kind, values in fields.items()}, *rest_of_state), *rest)
+
 
 def assignment_of(job: Delivery) -> Assignment:
     """Return the message that gives `job` to a child. Of a `StartGate`, the child learns only that it exists."""
     sent = job if job.start is None else dataclasses.replace(job, start=True)  # type: ignore[arg-type]
-    return Assignment(sent, known.own_first_seen_at())
+    return sent, _pickled(known.own_first_seen_at())
 
 
 def accept(assignment: Assignment) -> Delivery:
     """Take over what the worker process has sent with a job, and return the job."""
+    job, release_seen_at = assignment
     if not known.has_own_release():
-        known.note_own(assignment.release_seen_at)
-    return assignment.job
+        known.note_own(_unpickled(release_seen_at))
+    return job
 
 
 def fields_for_child(job: Delivery) -> Fields:
@@ -228,7 +239,8 @@ class _Server:
             with self._sending:
                 self._job = scope.OnlyJob.running = scope.OnlyJob.task_or_handler = None
                 state = self._state(job, fields_with_outcome(job, originals), outcome)
-                self._jobs.send(("ended", End(state, with_delivery(outcome, None), is_last, is_stopped)))
+                end = End(state, with_delivery(outcome, None), is_last, is_stopped)
+                self._jobs.send_bytes(pickle.dumps(("ended", end.packed())))
             if is_stopped:  # Do not wait for the job's threads.
                 stages.enter("child_stopped", self._name)
                 exit_now(0)

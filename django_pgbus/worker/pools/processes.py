@@ -12,6 +12,7 @@ import itertools
 import math
 import multiprocessing
 import os
+import pickle
 import select
 import signal
 import threading
@@ -88,7 +89,7 @@ class Child:
     def run(self, job: Delivery, policy: Policy) -> Outcome | WorkerLost | TaskTimeout:
         """Return the job's outcome, or the error that says how the child has ended instead. Raises NotStarted."""
         try:
-            self._jobs.send(protocol.assignment_of(job))
+            self._jobs.send_bytes(pickle.dumps(protocol.assignment_of(job)))
             end = self._follow(job, ABORT_MARGIN_SECONDS if policy.aborts else timeouts.HARD_MARGIN_SECONDS)
         except ConnectionError:  # A socket reports this instead of its end if the peer has left data unread.
             raise NotStarted(f"A child of the process pool ended before its first job: it {self.kill()}.") from None
@@ -113,9 +114,10 @@ class Child:
         forced_at = math.inf  # when this thread first saw a cancellation with `force=True`
         while True:
             match self._receive(next_check - time.monotonic()):
-                case ("ended", end):
+                case ("ended", packed):
+                    end = protocol.End.unpacked(packed)
                     _apply(end.state, job)
-                    return protocol.End(*end)
+                    return end
                 case ("start", method):  # The child asks for the job's rate token.
                     self._jobs.send(getattr(job.start, method)())
                 case (kind, state):
