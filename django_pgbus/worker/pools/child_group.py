@@ -51,7 +51,7 @@ class ChildGroup(QueueGroup):
         return Children(
             free=self.spec.threads - self.threads.busy - buffered - reserved,
             ready=self.children.ready - buffered,
-            ahead_tasks=self._ahead_tasks if self._buffer_size() else (),
+            ahead_tasks=self._ahead_tasks if self.buffer_size() else (),
         )
 
     def after_claim(self, claimed: Claimed) -> None:
@@ -65,12 +65,13 @@ class ChildGroup(QueueGroup):
         """End the idle children, whose connections may be persistent."""
         self.children.stop_idle()
 
-    def _buffer_size(self) -> int:
+    def buffer_size(self) -> int:
+        """Return how many claimed jobs may wait for a child."""
         # A single child keeps the order of its jobs. A claim of rate-limited jobs cannot tell which of them may run again.
         if not self._claims_ahead or self.spec.threads == 1 or self.is_pacing:
             return 0
         # Children go on working during a claim, so topping up the buffer would take one small claim after another.
-        size = super()._buffer_size()
+        size = super().buffer_size()
         return size if self.threads.buffered * 2 <= size else 0
 
     def execute(self, delivery: Delivery) -> None:

@@ -199,7 +199,7 @@ class QueueGroup:
         return self.threads.unassigned * self._average_seconds / self.spec.threads
 
     def _current_capacity(self) -> int:
-        capacity = self.spec.threads - self.threads.busy + self._buffer_size() - self.threads.buffered
+        capacity = self.spec.threads - self.threads.busy + self.buffer_size() - self.threads.buffered
         if pending := self.coroutines.pending:
             capacity = min(capacity, self._max_coroutines - pending)
         if self.sibling is not None and self.sibling.threads.buffered > MAX_BUFFERED_JOBS:
@@ -213,9 +213,10 @@ class QueueGroup:
 
     def _is_worth_claiming(self) -> bool:
         """Return whether to claim more jobs: the buffer of waiting jobs and the pool of async jobs are at most half full."""
-        return self.threads.buffered * 2 <= self._buffer_size() and self.coroutines.pending * 2 <= self._max_coroutines
+        return self.threads.buffered * 2 <= self.buffer_size() and self.coroutines.pending * 2 <= self._max_coroutines
 
-    def _buffer_size(self) -> int:
+    def buffer_size(self) -> int:
+        """Return how many claimed jobs may wait for a thread."""
         if not (self._measured and self.spec.prefetches):
             return 0
         if self.threads.taken == self._stale_after:  # No job has started since, so more jobs would go stale too.
