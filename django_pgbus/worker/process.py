@@ -568,11 +568,14 @@ class WorkerProcess:
             database=confirmed,
             troubles=[trouble for loop in list(self._threads) if (trouble := loop.trouble())]
             + self._broken_modules.troubles()
-            + (["a child of the process pool could not start"] if self._other_shortage() else []),
+            + (["a child of the process pool could not start"] if self._lacks_children() else []),
         )
 
+    def _lacks_children(self) -> bool:
+        return any(group.cannot_start for group in self._child_groups)
+
     def _other_shortage(self) -> Shortage | None:
-        if any(group.cannot_start for group in self._child_groups):
+        if self._lacks_children():
             return Shortage.NO_CHILDREN
         return Shortage.NEW_RULES if time.monotonic() < self._completer.unbound_until else None
 

@@ -29,6 +29,7 @@ from django_pgbus.tasks.registry import task_rules
 from django_pgbus.tasks.task import changed
 from django_pgbus.testing import run_enqueued
 from django_pgbus.worker.loops.completer import Completer
+from django_pgbus.worker.reports import Reporter
 from tests import queueing
 from tests.limits.constrained import claim_and_pick_up, enqueue, parked, slots
 from tests.releases import stored
@@ -294,9 +295,13 @@ def test_a_job_expires_while_its_binding_fails(unbindable):
 @pytest.mark.django_db(transaction=True)
 def test_the_status_reports_a_failed_binding_without_a_throttled_worker(unbindable, monkeypatch):
     monkeypatch.setattr(shortages, "delay_after", lambda excuses: 900.0)
+    troubles = []
+    monkeypatch.setattr(Reporter, "state", lambda self, **state: troubles.append(state.get("troubles")))
     with a_worker(beat=0.1):
         until(lambda: "unapplied_rules" in {problem.code for problem in health_report().problems})
         assert "throttled_workers" not in {problem.code for problem in health_report().problems}
+        troubles.clear()
+        until(lambda: [] in troubles)  # The worker is still ready.
 
 
 @pytest.mark.django_db(transaction=True)
