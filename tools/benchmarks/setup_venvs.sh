@@ -7,7 +7,7 @@ set -u
 folder=$(realpath -m "${1:?usage: setup_venvs.sh FOLDER [NAME ...]}")
 shift
 root=$(realpath "$(dirname "$0")/../..")
-wanted=${*:-pgbus sql pgqueuer procrastinate oban djtasksdb celery dbos everyday}
+wanted=${*:-pgbus sql pgqueuer procrastinate oban djtasksdb celery dbos everyday chart}
 python=${PYTHON:-python3}
 mkdir -p "$folder/logs"
 failed=0
@@ -35,4 +35,5 @@ make djtasksdb django-tasks-db 'django>=6.0' 'psycopg[binary]'
 make celery 'celery[redis]'
 make dbos dbos 'psycopg[binary]'
 make everyday 'django>=6.1' 'psycopg[binary,pool]' django-ox dj-queue django-tasks-db procrastinate 'celery[redis]' cronsim
+make chart matplotlib # for publish.py
 exit $failed

@@ -1,0 +1,101 @@
+"""
+Copy results into the manual's record, and draw the manual's chart from that record.
+
+    python -m tools.benchmarks.publish [FILE]
+
+FILE is the output of `run.py --json FILE`. Benchmarks that it lacks keep their figures. The chart needs matplotlib.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import sys
+from pathlib import Path
+from typing import Any, Final
+
+from tools.benchmarks.record import ROOT, Record
+
+FOLDER: Final = ROOT / "docs/operations/benchmarks"
+FORMAT: Final = {"figures": "the value of one run, or the median, lowest and highest of several"}
+COPIED: Final = ("commit", "measured", "took", "environment", "settings", "ratios", "checks")
+# Each panel shows one benchmark, because only figures of the same runs are comparable.
+PANELS: Final = {
+    "everyday": {
+        "pgbus_kept_drain": "django-pgbus",
+        "celery_kept_drain": "Celery with Redis",
+        "djqueue_kept_drain": "dj-queue",
+        "procrastinate_kept_drain": "Procrastinate",
+        "ox_kept_drain": "django-ox",
+        "djtasksdb_kept_drain": "django-tasks-db",
+    },
+    "pool": {
+        "pool_drain": "django-pgbus",
+        "redis_drain": "Celery with Redis",
+        "pool_late_drain": "django-pgbus, acks_late",
+        "redis_late_drain": "Celery with Redis, acks_late",
+    },
+}
+TITLES: Final = {"everyday": "Each system's own tasks", "pool": "Celery tasks in eight processes"}
+
+
+def summarize(part: dict[str, Any]) -> dict[str, Any]:
+    """Return one benchmark's results in the form of the manual's record."""
+    figures = {}
+    for name, median in part["median"].items():
+        values = [run[name] for run in part["runs"] if run.get(name) is not None]
+        figures[name] = [median, min(values), max(values)] if len(values) > 1 else median
+    goals = {name: goal["reached"] for name, goal in part["goals"].items()}
+    return {name: part[name] for name in COPIED} | {"goals": goals, "figures": figures}
+
+
+def as_text(benchmarks: dict[str, Any]) -> str:
+    """Return the record as JSON, with one line per benchmark so that a diff shows which were measured again."""
+    lines = ",\n".join(f"  {json.dumps(name)}: {json.dumps(part)}" for name, part in benchmarks.items())
+    return f'{{"format": {json.dumps(FORMAT)}, "benchmarks": {{\n{lines}\n}}}}\n'
+
+
+def draw(benchmarks: dict[str, Any], path: Path) -> None:
+    """Draw each system's median drain rate as a bar, with a line from its slowest to its fastest run."""
+    from matplotlib import rc_context
+    from matplotlib.figure import Figure
+
+    chart = Figure(figsize=(8, 4.4), layout="constrained")
+    panels = chart.subplots(len(PANELS), sharex=True, height_ratios=[len(bars) for bars in PANELS.values()])
+    for panel, (benchmark, bars) in zip(panels, PANELS.items(), strict=True):
+        for name, label in bars.items():
+            figure = benchmarks[benchmark]["figures"].get(name)
+            if not isinstance(figure, list):
+                sys.exit(f"Expected several runs of {name}, found {figure}. Run `{benchmark} --runs 3` with its peers.")
+            median, lowest, highest = figure
+            color = "#2b8a63" if label.startswith("django-pgbus") else "#adb5bd"
+            bar = panel.barh(label, median, xerr=[[median - lowest], [highest - median]], color=color)
+            panel.bar_label(bar, fmt="{:,.0f}", padding=4)
+        panel.set_title(TITLES[benchmark], loc="left", fontsize="medium", fontweight="bold")
+        panel.invert_yaxis()
+        panel.margins(x=0.1)
+        panel.spines[["top", "right"]].set_visible(False)
+    panels[-1].set_xlabel("Jobs drained a second")
+    # Without a date and random ids, the same record gives the same file.
+    with rc_context({"svg.hashsalt": "pgbus", "svg.fonttype": "none"}):
+        chart.savefig(path, metadata={"Date": None})
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("file", nargs="?", type=Path)
+    file = parser.parse_args().file
+    results = Record.read(file) if file else Record()
+    if file and not results.parts:
+        parser.error(f"Expected results in {file}, found none. Write them with `run.py --json FILE`.")
+    if results.faults:
+        parser.error(f"Expected results without faults, found: {'; '.join(results.faults)}. Run those again.")
+    record = FOLDER / "record.json"
+    benchmarks = json.loads(record.read_text(encoding="utf-8"))["benchmarks"]
+    benchmarks |= {name: summarize(part) for name, part in results.parts.items()}
+    draw(benchmarks, FOLDER / "drain.svg")
+    record.write_text(as_text(benchmarks), encoding="utf-8")
+
+
+if __name__ == "__main__":
+    main()
