@@ -201,7 +201,7 @@ task_timed_out = Signal()  # delivery, hard
 # A job expired and will not run, or not run again. `exc_info` is None unless a failed attempt has just ended the job.
 job_expired = Signal()  # delivery, traceback, exc_info
 
-# A job was cancelled or discarded while a worker had claimed it.
+# A job was cancelled while a worker had claimed it.
 task_discarded = Signal()  # delivery
 
 # A task's backoff function raised an exception, so the default backoff was used.
@@ -255,7 +255,7 @@ breaker_opened = Signal()  # key, task, reason, delay
 # A circuit breaker closed after `seconds`. `reason` is "recovered", "resumed", "removed" (from the task) or "idle".
 breaker_closed = Signal()  # key, reason, seconds
 
-# A batch finished. Sent by the process that finished or discarded its last job, which can be a web process.
+# A batch finished. Sent by the process that finished or cancelled its last job, which can be a web process.
 batch_finished = Signal()  # id, total, succeeded, failed
 
 # An error prevented a batch from finishing. The next maintenance sweep tries again.
@@ -363,7 +363,7 @@ entry_failed = Signal()  # stream, group, position, exception, delay, traceback,
 # An entry became a dead letter. `exception` is the path of the exception class.
 entry_dead_lettered = Signal()  # stream, group, position, exception, traceback, exc_info
 
-# Dead-lettered entries will be tried again. Sent by the process that redrove them.
+# Dead-lettered entries will be tried again. Sent by the process that retried them.
 entries_redriven = Signal()  # count, by
 
 # Failed entries were discarded. Sent by the process that discarded them.

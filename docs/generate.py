@@ -319,7 +319,7 @@ COLUMNS = {
         "position": "The order within the queue. The job gets a new position each time it becomes ready.",
         "suspect": "The job's worker process crashed, so the job is rerun in isolation.",
         "started": "Whether this delivery had started running at the last heartbeat.",
-        "discard_requested": "An operator discarded the job while it was running.",
+        "discard_requested": "The job was cancelled while it was running.",
         "leased_until": "When the lease expires. NULL if the job can be claimed.",
         "ready_at": "When the job became ready to run.",
     },
@@ -381,7 +381,7 @@ COLUMNS = {
         "includes.",
         "task": "The dotted path of the task or handler. Empty for the combined tasks beyond the limit on distinct names.",
         "event": "Whether `task` is an event handler.",
-        "failed": "Failed attempts that were retried, or whose job was discarded in the meantime.",
+        "failed": "Failed attempts that were retried, or whose job was cancelled in the meantime.",
         "dead": "Jobs that became dead letters.",
         "superseded": "Runs that lost their lease.",
         "handed_back": "Runs that were cancelled because their process stopped.",
@@ -532,7 +532,7 @@ COLUMNS = {
         "traceback": "The last traceback, with sensitive values masked.",
         "payload": "Copied from the stream, with `appended_at`, when the entry becomes a dead letter.",
         "suspect": "The entry's worker process crashed, so the entry is rerun in isolation.",
-        "redriven_behind": "The group's `claimed` position at the first claim after a redrive. The entry waits for the "
+        "redriven_behind": "The group's `claimed` position at the first claim of a retried dead letter. It waits for the "
         "ranges below it.",
     },
     "pgbus_stream_routed": {
@@ -756,7 +756,7 @@ SIGNALS_INTRO = """# Signals
 
 Import the signals from `django_pgbus.signals`. The log lines go to the `django_pgbus` logger and never contain task
 arguments. pgbus also sends Django's `task_enqueued`, `task_started` and `task_finished`. `task_finished` is sent before the
-job's outcome is stored. A redrive sends no `task_enqueued`, and neither does a call merged into a waiting job."""
+job's outcome is stored. Retrying a dead letter sends no `task_enqueued`, nor does a call merged into a waiting job."""
 
 CHECKS_INTRO = """# System checks
 

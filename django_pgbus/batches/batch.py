@@ -54,7 +54,7 @@ class Progress:
 
     total: the number of jobs in the batch.
     succeeded: the number of jobs that succeeded.
-    failed: the number of jobs that became dead letters or were discarded.
+    failed: the number of jobs that became dead letters, or were cancelled or otherwise discarded.
     finished_at: when the batch finished, or None.
     """
 

@@ -269,7 +269,7 @@ def _restored(data: dict[str, Any], document: dict[str, Any]) -> dict[str, Any]:
             raise InvalidMessage(
                 f"The pair {error.path} cannot be applied. Expected a path and a type, such as "
                 '[["args", 0], "uuid"], where the path leads to a string that is valid for the type. Correct the '
-                "sender. If the sender is pgbus, upgrade django-pgbus and tzdata here and redrive the dead letter."
+                "sender. If the sender is pgbus, upgrade django-pgbus and tzdata here and retry the dead letter."
             ) from None
     return data
 

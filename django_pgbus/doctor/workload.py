@@ -231,7 +231,7 @@ def tasks() -> Findings:
             "tasks",
             f"{path} has {waiting[path]:,}{_bounded(waiting[path])} waiting job(s) and cannot be imported: "
             f"{first_line(reason)}",
-            "Deploy the code that defines it, or discard these jobs. They fail once the task counts as removed.",
+            "Deploy the code that defines it, or cancel these jobs. They fail once the task counts as removed.",
             path,
         )
     if len(unknown) > MAX_FINDINGS:

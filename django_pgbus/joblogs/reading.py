@@ -14,7 +14,7 @@ class RunLog:
     """
     What one run of a job has logged: `head`, then `cut` records that were left out, then `tail`.
 
-    Runs share an attempt number if the job has snoozed or slept, or was redriven. `delivery` tells them apart.
+    Runs share an attempt number if the job has snoozed or slept, or was a dead letter. `delivery` tells them apart.
     """
 
     delivery: int

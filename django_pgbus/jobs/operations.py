@@ -58,7 +58,7 @@ def requeue_running(ids: Iterable[int], seen_at: datetime | None = None) -> list
 
     The old run can no longer store an outcome. Its worker finds out at the next heartbeat and stops the run if it can.
     Until then, the old and the new run may overlap. Jobs claimed after `seen_at` (by the database's clock) and jobs
-    with a discard request are left unchanged. So is a started Celery task without `acks_late`, which may not run again.
+    with a cancel request are left unchanged. So is a started Celery task without `acks_late`, which may not run again.
 
     Locks: messages, semaphore_slots, uniqueness_keys.
     """
@@ -85,7 +85,7 @@ def unrepeatable(ids: Collection[int]) -> set[int]:
 
 def cancel(ids: Iterable[int], *, force: bool = False, children: bool = True, recover: bool = False) -> Discarded:
     """
-    Archive waiting jobs as discarded, ask running jobs to stop, and report what happened to each.
+    Cancel jobs: archive the waiting ones, ask the running ones to stop, and report what happened to each.
 
     A running job's worker is notified after the commit, and with `force` it also interrupts a sync task. The children
     of a workflow are cancelled after the commit, unless `children` is False. With `recover`, a job whose lease has

@@ -330,11 +330,11 @@ class PickedUp:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Redriven:
     """
-    The result of redriving (re-enqueueing) dead letters.
+    The result of retrying dead letters.
 
     ids: the jobs that were enqueued again.
     refused: for each job that remains a dead letter, the uniqueness key or limit that rejected it.
-    members: {job id: batch id} for redriven jobs that were in a batch. The batch still counts them as failed.
+    members: {job id: batch id} for retried jobs that were in a batch. The batch still counts them as failed.
     skipped: {job id: workflow's id} for children that remain dead letters because that workflow has ended or moved on.
     """
 
@@ -347,10 +347,10 @@ class Redriven:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Discarded:
     """
-    The result of discarding jobs.
+    The result of cancelling jobs.
 
     settled: jobs that were archived as discarded.
-    marked: running jobs, which only got a discard request.
+    marked: running jobs, which only got a cancel request.
     gone: jobs that had already finished or do not exist.
     """
 

@@ -225,14 +225,14 @@ def discard_parked(
     key: str, *, waits_for: str = "semaphore", up_to: int | None = None, seen_at: str | None = None
 ) -> DiscardedCount:
     """
-    Archive the jobs that wait for one concurrency or uniqueness key as discarded, and return the count.
+    Cancel the jobs that wait for one concurrency or uniqueness key, and return the count.
 
     Workflows that have stored a step are kept, because their work would stay half done. Use `cancel()` to end one. The
     result's `workflows_left` is their number, up to 10,000.
 
     `waits_for` is "semaphore" for a concurrency key, or "key" for a uniqueness key.
     `up_to` (the highest job id) and `seen_at` (by the database's clock) restrict this to the jobs that the operator
-    saw. Locked rows are skipped. Jobs are discarded in chunks, each in a separate transaction.
+    saw. Locked rows are skipped. Jobs are cancelled in chunks, each in a separate transaction.
 
     Locks: blocked_executions (skipping), uniqueness_keys.
     """

@@ -26,7 +26,7 @@ from django_pgbus.log import (
 log_line(
     signals.task_superseded, WARNING, "%(delivery)s was superseded: its lease expired, so its result was not stored."
 )
-log_line(signals.task_discarded, INFO, "%(delivery)s was cancelled or discarded.")
+log_line(signals.task_discarded, INFO, "%(delivery)s was cancelled.")
 log_line(
     signals.backoff_broken, ERROR, "The backoff function of %(task)s failed; using the default backoff.", exc_info=True
 )

@@ -294,7 +294,7 @@ class BlockedExecution(Work):
 
 
 class DeadLetter(Work):
-    """A job that failed and will not be retried unless an operator enqueues it again ("redrives" it)."""
+    """A job that failed and will not run again unless an operator retries it."""
 
     class Reason(models.TextChoices):
         EXHAUSTED = "exhausted", _("no attempts left")

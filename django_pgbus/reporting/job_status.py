@@ -219,7 +219,7 @@ DEAD_LETTER_REASONS: Final = {
     "gave_up": "The job failed without using its remaining attempts. It runs again only if an operator retries it.",
 }
 DISCARD_REASONS: Final = {
-    "cancelled": "The job was cancelled by cancel() or discarded by an operator, and will not run again.",
+    "cancelled": "The job was cancelled by cancel() or by an operator, and will not run again.",
     "expired": "The job expired before it could run, or run again.",
 }
 

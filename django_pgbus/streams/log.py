@@ -41,7 +41,7 @@ log_line(
     DEBUG,
     "%(stream)s/%(group)s: handled %(entries)d entries in %(seconds).3f s, %(failed)d failed.",
 )
-log_line(signals.entries_redriven, INFO, "%(count)d dead-lettered stream entries were redriven by %(by)s.")
+log_line(signals.entries_redriven, INFO, "%(count)d dead-lettered stream entries were retried by %(by)s.")
 log_line(signals.entries_discarded, INFO, "%(count)d failed stream entries were discarded by %(by)s.")
 log_line(
     signals.route_broken,

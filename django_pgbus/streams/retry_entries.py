@@ -255,9 +255,9 @@ def dead_letter(retry: RetryEntry, *, exception: str, traceback: str) -> bool:
 
 def redrive(ids: Iterable[int], *, by: str = "") -> int:
     """
-    Make these dead letters ready to run again with their attempt count reset, and return how many were redriven.
+    Make these dead letters ready to run again with their attempt count reset, and return how many were retried.
 
-    `ids` are primary keys of the model `EntryException`. A redriven entry runs out of order: later entries with the same
+    `ids` are primary keys of the model `EntryException`. Such an entry runs out of order: later entries with the same
     key may already have been handled. Locks: stream_exceptions (skipping).
     """
     count = len(retry_sql.REDRIVE.tuples(ids=list(ids)))

@@ -37,7 +37,7 @@ def redrive(ids: Iterable[int], *, bulk: bool | None = None) -> Redriven:
     batch: the batch has already counted it as failed and is not reopened. It also loses its deadline. The rules that
     its task declares now apply to it.
 
-    A bulk redrive skips the children of a workflow that has ended or moved on. `bulk` defaults to False if `ids`
+    A bulk retry skips the children of a workflow that has ended or moved on. `bulk` defaults to False if `ids`
     is a list, tuple or set of one id, and otherwise to True, even for a queryset of one row.
 
     Locks: dead_letters, semaphores (under `discard` and `raise`), semaphore_slots.

@@ -64,7 +64,7 @@ class Running:
     count: int = 1  # the number of entries, for a stream handler
     headers: Mapping[str, str] = field(default_factory=dict)
     # One of succeeded, failed (will be retried), dead, snoozed, superseded (lost its lease) or handed_back (cancelled by
-    # a shutdown or a discard request).
+    # a shutdown or a cancel request).
     outcome: str = ""
     exception: str = ""
     traceback: str = ""

@@ -34,7 +34,7 @@ KIND = "on_cancel"
 
 def on_cancel(name: str, call: CallLike) -> None:
     """
-    Register a job that is enqueued exactly once if this workflow is cancelled, is discarded or expires.
+    Register a job that is enqueued exactly once if this workflow is cancelled, expires or is discarded as a dead letter.
 
     `call` is `task`, `(task, args)` or `(task, args, kwargs)`. Only the first run reads it. The job's uniqueness key and
     limits can make it wait, but never reject it.

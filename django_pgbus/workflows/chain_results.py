@@ -57,7 +57,7 @@ class ChainResult:
 
     @property
     def is_finished(self) -> bool:
-        """Return whether the chain has succeeded or failed. Redriving its dead letter continues a failed chain."""
+        """Return whether the chain has succeeded or failed. Retrying its dead letter continues a failed chain."""
         return self.current.is_finished
 
     @property

@@ -352,7 +352,7 @@ def _raise_failure(run: WorkflowRun, step: Checkpoint) -> NoReturn:
     ]
     if len(failures) > len(listed):
         listed.append(f"and {len(failures) - len(listed):,} more")
-    advice = " To continue, redrive the children and then this job." if all(f.state == DEAD for f in failures) else ""
+    advice = " To continue, retry the children and then this job." if all(f.state == DEAD for f in failures) else ""
     raise ChildFailed(
         f"Not every child of gather({step.name!r}) succeeded: {', '.join(listed)}.{advice}",
         results=decode_result(stored["results"]),

@@ -62,7 +62,7 @@ def step(name: str, func: Callable[[], T], /, *, atomic: bool = False, max_attem
 
     With `max_attempts`, an exception suspends the job for the task's backoff, and `func` is then called again. Only the
     last attempt's exception is raised, or one that the task does not retry. These attempts are not the job's. If the
-    workflow does not catch that exception, the job becomes a dead letter, and a redrive starts the count again.
+    workflow does not catch that exception, the job becomes a dead letter, and retrying it starts the count again.
     """
     _require_function(func)
     _require_attempts(max_attempts)
@@ -154,7 +154,7 @@ def idempotency_key() -> str:
     """
     Return a UUID, as a string, that identifies the running step. Send it to services that ignore repeated requests.
 
-    The key is the same after a retry, a crash or a redrive, and differs for every other step and job.
+    The key is the same after a crash or a retry, even of a dead letter, and differs for every other step and job.
     """
     job = current_run("idempotency_key").delivery
     if (name := current_step.get()) is None:

@@ -88,7 +88,7 @@ def receive(
         return decode(step)
     if default is _NO_DEFAULT:
         raise ReceiveTimeout(
-            f"The step {name!r} received no message before its timeout. The timeout is stored, so a redrive raises this "
+            f"The step {name!r} received no message before its timeout. The timeout is stored, so a retry raises this "
             "error again even if a message has arrived. Enqueue a new job, or catch the error and call receive() "
             "with a new name."
         )

@@ -63,7 +63,7 @@ def test_functions_for_one_job_name_the_methods_of_a_chain(call, method):
 
 def test_an_uncaught_timeout_says_what_a_redrive_does():
     with running(lambda: workflows.receive("paid", key="k", timeout=0)):
-        with pytest.raises(workflows.ReceiveTimeout, match="redrive"):
+        with pytest.raises(workflows.ReceiveTimeout, match="a retry raises"):
             run_workflow(scripted.enqueue())
 
 

@@ -138,7 +138,7 @@ class Examiner:
     def _not_listed(self, kind: str, name: str, key: str) -> MessageRefused:
         return MessageRefused(
             f"The {kind} {shorten(name, 500)} is not listed in PGBUS['INBOXES'][{short_repr(self._inbox.alias)}]"
-            f"[{key!r}]. To accept the message, add the {kind} there and redrive the dead letter."
+            f"[{key!r}]. To accept the message, add the {kind} there and retry the dead letter."
         )
 
 

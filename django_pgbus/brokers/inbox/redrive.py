@@ -16,5 +16,5 @@ def receive_again(
 ) -> str:
     """Examine a refused message with the current settings and code, and return what became of it."""
     if (config := get_config().inboxes.get(inbox)) is None:
-        raise MessageRefused(f"PGBUS['INBOXES'] no longer has the inbox {inbox!r}. Add it and redrive the dead letter.")
+        raise MessageRefused(f"PGBUS['INBOXES'] no longer has the inbox {inbox!r}. Add it and retry the dead letter.")
     return receiving.store_again(config, Incoming(message_id, subject, unescaped(body or masked_body), headers))

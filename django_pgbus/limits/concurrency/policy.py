@@ -39,7 +39,7 @@ class Limit(Rule):
         drops the job, and "raise" makes `enqueue()` raise ConcurrencyLimitExceeded.
     ordered: whether the jobs of a key run strictly in the order in which they were enqueued. This requires `to=1`.
     on_dead_letter: what follows when an ordered job becomes a dead letter. "continue" starts the next job, and "halt"
-        stops the key until the dead letter is redriven or discarded.
+        stops the key until the dead letter is retried or discarded.
     """
 
     option = "limit"
@@ -96,7 +96,7 @@ class Limit(Rule):
         elif self.on_dead_letter == "halt" and getattr(task, "unique", None):
             return (
                 'has on_dead_letter="halt" and cannot be combined with ensures_uniqueness: a duplicate that waits behind '
-                'a dead letter would prevent its redrive. Use on_dead_letter="continue", or remove ensures_uniqueness'
+                'a dead letter would prevent its retry. Use on_dead_letter="continue", or remove ensures_uniqueness'
             )
         else:
             return None

@@ -214,7 +214,7 @@ def _declare_release(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--discard-parked",
         action="store_true",
-        help="Discard the parked jobs of a concurrency key, and release nothing.",
+        help="Cancel the parked jobs of a concurrency key, and release nothing.",
     )
     shared.add_confirmation(parser)
 
@@ -272,7 +272,7 @@ def resume_key(terminal: Terminal, options: Options) -> None:
 
 RELEASE: Final = Subcommand(
     name="release",
-    help="Free the slots of a concurrency key or a uniqueness key, or discard a key's parked jobs.",
+    help="Free the slots of a concurrency key or a uniqueness key, or cancel a key's parked jobs.",
     declare=_declare_release,
     run=_release,
 )

@@ -358,7 +358,7 @@ DISCARD_PARKED: Final = SuggestedAction(
     page="Locks",
     permission="pgbus.discard_parked",
     effect=(
-        "Discards the jobs that are parked (waiting) for this key. These jobs never run. Workflows that have stored a "
+        "Cancels the jobs that are parked (waiting) for this key. These jobs never run. Workflows that have stored a "
         "step are kept, because their work would stay half done."
     ),
 )
