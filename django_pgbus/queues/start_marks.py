@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+import time
 from dataclasses import field
+from typing import Final
 
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.run_state import WITH_JOB, RunState
+
+# Twice the usual wait of a prefetched job, so that few jobs repeat the check.
+FRESH_SECONDS: Final = 0.2
 
 
 class StartMark(RunState):
@@ -23,6 +28,11 @@ def note(job: Delivery, *, is_marked: bool | None) -> None:
 def is_checked(job: Delivery) -> bool:
     """Return whether the claim has made a feature's check before the start."""
     return StartMark.find(job) is not None
+
+
+def is_freshly_checked(job: Delivery) -> bool:
+    """Return whether the run may rely on that check. The notification of a later change can be slow or lost."""
+    return is_checked(job) and time.monotonic() - min(job.confirmed_at, job.claim_sent_at) < FRESH_SECONDS
 
 
 def is_marked(job: Delivery) -> bool:

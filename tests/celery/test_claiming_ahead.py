@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import contextvars
 import os
 import signal
+import time
 
 import pytest
 
+from django_pgbus.execution.executor import Executor
+from django_pgbus.execution.timeouts import TimeoutWatch
+from django_pgbus.jobs.outcomes import Cancelled
 from django_pgbus.queues.claimer import Children
 from tests.celery import run_tasks as tasks
 from tests.celery.tasks import add
@@ -38,6 +43,16 @@ def test_a_claim_ends_before_the_first_job_that_needs_a_free_child(w):  # noqa: 
     w.loop.on_capacity()
     w.step()  # No rescan is needed, because the floor has not passed the job.
     assert (w.child.buffered, value("SELECT sum(delivery) FROM pgbus_messages")) == (6, 6)
+
+
+def test_a_job_that_has_waited_sees_a_revocation_without_a_notification(w, celery_app):  # noqa: F811
+    result = tasks.holds_late.delay("late")
+    assert flags(w) == [(True, False)]
+    [job] = w.child.buffer
+    job.confirmed_at, job.lease = time.monotonic() - 1, 3600
+    celery_app.control.revoke(result.id)
+    executor = Executor(worker="test", watch=TimeoutWatch())
+    assert isinstance(contextvars.copy_context().run(lambda: executor.prepare(job).sync()), Cancelled)
 
 
 @pytest.mark.processes

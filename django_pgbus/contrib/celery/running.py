@@ -216,7 +216,7 @@ class Run:
         statement, is_done = (
             (sql.START, start_marks.is_marked(delivery))
             if delivery.at_most_once
-            else (sql.IS_REVOKED, start_marks.is_checked(delivery))
+            else (sql.IS_REVOKED, start_marks.is_freshly_checked(delivery))
         )
         try:
             connections[database()].ensure_connection()  # A refusal can be excused only before the task has begun.
