@@ -110,6 +110,32 @@ SCENARIOS_0_3_0 = {
     "message_was_new": False,
     "overrides": 1,
 }
+# What the dumps of 0.4.0 and later add, together with the above.
+JOBS_0_4_0 = {
+    **JOBS_0_3_0,
+    "awaiting its code": job("SUCCESSFUL"),
+    "logged": job("SUCCESSFUL", errors=[VALUE_ERROR]),
+    "in a child": job("SUCCESSFUL", True, errors=[WORKER_LOST]),
+    "replaced": job("FAILED", errors=["django_pgbus.exceptions.JobCancelled"]),
+    "replacement": job("SUCCESSFUL"),
+    "lost its slot": job("SUCCESSFUL"),
+    "got the slot": job("SUCCESSFUL"),
+}
+CALLS_0_4_0 = [
+    *CALLS_0_3_0,
+    *("awaiting its code", "logged", "in a child", "replacement", "lost its slot", "got the slot"),
+    *("named handler invoices.before", "named handler invoices.after", "change 2", "change 3"),
+    *("canvas middle", "canvas member 1", "canvas member 2"),
+]
+EVENTS_0_4_0 = [["invoices.after", "succeeded"], ["invoices.before", "succeeded"]]
+SCENARIOS_0_4_0 = {
+    **SCENARIOS_0_3_0,
+    "awaited_code": ["app_0_4_0.tasks.added"],
+    "copies_after_migrate": 1,  # `migrate` subscribes an unbound handler again.
+    "empty_columns": [],
+    "logs": [[attempt, f"Zoë signs in with {MASK}."] for attempt in (1, 2)],
+    "canvas_jobs": 3,
+}
 
 
 def drained(release):
@@ -117,7 +143,7 @@ def drained(release):
         return run_program("drain", database, release, lease=longest_usable_lease(database))
 
 
-def assert_outcomes(outcomes, *, jobs, calls, rows, events=()):
+def assert_outcomes(outcomes, *, jobs, calls, rows, events=(), claims=3):
     """Check the work that every dump holds, together with the `jobs` and `calls` that only this one has."""
     assert outcomes["jobs"] == JOBS | jobs
 
@@ -135,7 +161,7 @@ def assert_outcomes(outcomes, *, jobs, calls, rows, events=()):
         ["orders.interrupted", "succeeded"],
         ["orders.ready", "succeeded"],
     ]
-    assert outcomes["completed_claims"] == 3
+    assert outcomes["completed_claims"] == claims
 
     assert outcomes["entries"] == [1, 2, 3, 4, 5, 6, 7, 8]
     assert outcomes["failed_entries"] == [[3, "dead"]]
@@ -181,34 +207,59 @@ def test_data_written_by_0_4_0_is_migrated_and_drained():
 
     assert_outcomes(
         outcomes,
-        jobs={
-            **JOBS_0_3_0,
-            "awaiting its code": job("SUCCESSFUL"),
-            "logged": job("SUCCESSFUL", errors=[VALUE_ERROR]),
-            "in a child": job("SUCCESSFUL", True, errors=[WORKER_LOST]),
-            "replaced": job("FAILED", errors=["django_pgbus.exceptions.JobCancelled"]),
-            "replacement": job("SUCCESSFUL"),
-            "lost its slot": job("SUCCESSFUL"),
-            "got the slot": job("SUCCESSFUL"),
-        },
-        calls=[
-            *CALLS_0_3_0,
-            *("awaiting its code", "logged", "in a child", "replacement", "lost its slot", "got the slot"),
-            *("named handler invoices.before", "named handler invoices.after", "change 2", "change 3"),
-            *("canvas middle", "canvas member 1", "canvas member 2"),
-        ],
+        jobs=JOBS_0_4_0,
+        calls=CALLS_0_4_0,
         rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 4, "Archived": 84, "Compensation": 0},
-        events=[["invoices.after", "succeeded"], ["invoices.before", "succeeded"]],
+        events=EVENTS_0_4_0,
     )
     assert outcomes["exit_code"] == 1
     order = outcomes["calls"].index
     assert order("ordered 1") < order("ordered 2") < order("ordered 3")
     assert order("got the slot") < order("lost its slot")
+    assert outcomes["scenarios"] == SCENARIOS_0_4_0
+
+
+def test_data_written_by_0_5_0_is_migrated_and_drained():
+    outcomes = drained("0.5.0")
+
+    assert_outcomes(
+        outcomes,
+        jobs={
+            **JOBS_0_4_0,
+            "backfill": job("SUCCESSFUL", 5, errors=[VALUE_ERROR]),
+            "followed before": job("FAILED", errors=[VALUE_ERROR]),
+            "will fail": job("FAILED", errors=[VALUE_ERROR]),
+            "will expire": job("FAILED", errors=["django_pgbus.exceptions.JobExpired"]),
+            "was cancelled": job("FAILED", errors=["django_pgbus.exceptions.JobCancelled"]),
+            "report": job("SUCCESSFUL", "north"),
+            "waits in north": job("SUCCESSFUL", "for north"),
+            "waits in south": job("SUCCESSFUL", "for south"),
+            "reads in north": job("SUCCESSFUL", "stored for north"),
+            "reads in south": job("SUCCESSFUL", "new for south"),
+        },
+        calls=[
+            *CALLS_0_4_0,
+            *("rows 3 4", "rows 5", "members.joined in south", "members.left in south"),
+            "will fail: failed in north with ValueError",
+            "will expire: expired in north with JobExpired",
+            "was cancelled: cancelled in north with JobCancelled",
+            "errback ValueError('backed up')",
+        ],
+        rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 103, "Compensation": 0},
+        events=[
+            *EVENTS_0_4_0,
+            *([f"members.{verb}", end] for verb in ("joined", "left") for end in ("skipped", "succeeded", "succeeded")),
+        ],
+        claims=7,
+    )
+    assert outcomes["exit_code"] == 1
     assert outcomes["scenarios"] == {
-        **SCENARIOS_0_3_0,
-        "awaited_code": ["app_0_4_0.tasks.added"],
-        "copies_after_migrate": 1,  # `migrate` subscribes an unbound handler again.
-        "empty_columns": [],
-        "logs": [[attempt, f"Zoë signs in with {MASK}."] for attempt in (1, 2)],
-        "canvas_jobs": 3,
+        **SCENARIOS_0_4_0,
+        "schedules": [*SCENARIOS_0_4_0["schedules"], "yearly"],
+        "message_id_was_new": {"north": False, "south": True},
+        "may_take_the_key": ["south"],
+        "may_change_the_schedule": ["north"],
+        "errback_backups": 1,
+        "stored_queues": ["default"],
+        "stored_signature_accepts": ["1"],
     }

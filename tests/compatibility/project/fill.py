@@ -26,7 +26,7 @@ def query(statement):
 
 def kill_worker_during(calls):
     """Start a worker, and kill it once these calls have started, so that its leases stay in the tables."""
-    supervisor = subprocess.Popen(WORKER, stdout=sys.stderr)
+    supervisor = subprocess.Popen([*WORKER, "--threads=8"], stdout=sys.stderr)
     try:
         deadline = time.monotonic() + 60
         while not calls <= {name for (name,) in query("SELECT name FROM app_calls")} or query(NOT_MARKED_STARTED):

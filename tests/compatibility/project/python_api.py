@@ -55,7 +55,7 @@ STORED_EXCEPTIONS = {".management.cli.base": "UsageError"}  # raised in a task t
 # The package enqueues jobs of these tasks itself.
 STORED_TASKS = {
     ".brokers.inbox.redrive": "receive_again",
-    ".contrib.celery.running": "report_ends",
+    ".contrib.celery.running": "call_errback report_ends",
     ".tasks.batching.hooks": "hooks_not_completed",
 }
 # Settings can name these, as well as the backend, router, middleware and transport above.

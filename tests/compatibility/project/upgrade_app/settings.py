@@ -30,3 +30,6 @@ if os.environ["UPGRADE_APP_RELEASE"] not in {"0.1.0", "0.2.0"}:
     PGBUS["CELERY_APP"] = "app_0_3_0.celery_app"
 if os.environ["UPGRADE_APP_RELEASE"] not in {"0.1.0", "0.2.0", "0.3.0"}:
     INSTALLED_APPS += ["app_0_4_0"]
+if os.environ["UPGRADE_APP_RELEASE"] not in {"0.1.0", "0.2.0", "0.3.0", "0.4.0"}:
+    INSTALLED_APPS += ["app_0_5_0"]
+    PGBUS["MIDDLEWARE"] += ["app_0_5_0.middleware.SchemaMiddleware"]

@@ -1,0 +1,1870 @@
+-- Written by django-pgbus 0.5.0 (commit d31699b7) through write_dump.py. Do not edit.
+
+SET statement_timeout = 0;
+SET lock_timeout = 0;
+SET idle_in_transaction_session_timeout = 0;
+SET client_encoding = 'UTF8';
+SET standard_conforming_strings = on;
+SELECT pg_catalog.set_config('search_path', '', false);
+SET check_function_bodies = false;
+SET xmloption = content;
+SET client_min_messages = warning;
+SET row_security = off;
+CREATE FUNCTION public.app_append() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$ BEGIN PERFORM pgbus_append('changes', to_jsonb(NEW.number)); RETURN NULL; END $$;
+CREATE FUNCTION public.pgbus_append_in(home name, stream text, stream_id bigint, size bigint, payload json) RETURNS bigint
+    LANGUAGE plpgsql
+    AS $_$
+    DECLARE
+        parent text;
+        child text;
+        taken bigint;
+    BEGIN
+        IF stream IS NULL OR payload IS NULL THEN
+            RAISE null_value_not_allowed USING MESSAGE = 'pgbus_append() expects a stream name and a payload, got NULL.';
+        END IF;
+        IF stream_id IS NULL THEN
+            -- After `flush` has truncated pgbus_streams, other apps' post_migrate receivers may save models before the
+            -- streams are declared again. Their entries go to the old table, and are flushed with it.
+            SELECT substring(relname FROM '[0-9]+$'), substring(description FROM '[0-9]+$') INTO stream_id, size
+            FROM pg_catalog.pg_class, obj_description(oid, 'pg_class') AS description
+            WHERE relnamespace = quote_ident(home)::regnamespace AND relname ~ '^pgbus_stream_[0-9]+$'
+              AND starts_with(description, 'Stream ' || stream || ', partitions of ')
+              AND pg_relation_size(format('%I.pgbus_streams', home)) = 0;
+            IF NOT FOUND THEN
+                RAISE undefined_object USING
+                    MESSAGE = format('There is no stream %L in the database %L.', left(stream, 200), current_database()),
+                    HINT = 'Declare the Stream in streams.py of an installed app and run migrate. '
+                           'A migration that adds a trigger must first call the ensure() method of the stream.';
+            END IF;
+        END IF;
+        parent := format('%I.pgbus_stream_%s', home, stream_id);
+        -- Readers rely on the order that an INSERT has: the table's lock, the transaction id, and then the position.
+        EXECUTE format('LOCK TABLE ONLY %s IN ROW EXCLUSIVE MODE', parent);
+        PERFORM pg_current_xact_id();
+        taken := nextval(parent || '_position');
+        child := parent || '_p' || taken / size;
+        IF pg_partition_root(to_regclass(child)) IS NULL THEN
+            EXECUTE format('SELECT FROM %I.pgbus_streams WHERE id = $1 FOR NO KEY UPDATE', home) USING stream_id;
+            -- The previous holder of the row may have attached the partition. Opening a relation refreshes the catalog
+            -- cache, which waiting for a row does not.
+            PERFORM pg_relation_size(parent || '_position');
+            IF pg_partition_root(to_regclass(child)) IS NOT NULL THEN
+                NULL;
+            ELSIF (SELECT pg_get_userbyid(relowner) = current_user FROM pg_catalog.pg_class WHERE oid = parent::regclass) THEN
+                EXECUTE format('SELECT %I.pgbus_attach_partition_in($1, $2, $3)', home) USING home, stream_id, taken / size;
+            ELSE
+                EXECUTE format('SELECT %I.pgbus_attach_partition($1, $2)', home) USING stream_id, taken / size;
+            END IF;
+        END IF;
+        EXECUTE format('INSERT INTO %s (position, payload) VALUES ($1, $2)', parent) USING taken, payload;
+        RETURN taken;
+    END
+$_$;
+SET default_tablespace = '';
+SET default_table_access_method = heap;
+CREATE TABLE public.pgbus_streams (
+    id bigint NOT NULL,
+    name character varying(100) NOT NULL,
+    partition_size bigint NOT NULL,
+    retention interval,
+    drops_unhandled boolean DEFAULT false NOT NULL,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL
+);
+CREATE FUNCTION public.pgbus_append(stream text, payload json) RETURNS bigint
+    LANGUAGE sql
+    BEGIN ATOMIC
+ SELECT public.pgbus_append_in(((pg_identify_object_as_address(('pg_class'::regclass)::oid, ('public.pgbus_streams'::regclass)::oid, 0)).object_names[1])::name, pgbus_append.stream, min(log.id), min(log.partition_size), pgbus_append.payload) AS pgbus_append_in
+    FROM public.pgbus_streams log
+   WHERE ((log.name)::text = pgbus_append.stream);
+END;
+CREATE FUNCTION public.pgbus_append(stream text, payload jsonb) RETURNS bigint
+    LANGUAGE sql
+    BEGIN ATOMIC
+ SELECT public.pgbus_append_in(((pg_identify_object_as_address(('pg_class'::regclass)::oid, ('public.pgbus_streams'::regclass)::oid, 0)).object_names[1])::name, pgbus_append.stream, min(log.id), min(log.partition_size), (pgbus_append.payload)::json) AS pgbus_append_in
+    FROM public.pgbus_streams log
+   WHERE ((log.name)::text = pgbus_append.stream);
+END;
+CREATE FUNCTION public.pgbus_append(stream text, payload text) RETURNS bigint
+    LANGUAGE sql
+    BEGIN ATOMIC
+ SELECT public.pgbus_append_in(((pg_identify_object_as_address(('pg_class'::regclass)::oid, ('public.pgbus_streams'::regclass)::oid, 0)).object_names[1])::name, pgbus_append.stream, min(log.id), min(log.partition_size), (pgbus_append.payload)::json) AS pgbus_append_in
+    FROM public.pgbus_streams log
+   WHERE ((log.name)::text = pgbus_append.stream);
+END;
+CREATE FUNCTION public.pgbus_archive_success(job_id bigint, job_delivery integer, claimed_microseconds double precision, job_result text, ran_for double precision) RETURNS boolean
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    SET plan_cache_mode TO 'force_generic_plan'
+    AS $$
+BEGIN
+    WITH done AS (
+        DELETE FROM pgbus_messages
+        WHERE id = job_id
+          AND (delivery, claimed_at) = (job_delivery, to_timestamp(claimed_microseconds / 1e6))
+          AND leased_until IS NOT NULL
+        RETURNING id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
+                  event_id, topic, enqueued_at, worker, discard_requested
+    )
+    INSERT INTO pgbus_archive (
+        id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id, event_id, topic,
+        enqueued_at, worker, outcome, result, result_types, note, started_at, finished_at
+    )
+    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id, event_id, topic,
+           enqueued_at, worker, 'succeeded',
+           split_part(job_result, chr(10), 1)::json, nullif(split_part(job_result, chr(10), 2), '')::json,
+           CASE WHEN discard_requested THEN 'The discard came too late.' ELSE '' END,
+           statement_timestamp() - make_interval(secs => ran_for), statement_timestamp()
+    FROM done;
+    RETURN FOUND;
+END
+$$;
+CREATE FUNCTION public.pgbus_attach_partition_in(home name, stream bigint, number bigint) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $_$
+    
+    DECLARE
+        caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+        parent text := format('%I.%I', home, 'pgbus_stream_' || stream);
+        child text := format('%I.%I', home, 'pgbus_stream_' || stream || '_p' || number);
+        size bigint;
+    BEGIN
+        
+        IF NOT has_table_privilege(caller, parent, 'INSERT') OR EXISTS (
+            SELECT FROM pg_class
+            WHERE oid IN (to_regclass(parent), to_regclass(child)) AND pg_get_userbyid(relowner) <> current_user
+        ) THEN
+            RAISE insufficient_privilege USING MESSAGE = format(
+                'permission denied for %s: role %s needs INSERT on it, and role %s must own it and its partitions',
+                parent, caller, current_user
+            );
+        END IF;
+        EXECUTE format('SELECT partition_size FROM %I.pgbus_streams WHERE id = $1', home)
+            INTO STRICT size USING stream;
+        -- No IF NOT EXISTS: it would accept a table that another role created after the check above.
+        IF NOT EXISTS (
+            SELECT FROM pg_class WHERE oid = to_regclass(child) AND pg_get_userbyid(relowner) = current_user
+        ) THEN
+            EXECUTE format('CREATE TABLE %s (LIKE %s INCLUDING ALL)', child, parent);
+        END IF;
+        
+        EXECUTE format(
+            'CREATE OR REPLACE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON %s FOR EACH STATEMENT '
+            'EXECUTE FUNCTION %I.pgbus_take_transaction_id()', child, home
+        );
+        EXECUTE format('ALTER TABLE %s ENABLE ALWAYS TRIGGER pgbus_take_transaction_id', child);
+        EXECUTE format(
+            'ALTER TABLE %s ALTER position SET DEFAULT nextval(%L::text)', child, 'pgbus_stream_' || stream || '_position'
+        );
+        IF to_regclass(child || '_position_idx') IS NOT NULL THEN
+            EXECUTE format(
+                'ALTER TABLE %s REPLICA IDENTITY USING INDEX %I',
+                child, 'pgbus_stream_' || stream || '_p' || number || '_position_idx'
+            );
+        END IF;
+        EXECUTE format(
+            'ALTER TABLE %s ATTACH PARTITION %s FOR VALUES FROM (%s) TO (%s)',
+            parent, child, number * size, (number + 1) * size
+        );
+    END
+$_$;
+CREATE FUNCTION public.pgbus_attach_partition(stream bigint, number bigint) RETURNS void
+    LANGUAGE sql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    BEGIN ATOMIC
+ SELECT public.pgbus_attach_partition_in(pg_namespace.nspname, pgbus_attach_partition.stream, pgbus_attach_partition.number) AS pgbus_attach_partition_in
+    FROM (pg_class
+      JOIN pg_namespace ON ((pg_namespace.oid = pg_class.relnamespace)))
+   WHERE (pg_class.oid = ('public.pgbus_streams'::regclass)::oid);
+END;
+CREATE FUNCTION public.pgbus_check_features() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+    required text[];
+BEGIN
+    IF json_typeof(OLD.constraints -> 0) IS DISTINCT FROM 'array' OR NEW.worker = '00000000-0000-0000-0000-000000000000' THEN
+        RETURN NEW;
+    END IF;
+    required := ARRAY(SELECT json_array_elements_text(OLD.constraints -> 0));
+    IF required <@ coalesce((SELECT string_to_array(features, ',') FROM pgbus_workers WHERE id = NEW.worker), '{}') THEN
+        RETURN NEW;
+    END IF;
+    DELETE FROM pgbus_messages WHERE id = OLD.id;
+    INSERT INTO pgbus_blocked_executions (id, queue, priority, task, backend, payload, delivery, attempts, errors,
+                                          constraints, batch_id, event_id, topic, enqueued_at, suspect, waits_for, key)
+    VALUES (OLD.id, OLD.queue, OLD.priority, OLD.task, OLD.backend, OLD.payload, OLD.delivery, OLD.attempts, OLD.errors,
+            OLD.constraints, OLD.batch_id, OLD.event_id, OLD.topic, OLD.enqueued_at, OLD.suspect, 'feature',
+            OLD.queue || ': ' || left(array_to_string(required, ',', '?'), 400));
+    PERFORM pg_notify('pgbus', json_build_array('ready', OLD.queue, OLD.priority, OLD.suspect, OLD.position)::text);
+    RETURN NULL;
+END
+$$;
+CREATE FUNCTION public.pgbus_check_order() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    IF (SELECT NOT ordered FROM pgbus_semaphore_slots WHERE message_id = OLD.id) THEN
+        IF (SELECT (-priority, id) < (-OLD.priority, OLD.id)
+            FROM pgbus_blocked_executions
+            WHERE waits_for = 'semaphore' AND key = OLD.key AND due_at IS NULL
+            ORDER BY due_at, priority DESC, id
+            LIMIT 1)
+        THEN
+            RAISE EXCEPTION USING
+                MESSAGE = 'Ordered job ' || OLD.id || ' must wait for an earlier job. Upgrade this process.';
+        END IF;
+        UPDATE pgbus_semaphore_slots SET ordered = true WHERE message_id = OLD.id;
+    END IF;
+    RETURN NULL;
+END
+$$;
+CREATE FUNCTION public.pgbus_check_pauses() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    IF NOT EXISTS (SELECT FROM pgbus_limit_overrides WHERE value = 0) THEN
+        RETURN NEW;
+    END IF;
+    IF EXISTS (SELECT FROM pgbus_workers WHERE id = NEW.worker AND 'overrides' = ANY (string_to_array(features, ','))) THEN
+        RETURN NEW;
+    END IF;
+    IF NOT EXISTS (
+        SELECT FROM pgbus_limit_overrides
+        WHERE value = 0
+          AND (kind, key) IN (('semaphore', OLD.constraints -> 'limit' ->> 'key'), ('rate', OLD.constraints -> 'rate' ->> 'key'))
+    ) THEN
+        RETURN NEW;
+    END IF;
+    DELETE FROM pgbus_messages WHERE id = OLD.id;
+    INSERT INTO pgbus_blocked_executions (id, queue, priority, task, backend, payload, delivery, attempts, errors,
+                                          constraints, batch_id, event_id, topic, enqueued_at, suspect, waits_for, key)
+    VALUES (OLD.id, OLD.queue, OLD.priority, OLD.task, OLD.backend, OLD.payload, OLD.delivery, OLD.attempts, OLD.errors,
+            OLD.constraints, OLD.batch_id, OLD.event_id, OLD.topic, OLD.enqueued_at, OLD.suspect, 'feature',
+            OLD.queue || ': overrides');
+    PERFORM pg_notify('pgbus', json_build_array('ready', OLD.queue, OLD.priority, OLD.suspect, OLD.position)::text);
+    RETURN NULL;
+END
+$$;
+CREATE FUNCTION public.pgbus_create_log_in(home name, stream bigint) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $_$
+    
+    DECLARE
+        caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+        parent text := format('%I.%I', home, 'pgbus_stream_' || stream);
+        positions text := format('%I.%I', home, 'pgbus_stream_' || stream || '_position');
+        description text;
+    BEGIN
+        IF NOT has_table_privilege(caller, format('%I.pgbus_streams', home), 'INSERT') THEN
+            RAISE insufficient_privilege USING MESSAGE = format(
+                'permission denied to create a stream: role %s needs INSERT on pgbus_streams', caller
+            );
+        END IF;
+        EXECUTE format(
+            'SELECT ''Stream '' || name || '', partitions of '' || partition_size FROM %I.pgbus_streams WHERE id = $1',
+            home
+        ) INTO STRICT description USING stream;
+        EXECUTE format('CREATE SEQUENCE %s AS bigint CACHE 1', positions);
+        EXECUTE format(
+            $table$
+            CREATE TABLE %s (
+                position bigint NOT NULL DEFAULT nextval(%L),
+                appended_at timestamptz NOT NULL DEFAULT statement_timestamp(),
+                payload json NOT NULL,
+                
+                CONSTRAINT pgbus_appended_at_is_a_datetime CHECK (
+                    isfinite(appended_at)
+                    AND appended_at >= '0001-01-02 00:00+00' AND appended_at < '9999-12-31 00:00+00'
+                )
+            ) PARTITION BY RANGE (position)
+            $table$, parent, positions
+        );
+        EXECUTE format('ALTER SEQUENCE %s OWNED BY %s.position', positions, parent);
+        
+        EXECUTE format(
+            'CREATE OR REPLACE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON %s FOR EACH STATEMENT '
+            'EXECUTE FUNCTION %I.pgbus_take_transaction_id()', parent, home
+        );
+        EXECUTE format('ALTER TABLE %s ENABLE ALWAYS TRIGGER pgbus_take_transaction_id', parent);
+        EXECUTE format('CREATE UNIQUE INDEX %I ON %s (position)', 'pgbus_stream_' || stream || '_pkey', parent);
+        EXECUTE format('ALTER TABLE %s REPLICA IDENTITY USING INDEX %I', parent, 'pgbus_stream_' || stream || '_pkey');
+        EXECUTE format('COMMENT ON TABLE %s IS %L', parent, description);
+        EXECUTE format('GRANT SELECT, INSERT, UPDATE, DELETE ON %s TO %I', parent, caller);
+        EXECUTE format('GRANT USAGE, SELECT ON SEQUENCE %s TO %I', positions, caller);
+    END
+$_$;
+CREATE FUNCTION public.pgbus_create_log(stream bigint) RETURNS void
+    LANGUAGE sql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    BEGIN ATOMIC
+ SELECT public.pgbus_create_log_in(pg_namespace.nspname, pgbus_create_log.stream) AS pgbus_create_log_in
+    FROM (pg_class
+      JOIN pg_namespace ON ((pg_namespace.oid = pg_class.relnamespace)))
+   WHERE (pg_class.oid = ('public.pgbus_streams'::regclass)::oid);
+END;
+CREATE FUNCTION public.pgbus_detach_partition_in(home name, stream bigint, number bigint) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+    
+    DECLARE
+        caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+        parent text := format('%I.%I', home, 'pgbus_stream_' || stream);
+        child text := format('%I.%I', home, 'pgbus_stream_' || stream || '_p' || number);
+    BEGIN
+        
+        IF NOT has_table_privilege(caller, parent, 'DELETE') OR EXISTS (
+            SELECT FROM pg_class
+            WHERE oid IN (to_regclass(parent), to_regclass(child)) AND pg_get_userbyid(relowner) <> current_user
+        ) THEN
+            RAISE insufficient_privilege USING MESSAGE = format(
+                'permission denied for %s: role %s needs DELETE on it, and role %s must own it and its partitions',
+                parent, caller, current_user
+            );
+        END IF;
+        EXECUTE format(
+            'ALTER TABLE %s DETACH PARTITION %s %s', parent, child,
+            (SELECT 'FINALIZE' FROM pg_inherits WHERE inhrelid = to_regclass(child) AND inhdetachpending)
+        );
+    END
+$$;
+CREATE FUNCTION public.pgbus_detach_partition(stream bigint, number bigint) RETURNS void
+    LANGUAGE sql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    BEGIN ATOMIC
+ SELECT public.pgbus_detach_partition_in(pg_namespace.nspname, pgbus_detach_partition.stream, pgbus_detach_partition.number) AS pgbus_detach_partition_in
+    FROM (pg_class
+      JOIN pg_namespace ON ((pg_namespace.oid = pg_class.relnamespace)))
+   WHERE (pg_class.oid = ('public.pgbus_streams'::regclass)::oid);
+END;
+CREATE FUNCTION public.pgbus_drop_partition_in(home name, stream bigint, number bigint) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+    
+    DECLARE
+        caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+        parent text := format('%I.%I', home, 'pgbus_stream_' || stream);
+        child text := format('%I.%I', home, 'pgbus_stream_' || stream || '_p' || number);
+    BEGIN
+        
+        IF NOT has_table_privilege(caller, parent, 'DELETE') OR EXISTS (
+            SELECT FROM pg_class
+            WHERE oid IN (to_regclass(parent), to_regclass(child)) AND pg_get_userbyid(relowner) <> current_user
+        ) THEN
+            RAISE insufficient_privilege USING MESSAGE = format(
+                'permission denied for %s: role %s needs DELETE on it, and role %s must own it and its partitions',
+                parent, caller, current_user
+            );
+        END IF;
+        EXECUTE format('DROP TABLE IF EXISTS %s', child);
+    END
+$$;
+CREATE FUNCTION public.pgbus_drop_partition(stream bigint, number bigint) RETURNS void
+    LANGUAGE sql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    BEGIN ATOMIC
+ SELECT public.pgbus_drop_partition_in(pg_namespace.nspname, pgbus_drop_partition.stream, pgbus_drop_partition.number) AS pgbus_drop_partition_in
+    FROM (pg_class
+      JOIN pg_namespace ON ((pg_namespace.oid = pg_class.relnamespace)))
+   WHERE (pg_class.oid = ('public.pgbus_streams'::regclass)::oid);
+END;
+CREATE FUNCTION public.pgbus_end_concurrent_waits() RETURNS trigger
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    AS $$
+BEGIN
+    DELETE FROM pgbus_concurrent_waits WHERE job_id = OLD.job_id;
+    RETURN NULL;
+END
+$$;
+CREATE FUNCTION public.pgbus_keep_halting_letter() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    IF strpos(current_query(), 'WHERE died_at < statement_timestamp() - ') > 0
+       AND EXISTS (SELECT FROM pgbus_semaphore_slots WHERE message_id = OLD.id)
+    THEN
+        RETURN NULL;
+    END IF;
+    RETURN OLD;
+END
+$$;
+CREATE FUNCTION public.pgbus_keep_ordered_slot() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    IF coalesce(
+        (SELECT true FROM pgbus_messages WHERE id = OLD.message_id),
+        (SELECT true FROM pgbus_delayed WHERE id = OLD.message_id),
+        (SELECT waits_for <> 'semaphore' FROM pgbus_blocked_executions WHERE id = OLD.message_id),
+        (SELECT strpos(constraints::text, '"on_dead_letter": "halt"') > 0 FROM pgbus_dead_letters WHERE id = OLD.message_id)
+    ) THEN
+        UPDATE pgbus_semaphore_slots SET leased_until = NULL
+        WHERE message_id = OLD.message_id AND OLD.leased_until IS NOT NULL;
+        RETURN NULL;
+    END IF;
+    RETURN OLD;
+END
+$$;
+CREATE FUNCTION public.pgbus_redirect_wait() RETURNS trigger
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    AS $$
+DECLARE
+    oldest record;
+BEGIN
+    SELECT job_id, delivery INTO oldest
+    FROM pgbus_concurrent_waits
+    WHERE key BETWEEN NEW.key AND NEW.key
+    ORDER BY key, job_id
+    LIMIT 1;
+    IF NOT FOUND THEN
+        RETURN NEW;
+    END IF;
+    UPDATE pgbus_workflow_waits
+    SET key = NEW.key
+    WHERE job_id = (
+        SELECT job_id
+        FROM pgbus_workflow_waits
+        WHERE job_id = oldest.job_id AND delivery = oldest.delivery
+        FOR UPDATE SKIP LOCKED
+    );
+    RETURN NULL;
+END
+$$;
+CREATE FUNCTION public.pgbus_take_transaction_id() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+        BEGIN
+            PERFORM pg_current_xact_id();
+            RETURN NULL;
+        END
+        $$;
+CREATE TABLE public.app_calls (
+    id integer NOT NULL,
+    name text NOT NULL,
+    before_upgrade boolean NOT NULL
+);
+CREATE SEQUENCE public.app_calls_id_seq
+    AS integer
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+ALTER SEQUENCE public.app_calls_id_seq OWNED BY public.app_calls.id;
+CREATE TABLE public.app_changes (
+    number integer
+);
+CREATE TABLE public.app_dump (
+    written_at timestamp with time zone NOT NULL,
+    jobs json NOT NULL
+);
+CREATE TABLE public.app_rows (
+    id uuid NOT NULL
+);
+CREATE TABLE public.django_migrations (
+    id bigint NOT NULL,
+    app character varying(255) NOT NULL,
+    name character varying(255) NOT NULL,
+    applied timestamp with time zone NOT NULL
+);
+ALTER TABLE public.django_migrations ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.django_migrations_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE SEQUENCE public.pgbus_task_id
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+CREATE TABLE public.pgbus_archive (
+    id bigint DEFAULT nextval('public.pgbus_task_id'::regclass) NOT NULL,
+    queue character varying(200) NOT NULL,
+    priority smallint DEFAULT 0 NOT NULL,
+    task text NOT NULL,
+    backend character varying(200) DEFAULT 'default'::character varying NOT NULL,
+    payload json NOT NULL,
+    delivery integer DEFAULT 0 NOT NULL,
+    attempts integer DEFAULT 0 NOT NULL,
+    errors jsonb,
+    constraints json,
+    enqueued_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    outcome character varying(20) NOT NULL,
+    result json,
+    note text DEFAULT ''::text NOT NULL,
+    worker uuid,
+    started_at timestamp with time zone,
+    finished_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    batch_id bigint,
+    event_id uuid,
+    topic character varying(255),
+    result_types json
+)
+WITH (autovacuum_vacuum_scale_factor='0.05');
+CREATE TABLE public.pgbus_batch_counts (
+    id bigint NOT NULL,
+    batch_id bigint NOT NULL,
+    added integer DEFAULT 0 NOT NULL,
+    succeeded integer DEFAULT 0 NOT NULL,
+    failed integer DEFAULT 0 NOT NULL
+);
+ALTER TABLE public.pgbus_batch_counts ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_batch_counts_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_batches (
+    id bigint DEFAULT nextval('public.pgbus_task_id'::regclass) NOT NULL,
+    description text DEFAULT ''::text NOT NULL,
+    properties json NOT NULL,
+    callbacks json NOT NULL,
+    key text DEFAULT ''::text NOT NULL,
+    total bigint DEFAULT 0 NOT NULL,
+    succeeded bigint DEFAULT 0 NOT NULL,
+    failed bigint DEFAULT 0 NOT NULL,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    finished_at timestamp with time zone
+);
+CREATE TABLE public.pgbus_blocked_executions (
+    id bigint DEFAULT nextval('public.pgbus_task_id'::regclass) NOT NULL,
+    queue character varying(200) NOT NULL,
+    priority smallint DEFAULT 0 NOT NULL,
+    task text NOT NULL,
+    backend character varying(200) DEFAULT 'default'::character varying NOT NULL,
+    payload json NOT NULL,
+    delivery integer DEFAULT 0 NOT NULL,
+    attempts integer DEFAULT 0 NOT NULL,
+    errors jsonb,
+    constraints json,
+    enqueued_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    waits_for character varying(20) NOT NULL,
+    key text NOT NULL,
+    semaphore text,
+    due_at timestamp with time zone,
+    suspect boolean DEFAULT false NOT NULL,
+    parked_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    batch_id bigint,
+    event_id uuid,
+    topic character varying(255),
+    deadline double precision,
+    released boolean
+);
+CREATE TABLE public.pgbus_breakers (
+    key text NOT NULL,
+    name text DEFAULT ''::text NOT NULL,
+    failures integer DEFAULT 0 NOT NULL,
+    opened_at timestamp with time zone,
+    wait double precision DEFAULT 0.0 NOT NULL,
+    next_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    is_offered boolean DEFAULT false NOT NULL,
+    timer_id bigint,
+    probe_id bigint,
+    probe_delivery integer,
+    failed_id bigint,
+    at_most double precision,
+    cause jsonb
+);
+CREATE TABLE public.pgbus_celery_ids (
+    task_id text NOT NULL,
+    job_id bigint NOT NULL,
+    started integer,
+    check_at timestamp with time zone NOT NULL
+);
+CREATE TABLE public.pgbus_compensations (
+    job_id bigint NOT NULL,
+    name character varying(255) NOT NULL,
+    task text NOT NULL,
+    queue text NOT NULL,
+    priority smallint NOT NULL,
+    backend text NOT NULL,
+    payload text NOT NULL,
+    constraints text,
+    due_at timestamp with time zone,
+    due_in interval,
+    is_dead boolean DEFAULT false NOT NULL
+);
+CREATE TABLE public.pgbus_concurrent_waits (
+    job_id bigint NOT NULL,
+    delivery integer NOT NULL,
+    step character varying(255) NOT NULL,
+    key text,
+    checked boolean DEFAULT false NOT NULL
+);
+CREATE TABLE public.pgbus_dead_letters (
+    id bigint DEFAULT nextval('public.pgbus_task_id'::regclass) NOT NULL,
+    queue character varying(200) NOT NULL,
+    priority smallint DEFAULT 0 NOT NULL,
+    task text NOT NULL,
+    backend character varying(200) DEFAULT 'default'::character varying NOT NULL,
+    payload json NOT NULL,
+    delivery integer DEFAULT 0 NOT NULL,
+    attempts integer DEFAULT 0 NOT NULL,
+    errors jsonb,
+    constraints json,
+    enqueued_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    reason character varying(20) NOT NULL,
+    worker uuid,
+    started_at timestamp with time zone,
+    died_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    batch_id bigint,
+    event_id uuid,
+    topic character varying(255)
+);
+CREATE TABLE public.pgbus_delayed (
+    id bigint DEFAULT nextval('public.pgbus_task_id'::regclass) NOT NULL,
+    queue character varying(200) NOT NULL,
+    priority smallint DEFAULT 0 NOT NULL,
+    task text NOT NULL,
+    backend character varying(200) DEFAULT 'default'::character varying NOT NULL,
+    payload json NOT NULL,
+    delivery integer DEFAULT 0 NOT NULL,
+    attempts integer DEFAULT 0 NOT NULL,
+    errors jsonb,
+    constraints json,
+    enqueued_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    due_at timestamp with time zone NOT NULL,
+    reason character varying(20) DEFAULT 'scheduled'::character varying NOT NULL,
+    batch_id bigint,
+    event_id uuid,
+    topic character varying(255),
+    debounce_key text,
+    first_call_at timestamp with time zone
+);
+CREATE TABLE public.pgbus_election (
+    office character varying(50) NOT NULL,
+    worker uuid NOT NULL,
+    until timestamp with time zone NOT NULL
+);
+CREATE TABLE public.pgbus_event_counts (
+    id bigint NOT NULL,
+    status character varying(20) NOT NULL,
+    reason character varying(20) DEFAULT ''::character varying NOT NULL,
+    name text NOT NULL,
+    amount bigint DEFAULT 1 NOT NULL,
+    last_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL
+);
+ALTER TABLE public.pgbus_event_counts ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_event_counts_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_inbox_messages (
+    inbox text NOT NULL COLLATE pg_catalog."C",
+    message_id text NOT NULL COLLATE pg_catalog."C",
+    received_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL
+);
+CREATE TABLE public.pgbus_inboxes (
+    name text NOT NULL,
+    identity uuid,
+    updated_at timestamp with time zone DEFAULT statement_timestamp(),
+    contacted_at timestamp with time zone,
+    received_at timestamp with time zone,
+    error text DEFAULT ''::text NOT NULL,
+    failing_since timestamp with time zone,
+    accepted bigint DEFAULT 0 NOT NULL,
+    duplicates bigint DEFAULT 0 NOT NULL,
+    rejected bigint DEFAULT 0 NOT NULL,
+    dead_lettered bigint DEFAULT 0 NOT NULL,
+    dropped bigint DEFAULT 0 NOT NULL,
+    dropped_at timestamp with time zone,
+    status jsonb NOT NULL
+);
+CREATE TABLE public.pgbus_job_logs (
+    job_id bigint NOT NULL,
+    delivery integer NOT NULL,
+    attempt integer NOT NULL,
+    head text NOT NULL,
+    cut bigint NOT NULL,
+    tail text NOT NULL,
+    updated_at timestamp with time zone NOT NULL,
+    check_at timestamp with time zone NOT NULL
+);
+CREATE TABLE public.pgbus_levels (
+    queue character varying(200) NOT NULL,
+    priority smallint NOT NULL,
+    suspect boolean NOT NULL,
+    seen_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL
+);
+CREATE TABLE public.pgbus_limit_overrides (
+    id bigint NOT NULL,
+    kind text NOT NULL,
+    key text NOT NULL,
+    name text DEFAULT ''::text NOT NULL,
+    value integer NOT NULL,
+    period double precision,
+    changed_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL
+);
+ALTER TABLE public.pgbus_limit_overrides ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_limit_overrides_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE SEQUENCE public.pgbus_position
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+CREATE TABLE public.pgbus_messages (
+    id bigint DEFAULT nextval('public.pgbus_task_id'::regclass) NOT NULL,
+    queue character varying(200) NOT NULL,
+    priority smallint DEFAULT 0 NOT NULL,
+    task text NOT NULL,
+    backend character varying(200) DEFAULT 'default'::character varying NOT NULL,
+    payload json NOT NULL,
+    delivery integer DEFAULT 0 NOT NULL,
+    attempts integer DEFAULT 0 NOT NULL,
+    errors jsonb,
+    constraints json,
+    enqueued_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    "position" bigint DEFAULT nextval(
+CASE
+    WHEN (pg_current_xact_id() IS NOT NULL) THEN 'public.pgbus_position'::regclass
+    ELSE NULL::regclass
+END) NOT NULL,
+    suspect boolean DEFAULT false NOT NULL,
+    started boolean DEFAULT false NOT NULL,
+    discard_requested boolean DEFAULT false NOT NULL,
+    leased_until timestamp with time zone,
+    ready_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    claimed_at timestamp with time zone,
+    worker uuid,
+    batch_id bigint,
+    event_id uuid,
+    topic character varying(255),
+    interrupt_requested boolean DEFAULT false NOT NULL
+)
+WITH (fillfactor='45', autovacuum_vacuum_scale_factor='0.01', autovacuum_vacuum_threshold='2000', autovacuum_vacuum_cost_delay='0');
+CREATE TABLE public.pgbus_processed_events (
+    event_id uuid NOT NULL,
+    handler text NOT NULL,
+    message_id bigint NOT NULL,
+    delivery integer NOT NULL,
+    claimed_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    processed_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    leased_until timestamp with time zone,
+    completed_at timestamp with time zone
+)
+WITH (autovacuum_vacuum_scale_factor='0.05');
+CREATE TABLE public.pgbus_progress (
+    job_id bigint NOT NULL,
+    delivery integer NOT NULL,
+    done bigint NOT NULL,
+    total bigint NOT NULL,
+    message text NOT NULL,
+    updated_at timestamp with time zone NOT NULL,
+    check_at timestamp with time zone NOT NULL
+);
+CREATE TABLE public.pgbus_queue_states (
+    queue character varying(200) NOT NULL,
+    paused_at timestamp with time zone,
+    paused_by character varying(200) DEFAULT ''::character varying NOT NULL,
+    timed_pause_at timestamp with time zone,
+    paused_until timestamp with time zone
+);
+CREATE TABLE public.pgbus_rate_limits (
+    key text NOT NULL,
+    name text DEFAULT ''::text NOT NULL,
+    starts integer,
+    period double precision,
+    burst integer,
+    next_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    wake_at timestamp with time zone,
+    released jsonb
+);
+CREATE TABLE public.pgbus_releases (
+    fingerprint character varying(32) NOT NULL,
+    core character varying(32) NOT NULL,
+    apps jsonb NOT NULL,
+    declarations jsonb NOT NULL,
+    first_seen_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    deployed_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    migrated_at timestamp with time zone,
+    worked_at timestamp with time zone
+);
+CREATE TABLE public.pgbus_run_counts (
+    id bigint NOT NULL,
+    resolution character varying(20) NOT NULL,
+    bucket timestamp with time zone NOT NULL,
+    queue character varying(200) NOT NULL,
+    task text NOT NULL,
+    event boolean DEFAULT false NOT NULL,
+    succeeded bigint DEFAULT 0 NOT NULL,
+    failed bigint DEFAULT 0 NOT NULL,
+    dead bigint DEFAULT 0 NOT NULL,
+    snoozed bigint DEFAULT 0 NOT NULL,
+    superseded bigint DEFAULT 0 NOT NULL,
+    handed_back bigint DEFAULT 0 NOT NULL,
+    run_seconds double precision DEFAULT 0.0 NOT NULL,
+    wait_seconds double precision DEFAULT 0.0 NOT NULL,
+    longest double precision DEFAULT 0.0 NOT NULL,
+    run bigint[] NOT NULL,
+    wait bigint[] NOT NULL
+);
+ALTER TABLE public.pgbus_run_counts ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_run_counts_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_schedule_jobs (
+    schedule_id bigint NOT NULL,
+    job_id bigint NOT NULL,
+    started_ids text
+);
+CREATE TABLE public.pgbus_schedule_versions (
+    fingerprint character varying(32) NOT NULL,
+    first_seen_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    expires_at timestamp with time zone NOT NULL
+);
+CREATE TABLE public.pgbus_schedules (
+    id bigint NOT NULL,
+    name character varying(200) NOT NULL,
+    task text NOT NULL,
+    payload text NOT NULL,
+    backend text,
+    queue character varying(200),
+    priority smallint,
+    cron text,
+    every interval,
+    timezone text NOT NULL,
+    missed text DEFAULT 'latest'::text NOT NULL,
+    max_missed integer DEFAULT 100 NOT NULL,
+    overlap text DEFAULT 'allow'::text NOT NULL,
+    declared_by jsonb,
+    removed_at timestamp with time zone,
+    paused_at timestamp with time zone,
+    paused_by text DEFAULT ''::text NOT NULL,
+    next_slot timestamp with time zone NOT NULL,
+    due_at timestamp with time zone NOT NULL,
+    last_slot timestamp with time zone,
+    last_job_id bigint,
+    last_enqueued_at timestamp with time zone,
+    skips jsonb,
+    error text DEFAULT ''::text NOT NULL,
+    error_at timestamp with time zone,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    history jsonb,
+    tenant text,
+    CONSTRAINT pgbus_schedules_one_timing CHECK ((((cron IS NULL) AND (every IS NOT NULL)) OR ((cron IS NOT NULL) AND (every IS NULL))))
+);
+ALTER TABLE public.pgbus_schedules ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_schedules_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_semaphore_slots (
+    message_id bigint NOT NULL,
+    key text NOT NULL,
+    ordinal integer NOT NULL,
+    duration double precision NOT NULL,
+    leased_until timestamp with time zone,
+    taken_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    ordered boolean DEFAULT false NOT NULL,
+    CONSTRAINT pgbus_slots_from_one CHECK ((ordinal >= 1))
+);
+CREATE TABLE public.pgbus_semaphores (
+    key text NOT NULL,
+    name text DEFAULT ''::text NOT NULL,
+    capacity integer NOT NULL
+);
+CREATE TABLE public.pgbus_steps (
+    job_id bigint NOT NULL,
+    name character varying(255) NOT NULL,
+    kind text NOT NULL,
+    number integer NOT NULL,
+    state text NOT NULL,
+    value text,
+    key text,
+    batch_id bigint,
+    due_at timestamp with time zone,
+    atomic boolean NOT NULL,
+    delivery integer NOT NULL,
+    started_at timestamp with time zone NOT NULL,
+    finished_at timestamp with time zone,
+    code_hash text,
+    tenant text
+);
+CREATE TABLE public.pgbus_stream_1 (
+    "position" bigint NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+)
+PARTITION BY RANGE ("position");
+COMMENT ON TABLE public.pgbus_stream_1 IS 'Stream changes, partitions of 1000';
+CREATE TABLE public.pgbus_stream_1_p0 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_1_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE TABLE public.pgbus_stream_1_p1 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_1_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE TABLE public.pgbus_stream_1_p2 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_1_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE SEQUENCE public.pgbus_stream_1_position
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+ALTER SEQUENCE public.pgbus_stream_1_position OWNED BY public.pgbus_stream_1."position";
+CREATE TABLE public.pgbus_stream_2 (
+    "position" bigint NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+)
+PARTITION BY RANGE ("position");
+COMMENT ON TABLE public.pgbus_stream_2 IS 'Stream ledger, partitions of 1000';
+CREATE TABLE public.pgbus_stream_2_p0 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_2_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE TABLE public.pgbus_stream_2_p1 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_2_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE TABLE public.pgbus_stream_2_p2 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_2_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE SEQUENCE public.pgbus_stream_2_position
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+ALTER SEQUENCE public.pgbus_stream_2_position OWNED BY public.pgbus_stream_2."position";
+CREATE TABLE public.pgbus_stream_3 (
+    "position" bigint NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+)
+PARTITION BY RANGE ("position");
+COMMENT ON TABLE public.pgbus_stream_3 IS 'Stream pgbus.remote, partitions of 10000000';
+CREATE TABLE public.pgbus_stream_3_p0 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_3_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE TABLE public.pgbus_stream_3_p1 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_3_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE TABLE public.pgbus_stream_3_p2 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_3_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE SEQUENCE public.pgbus_stream_3_position
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+ALTER SEQUENCE public.pgbus_stream_3_position OWNED BY public.pgbus_stream_3."position";
+CREATE TABLE public.pgbus_stream_cursors (
+    group_id bigint NOT NULL,
+    claimed bigint DEFAULT 0 NOT NULL,
+    committed bigint DEFAULT 0 NOT NULL,
+    settled_head bigint DEFAULT 0 NOT NULL,
+    pending_head bigint DEFAULT 0 NOT NULL,
+    pending_xid xid8,
+    fence smallint NOT NULL,
+    epoch text NOT NULL,
+    rewinds integer DEFAULT 0 NOT NULL,
+    anchor bigint,
+    anchored_at timestamp with time zone
+)
+WITH (fillfactor='20', autovacuum_vacuum_scale_factor='0', autovacuum_vacuum_threshold='500', autovacuum_vacuum_cost_delay='0');
+CREATE TABLE public.pgbus_stream_exceptions (
+    id bigint NOT NULL,
+    "position" bigint NOT NULL,
+    status character varying(10) DEFAULT 'ready'::character varying NOT NULL,
+    attempts integer DEFAULT 0 NOT NULL,
+    due_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    key text,
+    token uuid,
+    until timestamp with time zone,
+    exception text DEFAULT ''::text NOT NULL,
+    traceback text DEFAULT ''::text NOT NULL,
+    failed_at timestamp with time zone,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json,
+    appended_at timestamp with time zone,
+    group_id bigint NOT NULL,
+    suspect boolean DEFAULT false NOT NULL,
+    redriven_behind bigint
+);
+ALTER TABLE public.pgbus_stream_exceptions ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_stream_exceptions_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_stream_groups (
+    id bigint NOT NULL,
+    name character varying(100) NOT NULL,
+    handler text NOT NULL,
+    keyed boolean DEFAULT false NOT NULL,
+    routes boolean DEFAULT false NOT NULL,
+    paused_at timestamp with time zone,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    declared_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    stream_id bigint NOT NULL,
+    backoff_since timestamp with time zone,
+    backoff_until timestamp with time zone,
+    backoff_tries integer DEFAULT 0 NOT NULL,
+    backoff_reason text DEFAULT ''::text NOT NULL,
+    awaited_at timestamp with time zone
+);
+ALTER TABLE public.pgbus_stream_groups ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_stream_groups_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_stream_keys (
+    id bigint NOT NULL,
+    key text NOT NULL,
+    group_id bigint NOT NULL,
+    lease_id bigint NOT NULL
+);
+ALTER TABLE public.pgbus_stream_keys ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_stream_keys_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_stream_leases (
+    id bigint NOT NULL,
+    token uuid NOT NULL,
+    low bigint NOT NULL,
+    high bigint NOT NULL,
+    worker uuid NOT NULL,
+    until timestamp with time zone NOT NULL,
+    reclaims integer DEFAULT 0 NOT NULL,
+    claimed_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    group_id bigint NOT NULL
+)
+WITH (fillfactor='50', autovacuum_vacuum_scale_factor='0.01', autovacuum_vacuum_threshold='1000', autovacuum_vacuum_cost_delay='0');
+ALTER TABLE public.pgbus_stream_leases ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_stream_leases_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_stream_routed (
+    "position" bigint NOT NULL,
+    group_id bigint NOT NULL
+);
+ALTER TABLE public.pgbus_streams ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_streams_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_subscriptions (
+    id bigint NOT NULL,
+    pattern character varying(255) NOT NULL,
+    handler text NOT NULL,
+    queue character varying(200) NOT NULL,
+    priority smallint DEFAULT 0 NOT NULL,
+    idempotent boolean DEFAULT false NOT NULL,
+    prefix character varying(255) DEFAULT ''::character varying NOT NULL,
+    suffix character varying(255) DEFAULT ''::character varying NOT NULL,
+    regex text NOT NULL,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    declared_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    CONSTRAINT pgbus_subscriptions_regex CHECK (((''::text ~ regex) IS NOT NULL))
+);
+ALTER TABLE public.pgbus_subscriptions ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_subscriptions_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_unbindings (
+    handler text NOT NULL,
+    pattern character varying(255) NOT NULL
+);
+CREATE TABLE public.pgbus_uniqueness_keys (
+    key text NOT NULL,
+    name text DEFAULT ''::text NOT NULL,
+    message_id bigint NOT NULL,
+    delivery integer,
+    strategy character varying(20) NOT NULL,
+    queue character varying(200) NOT NULL,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL
+);
+CREATE TABLE public.pgbus_workers (
+    id uuid NOT NULL,
+    supervisor uuid,
+    name character varying(200) NOT NULL,
+    host character varying(255) NOT NULL,
+    pid integer NOT NULL,
+    version character varying(50) NOT NULL,
+    queues text NOT NULL,
+    capacity integer NOT NULL,
+    running integer DEFAULT 0 NOT NULL,
+    superseded integer DEFAULT 0 NOT NULL,
+    state character varying(20) NOT NULL,
+    listening boolean,
+    lease interval NOT NULL,
+    started_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    beat_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    streams text DEFAULT ''::text NOT NULL,
+    features text DEFAULT ''::text NOT NULL,
+    release character varying(32)
+);
+CREATE TABLE public.pgbus_workflow_message_ids (
+    key text NOT NULL,
+    message_id text NOT NULL,
+    expires_at timestamp with time zone NOT NULL
+);
+CREATE TABLE public.pgbus_workflow_messages (
+    id bigint NOT NULL,
+    key text NOT NULL,
+    value text NOT NULL,
+    sent_at timestamp with time zone NOT NULL,
+    expires_at timestamp with time zone NOT NULL,
+    checked boolean DEFAULT false NOT NULL,
+    tenant text
+);
+ALTER TABLE public.pgbus_workflow_messages ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_workflow_messages_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_workflow_waits (
+    job_id bigint NOT NULL,
+    delivery integer NOT NULL,
+    step character varying(255) NOT NULL,
+    key text,
+    checked boolean DEFAULT false NOT NULL,
+    concurrent boolean DEFAULT false NOT NULL
+);
+ALTER TABLE ONLY public.pgbus_stream_1 ATTACH PARTITION public.pgbus_stream_1_p0 FOR VALUES FROM ('0') TO ('1000');
+ALTER TABLE ONLY public.pgbus_stream_1 ATTACH PARTITION public.pgbus_stream_1_p1 FOR VALUES FROM ('1000') TO ('2000');
+ALTER TABLE ONLY public.pgbus_stream_1 ATTACH PARTITION public.pgbus_stream_1_p2 FOR VALUES FROM ('2000') TO ('3000');
+ALTER TABLE ONLY public.pgbus_stream_2 ATTACH PARTITION public.pgbus_stream_2_p0 FOR VALUES FROM ('0') TO ('1000');
+ALTER TABLE ONLY public.pgbus_stream_2 ATTACH PARTITION public.pgbus_stream_2_p1 FOR VALUES FROM ('1000') TO ('2000');
+ALTER TABLE ONLY public.pgbus_stream_2 ATTACH PARTITION public.pgbus_stream_2_p2 FOR VALUES FROM ('2000') TO ('3000');
+ALTER TABLE ONLY public.pgbus_stream_3 ATTACH PARTITION public.pgbus_stream_3_p0 FOR VALUES FROM ('0') TO ('10000000');
+ALTER TABLE ONLY public.pgbus_stream_3 ATTACH PARTITION public.pgbus_stream_3_p1 FOR VALUES FROM ('10000000') TO ('20000000');
+ALTER TABLE ONLY public.pgbus_stream_3 ATTACH PARTITION public.pgbus_stream_3_p2 FOR VALUES FROM ('20000000') TO ('30000000');
+ALTER TABLE ONLY public.app_calls ALTER COLUMN id SET DEFAULT nextval('public.app_calls_id_seq'::regclass);
+ALTER TABLE ONLY public.pgbus_stream_1 ALTER COLUMN "position" SET DEFAULT nextval('public.pgbus_stream_1_position'::regclass);
+ALTER TABLE ONLY public.pgbus_stream_2 ALTER COLUMN "position" SET DEFAULT nextval('public.pgbus_stream_2_position'::regclass);
+ALTER TABLE ONLY public.pgbus_stream_3 ALTER COLUMN "position" SET DEFAULT nextval('public.pgbus_stream_3_position'::regclass);
+INSERT INTO public.app_calls VALUES (1, 'entry 1', true);
+INSERT INTO public.app_calls VALUES (2, 'entry 2', true);
+INSERT INTO public.app_calls VALUES (3, 'entry 3', true);
+INSERT INTO public.app_calls VALUES (4, 'entry 4', true);
+INSERT INTO public.app_calls VALUES (5, 'change 1', true);
+INSERT INTO public.app_calls VALUES (6, 'archived', true);
+INSERT INTO public.app_calls VALUES (7, 'redriven', true);
+INSERT INTO public.app_calls VALUES (8, 'dead', true);
+INSERT INTO public.app_calls VALUES (9, 'member dead', true);
+INSERT INTO public.app_calls VALUES (10, 'snoozed', true);
+INSERT INTO public.app_calls VALUES (11, 'member succeeded', true);
+INSERT INTO public.app_calls VALUES (12, 'retrying', true);
+INSERT INTO public.app_calls VALUES (13, 'event orders.handled {''order'': 1} web', true);
+INSERT INTO public.app_calls VALUES (14, 'members.left in north', true);
+INSERT INTO public.app_calls VALUES (15, 'members.joined in north', true);
+INSERT INTO public.app_calls VALUES (16, 'before receiving', true);
+INSERT INTO public.app_calls VALUES (17, 'before sleep', true);
+INSERT INTO public.app_calls VALUES (18, 'declined', true);
+INSERT INTO public.app_calls VALUES (19, 'first link', true);
+INSERT INTO public.app_calls VALUES (20, 'celery retry 0', true);
+INSERT INTO public.app_calls VALUES (21, 'message handled', true);
+INSERT INTO public.app_calls VALUES (22, 'member retrying', true);
+INSERT INTO public.app_calls VALUES (23, 'typed result', true);
+INSERT INTO public.app_calls VALUES (24, 'rate 1', true);
+INSERT INTO public.app_calls VALUES (25, 'retried step', true);
+INSERT INTO public.app_calls VALUES (26, 'canvas start', true);
+INSERT INTO public.app_calls VALUES (27, 'ordered 1', true);
+INSERT INTO public.app_calls VALUES (28, 'opened the breaker', true);
+INSERT INTO public.app_calls VALUES (29, 'logged', true);
+INSERT INTO public.app_calls VALUES (30, 'child finished', true);
+INSERT INTO public.app_calls VALUES (31, 'child snoozed', true);
+INSERT INTO public.app_calls VALUES (32, 'rows 1 2', true);
+INSERT INTO public.app_calls VALUES (33, 'second link', true);
+INSERT INTO public.app_calls VALUES (34, 'rows 3 4', true);
+INSERT INTO public.app_calls VALUES (35, 'followed before: failed in None with ValueError', true);
+INSERT INTO public.app_calls VALUES (36, 'entry 5', true);
+INSERT INTO public.app_calls VALUES (37, 'replaced', true);
+INSERT INTO public.app_calls VALUES (38, 'running', true);
+INSERT INTO public.app_calls VALUES (39, 'slot holder', true);
+INSERT INTO public.app_calls VALUES (40, 'event orders.interrupted {''order'': 2} web', true);
+INSERT INTO public.app_calls VALUES (41, 'in a child', true);
+INSERT INTO public.app_calls VALUES (42, 'errback ValueError(''backed up'')', true);
+INSERT INTO public.app_changes VALUES (1);
+INSERT INTO public.app_changes VALUES (2);
+INSERT INTO public.app_dump VALUES ('2026-12-31 02:32:51.566948+00', '{"archived": "1", "dead": "2", "redriven": "3", "retrying": "4", "snoozed": "5", "member succeeded": "7", "member dead": "8", "member delayed": "9", "sleeping": "11", "receiving": "12", "gathering": "13", "chain": "14", "rate 1": "17", "rate 2": "18", "rate 3": "19", "typed result": "20", "member retrying": "22", "compensated": "24", "concurrent waits": "25", "retried step": "26", "impatient": "27", "series": "28", "ordered 1": "29", "ordered 2": "30", "ordered 3": "31", "opened the breaker": "32", "awaiting its code": "34", "logged": "35", "backfill": "37", "followed before": "38", "waits in north": "41", "waits in south": "42", "running": "51", "slot holder": "52", "in a child": "54", "replaced": "55", "ready": "58", "ready with priority": "59", "delayed": "60", "not due": "61", "unique": "62", "parked 1": "63", "parked 2": "64", "sent early": "67", "debounced": "68", "debounced again": "70", "secret": "71", "one attempt": "72", "expired": "73", "typed": "74", "in context": "75", "placeholder": "77", "refused": "79", "resumed key": "80", "paused key": "81", "behind the breaker": "82", "replacement": "89", "lost its slot": "90", "got the slot": "91", "will fail": "95", "will expire": "96", "was cancelled": "97", "report": "98"}');
+INSERT INTO public.app_rows VALUES ('00000000-0000-0000-0000-000000000001');
+INSERT INTO public.app_rows VALUES ('00000000-0000-0000-0000-000000000002');
+INSERT INTO public.app_rows VALUES ('00000000-0000-0000-0000-000000000003');
+INSERT INTO public.app_rows VALUES ('00000000-0000-0000-0000-000000000004');
+INSERT INTO public.app_rows VALUES ('00000000-0000-0000-0000-000000000005');
+INSERT INTO public.django_migrations VALUES (1, 'pgbus', '0001_initial', '2026-12-31 02:31:25.380949+00');
+INSERT INTO public.django_migrations VALUES (2, 'pgbus', '0002_batches', '2026-12-31 02:31:26.386999+00');
+INSERT INTO public.django_migrations VALUES (3, 'pgbus', '0003_events', '2026-12-31 02:31:27.859529+00');
+INSERT INTO public.django_migrations VALUES (4, 'pgbus', '0004_streams', '2026-12-31 02:31:28.747843+00');
+INSERT INTO public.django_migrations VALUES (5, 'pgbus', '0005_insights', '2026-12-31 02:31:28.867654+00');
+INSERT INTO public.django_migrations VALUES (6, 'pgbus', '0006_run_now_permission', '2026-12-31 02:31:28.939487+00');
+INSERT INTO public.django_migrations VALUES (7, 'pgbus', '0007_index_of_the_parked', '2026-12-31 02:31:29.072398+00');
+INSERT INTO public.django_migrations VALUES (8, 'pgbus', '0008_vacuum_after_purges', '2026-12-31 02:31:29.131408+00');
+INSERT INTO public.django_migrations VALUES (9, 'pgbus', '0009_index_of_open_entries_by_key', '2026-12-31 02:31:29.315472+00');
+INSERT INTO public.django_migrations VALUES (10, 'pgbus', '0010_backlogs_of_keys', '2026-12-31 02:31:29.557102+00');
+INSERT INTO public.django_migrations VALUES (11, 'pgbus', '0011_functions_for_runtime_roles', '2026-12-31 02:31:29.724479+00');
+INSERT INTO public.django_migrations VALUES (12, 'pgbus', '0012_schedules', '2026-12-31 02:31:29.955078+00');
+INSERT INTO public.django_migrations VALUES (13, 'pgbus', '0013_verbose_names', '2026-12-31 02:31:30.933072+00');
+INSERT INTO public.django_migrations VALUES (14, 'pgbus', '0014_interrupt_requested', '2026-12-31 02:31:31.299087+00');
+INSERT INTO public.django_migrations VALUES (15, 'pgbus', '0015_progress_and_timed_pauses', '2026-12-31 02:31:31.459604+00');
+INSERT INTO public.django_migrations VALUES (16, 'pgbus', '0016_result_types', '2026-12-31 02:31:31.510859+00');
+INSERT INTO public.django_migrations VALUES (17, 'pgbus', '0017_debounce', '2026-12-31 02:31:31.723812+00');
+INSERT INTO public.django_migrations VALUES (18, 'pgbus', '0018_rate_limits', '2026-12-31 02:31:31.843244+00');
+INSERT INTO public.django_migrations VALUES (19, 'pgbus', '0019_parked_deadline', '2026-12-31 02:31:31.98935+00');
+INSERT INTO public.django_migrations VALUES (20, 'pgbus', '0020_workflows', '2026-12-31 02:31:32.21642+00');
+INSERT INTO public.django_migrations VALUES (21, 'pgbus', '0021_index_of_awaited_keys', '2026-12-31 02:31:32.282016+00');
+INSERT INTO public.django_migrations VALUES (22, 'pgbus', '0022_group_backoff', '2026-12-31 02:31:32.560274+00');
+INSERT INTO public.django_migrations VALUES (23, 'pgbus', '0023_inboxes', '2026-12-31 02:31:32.741596+00');
+INSERT INTO public.django_migrations VALUES (24, 'pgbus', '0024_required_features', '2026-12-31 02:31:32.876834+00');
+INSERT INTO public.django_migrations VALUES (25, 'pgbus', '0025_schedule_jobs', '2026-12-31 02:31:33.072153+00');
+INSERT INTO public.django_migrations VALUES (26, 'pgbus', '0026_compensations', '2026-12-31 02:31:33.155497+00');
+INSERT INTO public.django_migrations VALUES (27, 'pgbus', '0027_concurrent_waits_and_message_ids', '2026-12-31 02:31:33.333485+00');
+INSERT INTO public.django_migrations VALUES (28, 'pgbus', '0028_archive_function', '2026-12-31 02:31:33.373728+00');
+INSERT INTO public.django_migrations VALUES (29, 'pgbus', '0029_index_of_rate_limited_jobs', '2026-12-31 02:31:33.467396+00');
+INSERT INTO public.django_migrations VALUES (30, 'pgbus', '0030_limit_overrides', '2026-12-31 02:31:33.568543+00');
+INSERT INTO public.django_migrations VALUES (31, 'pgbus', '0031_ordered_jobs', '2026-12-31 02:31:33.663132+00');
+INSERT INTO public.django_migrations VALUES (32, 'pgbus', '0032_index_of_turns', '2026-12-31 02:31:33.766381+00');
+INSERT INTO public.django_migrations VALUES (33, 'pgbus', '0033_breakers', '2026-12-31 02:31:33.843244+00');
+INSERT INTO public.django_migrations VALUES (34, 'pgbus', '0034_on_call_permissions', '2026-12-31 02:31:33.901866+00');
+INSERT INTO public.django_migrations VALUES (35, 'pgbus', '0035_movable_streams', '2026-12-31 02:31:34.126796+00');
+INSERT INTO public.django_migrations VALUES (36, 'pgbus', '0036_releases', '2026-12-31 02:31:34.365608+00');
+INSERT INTO public.django_migrations VALUES (37, 'pgbus', '0037_breakers_and_replays', '2026-12-31 02:31:34.515281+00');
+INSERT INTO public.django_migrations VALUES (38, 'pgbus', '0038_dead_entries', '2026-12-31 02:31:34.658924+00');
+INSERT INTO public.django_migrations VALUES (39, 'pgbus', '0039_append_function', '2026-12-31 02:31:34.750798+00');
+INSERT INTO public.django_migrations VALUES (40, 'pgbus', '0040_job_logs', '2026-12-31 02:31:34.895204+00');
+INSERT INTO public.django_migrations VALUES (41, 'pgbus', '0041_tenants', '2026-12-31 02:31:35.030981+00');
+INSERT INTO public.django_migrations VALUES (42, 'pgbus', '0042_index_of_parked_queues', '2026-12-31 02:31:35.157058+00');
+INSERT INTO public.django_migrations VALUES (43, 'pgbus', '0043_failure_tasks', '2026-12-31 02:31:35.263085+00');
+INSERT INTO public.django_migrations VALUES (44, 'pgbus_celery', '0001_initial', '2026-12-31 02:31:35.394839+00');
+INSERT INTO public.pgbus_archive VALUES (1, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["archived"],"kwargs":{"value":{"total":12.5}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-31 02:31:37.749892+00', 'succeeded', '{"total":12.5}', '', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:09.39339+00', '2026-12-31 02:32:09.786318+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (7, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["member succeeded"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-31 02:31:38.014083+00', 'succeeded', 'null', '', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:09.48488+00', '2026-12-31 02:32:09.989851+00', 6, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (10, '@events', 0, 'upgrade_app.handlers.on_order', 'default', '{"payload":{"order":1},"headers":{"origin":"web"},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, '{"idempotent": true}', '2026-12-31 02:31:38.097629+00', 'succeeded', 'null', '', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:09.967554+00', '2026-12-31 02:32:10.1158+00', NULL, '00000000-0000-0000-0000-000000000001', 'orders.handled', NULL);
+INSERT INTO public.pgbus_archive VALUES (39, '@events', 0, 'app_0_5_0.handlers.on_member', 'default', '{"payload":null,"headers":{},"context":{"language":"en-us","timezone":"America/Chicago","app_0_2_0.middleware.TenantMiddleware":"north","django_tenants":"north"}}', 1, 1, NULL, '{"idempotent": true}', '2026-12-31 02:31:49.782541+00', 'succeeded', 'null', '', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:10.002818+00', '2026-12-31 02:32:10.083832+00', NULL, '00000000-0000-0000-0000-000000000032', 'members.joined', NULL);
+INSERT INTO public.pgbus_archive VALUES (40, '@events', 0, 'app_0_5_0.handlers.on_member', 'default', '{"payload":null,"headers":{},"context":{"language":"en-us","timezone":"America/Chicago","app_0_2_0.middleware.TenantMiddleware":"north","django_tenants":"north"}}', 1, 1, NULL, '{"idempotent": true}', '2026-12-31 02:31:49.828062+00', 'succeeded', 'null', '', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:09.333422+00', '2026-12-31 02:32:10.059339+00', NULL, 'af678f0b-7814-5f24-b6e0-41b71e2dd885', 'members.left', NULL);
+INSERT INTO public.pgbus_archive VALUES (14, 'default', 0, 'app_0_2_0.tasks.first_link', 'default', '{"chain":{"ids":[14,15,16],"next":[{"task":"app_0_2_0.tasks.second_link","queue":"default","priority":0,"backend":"default","payload":"{\"args\":[],\"kwargs\":{}}","takes_result":true,"limited":false},{"task":"app_0_2_0.tasks.last_link","queue":"default","priority":0,"backend":"default","payload":"{\"args\":[\"kg\"],\"kwargs\":{}}","takes_result":true,"limited":false}]},"args":[1],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-31 02:31:38.730554+00', 'succeeded', '2', '', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:10.486805+00', '2026-12-31 02:32:10.638041+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (20, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["typed result"],"kwargs":{"value":{"id":"00000000-0000-0000-0000-000000000007","price":"1.10","day":"2026-02-28","at":"2026-02-28T12:30:00+00:00","wait":"P0DT00H01M30S","by_number":{"404":"not found"}}},"types":[[["kwargs","value","id"],"uuid"],[["kwargs","value","price"],"decimal"],[["kwargs","value","day"],"date"],[["kwargs","value","at"],"datetime"],[["kwargs","value","wait"],"timedelta"],[["kwargs","value","by_number"],"keys","int"]],"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-31 02:31:38.814584+00', 'succeeded', '{"id":"00000000-0000-0000-0000-000000000007","price":"1.10","day":"2026-02-28","at":"2026-02-28T12:30:00+00:00","wait":"P0DT00H01M30S","by_number":{"404":"not found"}}', '', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:10.553557+00', '2026-12-31 02:32:10.682778+00', NULL, NULL, NULL, '[[["result","id"],"uuid"],[["result","price"],"decimal"],[["result","day"],"date"],[["result","at"],"datetime"],[["result","wait"],"timedelta"],[["result","by_number"],"keys","int"]]');
+INSERT INTO public.pgbus_archive VALUES (23, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["message handled"],"kwargs":{}}', 1, 1, NULL, NULL, '2026-12-31 02:31:38.906983+00', 'succeeded', 'null', '', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:10.559477+00', '2026-12-31 02:32:10.636428+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (17, 'default', 0, 'app_0_2_0.tasks.rate_limited', 'default', '{"args":["rate 1"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, '{"rate": {"key": "carrier", "name": "", "to": 1, "per": 300.0, "burst": 1}}', '2026-12-31 02:31:38.759399+00', 'succeeded', 'null', '', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:11.033761+00', '2026-12-31 02:32:11.092844+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (28, 'default', 0, 'app_0_3_0.tasks.series', 'default', '{"args":["series"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-31 02:31:38.976007+00', 'succeeded', '{"restarted_as": "46"}', '', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:11.437994+00', '2026-12-31 02:32:11.604366+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (36, 'celery', 0, 'app_0_3_0.celery_app.note', 'default', '{"args":["canvas start"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.note","id":"2af4422f-4d23-48d0-8e19-8990628f4a6d","shadow":null,"eta":null,"expires":null,"group":null,"group_index":null,"retries":0,"timelimit":[null,null],"root_id":"2af4422f-4d23-48d0-8e19-8990628f4a6d","parent_id":null,"argsrepr":"(''canvas start'',)","kwargsrepr":"{}","origin":"gen8880@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{}},"properties":{"correlation_id":"2af4422f-4d23-48d0-8e19-8990628f4a6d","reply_to":"5e58467c-b65f-3300-9e8d-4254ddbf2608","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"d870cb3e-9431-4356-91c8-f921f2a86845"},"embed":{"callbacks":null,"errbacks":null,"chain":[{"task":"celery.group","args":[],"kwargs":{"tasks":[{"task":"app_0_3_0.celery_app.note","args":["canvas member 1"],"kwargs":{},"options":{"task_id":"e2e87226-b879-4bfc-9676-1a31db16fad5","reply_to":"5e58467c-b65f-3300-9e8d-4254ddbf2608","group_index":0},"subtask_type":null,"immutable":true},{"task":"app_0_3_0.celery_app.note","args":["canvas member 2"],"kwargs":{},"options":{"task_id":"last-id","reply_to":"5e58467c-b65f-3300-9e8d-4254ddbf2608","group_index":1},"subtask_type":null,"immutable":true}]},"options":{"task_id":"239d241c-3c78-4a52-9423-d322d2097b38","root_id":null,"parent_id":null},"subtask_type":"group","immutable":false},{"task":"app_0_3_0.celery_app.note","args":["canvas middle"],"kwargs":{},"options":{"countdown":300,"task_id":"e92f7849-c475-425b-8529-93b7bc500fd8","reply_to":"5e58467c-b65f-3300-9e8d-4254ddbf2608"},"subtask_type":null,"immutable":true}],"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, '[["celery", "unbound-rules"], {}]', '2026-12-31 02:31:49.638062+00', 'succeeded', 'null', '', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:13.084635+00', '2026-12-31 02:32:13.622834+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (44, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["child finished",1],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-31 02:32:10.939247+00', 'succeeded', '1', '', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:12.154925+00', '2026-12-31 02:32:12.202993+00', 43, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (50, 'default', 0, 'app_0_5_0.tasks.clean_up', 'default', '{"options":{"failure":{"id":38,"path":"app_0_5_0.tasks.followed","reason":"failed","exception":"builtins.ValueError","traceback":"Traceback (most recent call last):\n  File \"app_0_5_0/tasks.py\", line 18, in followed\n    raise ValueError(name)\nValueError: followed before\n"}},"args":["followed before"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-31 02:32:14.342751+00', 'succeeded', 'null', '', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:14.454602+00', '2026-12-31 02:32:14.485064+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (93, 'celery', 0, 'app_0_3_0.celery_app.note', 'default', '{"args":["celery unreported"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.note","id":"3adad6d9-4dca-472e-8677-eaf9abc0fb4a","shadow":null,"eta":null,"expires":null,"group":null,"group_index":null,"retries":0,"timelimit":[null,null],"root_id":"3adad6d9-4dca-472e-8677-eaf9abc0fb4a","parent_id":null,"argsrepr":"(''celery unreported'',)","kwargsrepr":"{}","origin":"gen8880@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{}},"properties":{"correlation_id":"3adad6d9-4dca-472e-8677-eaf9abc0fb4a","reply_to":"5e58467c-b65f-3300-9e8d-4254ddbf2608","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"702d96c7-310c-46b4-a10c-1a540e3407f5"},"embed":{"callbacks":null,"errbacks":null,"chain":null,"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["celery"], {}]', '2026-12-31 02:32:51.423788+00', 'discarded', NULL, '', NULL, NULL, '2026-12-31 02:32:51.441085+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (97, 'default', 0, 'app_0_5_0.tasks.followed', 'default', '{"args":["was cancelled"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago","app_0_2_0.middleware.TenantMiddleware":"north","django_tenants":"north"}}', 0, 0, NULL, '[["on-failure"], {"on_failure": {"task": "app_0_5_0.tasks.clean_up", "queue": "default", "priority": 0, "backend": "default", "due_in": 0.0, "options": {}, "constraints": null}, "on_failure_pending": false}]', '2026-12-31 02:32:51.478742+00', 'discarded', NULL, '', NULL, NULL, '2026-12-31 02:32:51.528839+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_batch_counts VALUES (1, 6, 1, 0, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (2, 6, 1, 0, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (3, 6, 1, 0, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (4, 21, 1, 0, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (5, 6, 0, 1, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (6, 6, 0, 0, 1);
+INSERT INTO public.pgbus_batch_counts VALUES (7, 43, 1, 0, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (8, 43, 1, 0, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (9, 47, 1, 0, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (10, 43, 0, 1, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (11, 76, 1, 0, 0);
+INSERT INTO public.pgbus_batches VALUES (6, 'import', '{"file":7}', '{"on_finish": {"task": "upgrade_app.tasks.batch_finished", "queue": "default", "priority": 0, "backend": "default", "due_in": 0.0, "context": "{\"language\":\"en-us\",\"timezone\":\"America/Chicago\"}"}}', '', 0, 0, 0, '2026-12-31 02:31:37.838744+00', NULL);
+INSERT INTO public.pgbus_batches VALUES (21, 'export', '{"file":8}', '{"on_success": {"task": "app_0_2_0.tasks.on_success", "queue": "default", "priority": 0, "backend": "default", "due_in": 0.0, "context": "{\"language\":\"en-us\",\"timezone\":\"America/Chicago\"}"}, "on_failure": {"task": "app_0_2_0.tasks.on_failure", "queue": "default", "priority": 0, "backend": "default", "due_in": 0.0, "context": "{\"language\":\"en-us\",\"timezone\":\"America/Chicago\"}"}}', '', 0, 0, 0, '2026-12-31 02:31:38.840311+00', NULL);
+INSERT INTO public.pgbus_batches VALUES (43, 'Children of job 13', '{}', '{}', '', 0, 0, 0, '2026-12-31 02:32:10.907382+00', NULL);
+INSERT INTO public.pgbus_batches VALUES (47, 'Children of job 27', '{}', '{}', '', 0, 0, 0, '2026-12-31 02:32:12.566919+00', NULL);
+INSERT INTO public.pgbus_batches VALUES (76, 'hooks', '{"file":9}', '{"on_success": {"task": "app_0_2_0.tasks.on_success", "queue": "default", "priority": 0, "backend": "default", "due_in": 0.0, "context": "{\"language\":\"en-us\",\"timezone\":\"America/Chicago\"}"}, "on_failure": {"task": "app_0_2_0.tasks.on_failure", "queue": "default", "priority": 0, "backend": "default", "due_in": 0.0, "context": "{\"language\":\"en-us\",\"timezone\":\"America/Chicago\"}"}}', '', 0, 0, 0, '2026-12-31 02:32:50.546679+00', NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (18, 'default', 0, 'app_0_2_0.tasks.rate_limited', 'default', '{"args":["rate 2"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"rate": {"key": "carrier", "name": "", "to": 1, "per": 300.0, "burst": 1}}', '2026-12-31 02:31:38.778128+00', 'rate', 'carrier', NULL, NULL, false, '2026-12-31 02:31:38.778128+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (19, 'default', 0, 'app_0_2_0.tasks.rate_limited', 'default', '{"args":["rate 3"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"rate": {"key": "carrier", "name": "", "to": 1, "per": 300.0, "burst": 1}}', '2026-12-31 02:31:38.791912+00', 'rate', 'carrier', NULL, NULL, false, '2026-12-31 02:31:38.791912+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (30, 'default', 0, 'app_0_3_0.tasks.ordered', 'default', '{"args":["ordered 2"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["ordered"], {"limit": {"key": "account", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block", "on_dead_letter": "halt"}}]', '2026-12-31 02:31:39.014579+00', 'semaphore', 'account', 'account', NULL, false, '2026-12-31 02:31:39.014579+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (31, 'default', 0, 'app_0_3_0.tasks.ordered', 'default', '{"args":["ordered 3"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["ordered"], {"limit": {"key": "account", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block", "on_dead_letter": "halt"}}]', '2026-12-31 02:31:39.042568+00', 'semaphore', 'account', 'account', NULL, false, '2026-12-31 02:31:39.042568+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (32, 'default', 0, 'app_0_3_0.tasks.behind_breaker', 'default', '{"args":["opened the breaker"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 3, 0, NULL, '[["breaker"], {"breaker": {"key": "service", "name": "", "after": 5, "at_most": 300.0}}]', '2026-12-31 02:31:39.08265+00', 'breaker', 'service', NULL, '2026-12-31 02:33:12.127275+00', false, '2026-12-31 02:32:13.747902+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (34, 'default', 0, 'app_0_4_0.tasks.added', 'default', '{"args":["awaiting its code"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 2, 0, NULL, NULL, '2026-12-31 02:31:49.574546+00', 'feature', 'default: task=app_0_4_0.tasks.added=', NULL, NULL, false, '2026-12-31 02:32:40.075963+00', NULL, NULL, NULL, 1798687959.851699, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (63, 'default', 0, 'upgrade_app.tasks.limited', 'default', '{"args":["parked 1"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"limit": {"key": "printer", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block"}}', '2026-12-31 02:32:49.966554+00', 'semaphore', 'printer', 'printer', NULL, false, '2026-12-31 02:32:49.966554+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (64, 'default', 0, 'upgrade_app.tasks.limited', 'default', '{"args":["parked 2"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"limit": {"key": "printer", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block"}}', '2026-12-31 02:32:50.031633+00', 'semaphore', 'printer', 'printer', NULL, false, '2026-12-31 02:32:50.031633+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (80, 'default', 0, 'app_0_3_0.tasks.overridden', 'default', '{"args":["resumed key"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"limit": {"key": "resumed key", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block"}}', '2026-12-31 02:32:50.919682+00', 'semaphore', 'resumed key', 'resumed key', NULL, false, '2026-12-31 02:32:50.919682+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (81, 'default', 0, 'app_0_3_0.tasks.overridden', 'default', '{"args":["paused key"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"limit": {"key": "paused key", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block"}}', '2026-12-31 02:32:50.959131+00', 'semaphore', 'paused key', 'paused key', NULL, false, '2026-12-31 02:32:50.959131+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (89, 'default', 0, 'app_0_4_0.tasks.replaced', 'default', '{"args":["replacement"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"unique": {"key": "replaced", "name": "", "strategy": "until_executed", "on_conflict": "reject"}}', '2026-12-31 02:32:51.170347+00', 'key', 'pgbus-stopping:6c1aa50442a93e42c0eb2907cf4e017c', NULL, NULL, false, '2026-12-31 02:32:51.170347+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (90, 'default', 0, 'app_0_4_0.tasks.released', 'default', '{"args":["lost its slot"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"limit": {"key": "released", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block"}}', '2026-12-31 02:32:51.212962+00', 'semaphore', 'released', 'released', '2026-12-31 02:32:53.289506+00', false, '2026-12-31 02:32:51.289506+00', NULL, NULL, NULL, NULL, true);
+INSERT INTO public.pgbus_breakers VALUES ('service', '', 1, '2026-12-31 02:32:12.038666+00', 1, '2026-12-31 02:33:12.175119+00', false, 32, NULL, NULL, NULL, 300, '{"job": 32, "task": "app_0_3_0.tasks.behind_breaker", "queue": "default", "exception": "django_pgbus.exceptions.TryLater"}');
+INSERT INTO public.pgbus_celery_ids VALUES ('pgbus:canvas:last-id', 36, NULL, '2027-01-07 03:31:49.855427+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('pgbus:canvas:239d241c-3c78-4a52-9423-d322d2097b38', 36, NULL, '2027-01-07 03:31:49.855427+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('2af4422f-4d23-48d0-8e19-8990628f4a6d', 36, 1, '2027-01-07 03:31:49.855427+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('pgbus:canvas:last-id', 49, NULL, '2027-01-07 03:32:13+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('pgbus:canvas:239d241c-3c78-4a52-9423-d322d2097b38', 49, NULL, '2027-01-07 03:32:13+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('e92f7849-c475-425b-8529-93b7bc500fd8', 49, NULL, '2027-01-07 03:32:13+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('882ebea0-c547-4bb5-8d72-dc5f54961f3b', 33, -1, '2027-01-07 03:31:39.990989+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('196aa458-4ce3-4afe-bd2c-a1f7add6505d', 56, -1, '2027-01-07 03:32:17.34112+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('261cacfb-645b-485e-a250-389ad30c3741', 84, NULL, '2027-01-07 03:32:51.954334+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('cd28b2f6-b60e-4981-baa8-848ce60b5e94', 85, NULL, '2027-01-07 03:32:51.459933+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('known-id', 86, NULL, '2027-01-07 03:32:51.040995+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('pgbus:canvas:aaa99fa1-58f5-4d32-899e-96d9fa1d0c81', 87, NULL, '2027-01-07 03:32:51.397724+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('c8ecf6af-a89b-49fc-85d2-76cfddbbf882', 87, NULL, '2027-01-07 03:32:51.397724+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('revoked-id', 0, NULL, '2027-01-07 05:32:51.090355+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('3adad6d9-4dca-472e-8677-eaf9abc0fb4a', 93, NULL, '2027-01-07 03:32:51.150165+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('3adad6d9-4dca-472e-8677-eaf9abc0fb4a', 0, NULL, '2027-01-07 05:32:51.463857+00');
+INSERT INTO public.pgbus_compensations VALUES (24, 'release', 'upgrade_app.tasks.echo', 'default', 0, 'default', '{"args":["compensation"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_concurrent_waits VALUES (25, 1, 'nap', NULL, true);
+INSERT INTO public.pgbus_concurrent_waits VALUES (25, 1, 'paid', 'concurrent waits', true);
+INSERT INTO public.pgbus_dead_letters VALUES (2, 'default', 0, 'upgrade_app.tasks.tried_once', 'default', '{"args":["dead"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "9493d912-32a3-4b95-9a0c-81ce4f7f84e9", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-31T02:32:09.819492+00:00", "traceback": "Traceback (most recent call last):\n  File \"upgrade_app/tasks.py\", line 21, in tried_once\n    fail_before_upgrade()\n    ~~~~~~~~~~~~~~~~~~~^^\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-31T02:32:09.312303+00:00"}]', NULL, '2026-12-31 02:31:37.774598+00', 'exhausted', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:09.312303+00', '2026-12-31 02:32:10.735635+00', NULL, NULL, NULL);
+INSERT INTO public.pgbus_dead_letters VALUES (3, 'default', 0, 'upgrade_app.tasks.tried_once', 'default', '{"args":["redriven"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "9493d912-32a3-4b95-9a0c-81ce4f7f84e9", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-31T02:32:09.660491+00:00", "traceback": "Traceback (most recent call last):\n  File \"upgrade_app/tasks.py\", line 21, in tried_once\n    fail_before_upgrade()\n    ~~~~~~~~~~~~~~~~~~~^^\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-31T02:32:09.319209+00:00"}]', NULL, '2026-12-31 02:31:37.787576+00', 'exhausted', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:09.319209+00', '2026-12-31 02:32:10.735635+00', NULL, NULL, NULL);
+INSERT INTO public.pgbus_dead_letters VALUES (8, 'default', 0, 'upgrade_app.tasks.tried_once', 'default', '{"args":["member dead"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "9493d912-32a3-4b95-9a0c-81ce4f7f84e9", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-31T02:32:09.844177+00:00", "traceback": "Traceback (most recent call last):\n  File \"upgrade_app/tasks.py\", line 21, in tried_once\n    fail_before_upgrade()\n    ~~~~~~~~~~~~~~~~~~~^^\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-31T02:32:09.393637+00:00"}]', NULL, '2026-12-31 02:31:38.049866+00', 'exhausted', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:09.393637+00', '2026-12-31 02:32:10.735635+00', 6, NULL, NULL);
+INSERT INTO public.pgbus_dead_letters VALUES (29, 'default', 0, 'app_0_3_0.tasks.ordered', 'default', '{"args":["ordered 1"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "9493d912-32a3-4b95-9a0c-81ce4f7f84e9", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-31T02:32:11.618086+00:00", "traceback": "Traceback (most recent call last):\n  File \"app_0_3_0/tasks.py\", line 62, in ordered\n    fail_before_upgrade()\n    ~~~~~~~~~~~~~~~~~~~^^\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-31T02:32:11.569355+00:00"}]', '[["ordered"], {"limit": {"key": "account", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block", "on_dead_letter": "halt"}}]', '2026-12-31 02:31:38.984758+00', 'exhausted', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:11.569355+00', '2026-12-31 02:32:13.711557+00', NULL, NULL, NULL);
+INSERT INTO public.pgbus_dead_letters VALUES (38, 'default', 0, 'app_0_5_0.tasks.followed', 'default', '{"args":["followed before"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "9493d912-32a3-4b95-9a0c-81ce4f7f84e9", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-31T02:32:12.075759+00:00", "traceback": "Traceback (most recent call last):\n  File \"app_0_5_0/tasks.py\", line 18, in followed\n    raise ValueError(name)\nValueError: followed before\n", "started_at": "2026-12-31T02:32:12.074564+00:00"}]', '[["on-failure"], {"on_failure": {"task": "app_0_5_0.tasks.clean_up", "queue": "default", "priority": 0, "backend": "default", "due_in": 0.0, "options": {}, "constraints": null}, "on_failure_pending": true}]', '2026-12-31 02:31:49.763899+00', 'exhausted', '9493d912-32a3-4b95-9a0c-81ce4f7f84e9', '2026-12-31 02:32:12.074564+00', '2026-12-31 02:32:14.303267+00', NULL, NULL, NULL);
+INSERT INTO public.pgbus_dead_letters VALUES (56, 'celery', 0, 'app_0_5_0.tasks.failing', 'default', '{"args":["backed up"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_5_0.tasks.failing","id":"196aa458-4ce3-4afe-bd2c-a1f7add6505d","shadow":null,"eta":null,"expires":null,"group":null,"group_index":null,"retries":0,"timelimit":[null,null],"root_id":"196aa458-4ce3-4afe-bd2c-a1f7add6505d","parent_id":null,"argsrepr":"[''backed up'']","kwargsrepr":"{}","origin":"gen8880@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{}},"properties":{"correlation_id":"196aa458-4ce3-4afe-bd2c-a1f7add6505d","reply_to":"5e58467c-b65f-3300-9e8d-4254ddbf2608","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"6b70b34b-2805-49f5-8d4a-641509df6b9a"},"embed":{"callbacks":null,"errbacks":[{"task":"app_0_5_0.tasks.errback","args":[],"kwargs":{},"options":{},"subtask_type":null,"immutable":false}],"chain":null,"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "ff61af83-9ecf-4dc7-a371-14f189f1b82a", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-31T02:32:41.040934+00:00", "traceback": "Traceback (most recent call last):\n  File \"site-packages/celery/app/trace.py\", line 564, in trace_task\n    R = retval = fun(*args, **kwargs)\n                 ~~~^^^^^^^^^^^^^^^^^\n  File \"django_pgbus/contrib/celery/errbacks.py\", line 102, in <lambda>\n    lambda self, /, *args, **kwargs: around(self, partial(method, self), *args, **kwargs)\n                                     ~~~~~~^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^\n  File \"django_pgbus/contrib/celery/ending.py\", line 255, in _call_in_run\n    return ending.call(task, partial(function, *args, **kwargs)) if ending else function(*args, **kwargs)\n           ~~~~~~~~~~~^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^\n  File \"django_pgbus/contrib/celery/ending.py\", line 61, in call\n    value = function()\n  File \"site-packages/celery/app/trace.py\", line 883, in __protected_call__\n    return self.run(*args, **kwargs)\n           ~~~~~~~~^^^^^^^^^^^^^^^^^\n  File \"app_0_5_0/tasks.py\", line 43, in failing\n    raise ValueError(name)\nValueError: backed up\n", "started_at": "2026-12-31T02:32:40.71013+00:00"}]', '[["celery", "unbound-rules"], {}]', '2026-12-31 02:32:17.454801+00', 'gave_up', 'ff61af83-9ecf-4dc7-a371-14f189f1b82a', '2026-12-31 02:32:40.71013+00', '2026-12-31 02:32:41.246429+00', NULL, NULL, NULL);
+INSERT INTO public.pgbus_dead_letters VALUES (79, 'default', 0, 'django_pgbus.brokers.inbox.redrive.receive_again', 'default', '{"args":[],"kwargs":{"inbox":"default","message_id":"message-refused","subject":"pgbus.shop.>","masked_body":"{\"task\": \"upgrade_app.tasks.tried_once\", \"args\": [\"message refused\"]}","headers":{}}}', 0, 1, '[{"attempt": 1, "exception": "django_pgbus.exceptions.MessageRefused", "failed_at": "2026-12-31T02:32:50.849296+00:00", "traceback": "django_pgbus.exceptions.MessageRefused: The task upgrade_app.tasks.tried_once is not listed in PGBUS[''INBOXES''][''default''][''TASKS'']. To accept the message, add the task there and redrive the dead letter.", "started_at": "2026-12-31T02:32:50.849296+00:00"}]', NULL, '2026-12-31 02:32:50.849296+00', 'gave_up', NULL, NULL, '2026-12-31 02:32:50.849296+00', NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (9, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["member delayed"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-31 02:31:38.059931+00', '2026-12-31 02:36:38.05878+00', 'scheduled', 6, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (5, 'default', 0, 'upgrade_app.tasks.snoozed', 'default', '{"args":["snoozed"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-31 02:31:37.811687+00', '2026-12-31 02:33:10.667474+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (4, 'default', 0, 'upgrade_app.tasks.retried', 'default', '{"args":["retrying"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "9493d912-32a3-4b95-9a0c-81ce4f7f84e9", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-31T02:32:09.93337+00:00", "traceback": "Traceback (most recent call last):\n  File \"upgrade_app/tasks.py\", line 15, in retried\n    fail_before_upgrade()\n    ~~~~~~~~~~~~~~~~~~~^^\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-31T02:32:09.324849+00:00"}]', NULL, '2026-12-31 02:31:37.799707+00', '2026-12-31 02:33:10.704582+00', 'retry', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (11, 'default', 0, 'app_0_2_0.tasks.sleeping', 'default', '{"args":["sleeping"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-31 02:31:38.556639+00', '2026-12-31 02:33:11.386197+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (12, 'default', 0, 'app_0_2_0.tasks.receiving', 'default', '{"args":["receiving"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-31 02:31:38.563231+00', '2058-09-08 04:18:51.386231+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (22, 'default', 0, 'upgrade_app.tasks.retried', 'default', '{"args":["member retrying"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "9493d912-32a3-4b95-9a0c-81ce4f7f84e9", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-31T02:32:10.72295+00:00", "traceback": "Traceback (most recent call last):\n  File \"upgrade_app/tasks.py\", line 15, in retried\n    fail_before_upgrade()\n    ~~~~~~~~~~~~~~~~~~~^^\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-31T02:32:10.6144+00:00"}]', NULL, '2026-12-31 02:31:38.842863+00', '2026-12-31 02:33:11.926673+00', 'retry', 21, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (13, 'default', 0, 'app_0_2_0.tasks.gathering', 'default', '{"args":["gathering"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-31 02:31:38.581169+00', '2026-12-31 03:32:12.885063+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (24, 'default', 0, 'app_0_3_0.tasks.compensated', 'default', '{"args":["compensated"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-31 02:31:38.922735+00', '2058-09-08 04:18:52.885063+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (26, 'default', 0, 'app_0_3_0.tasks.retried_step', 'default', '{"args":["retried step"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-31 02:31:38.958555+00', '2026-12-31 02:33:12.885063+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (49, 'celery', 0, 'app_0_3_0.celery_app.note', 'default', '{"args":["canvas middle"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.note","id":"e92f7849-c475-425b-8529-93b7bc500fd8","shadow":null,"eta":"2026-12-31T02:37:13.323738+00:00","expires":null,"group":null,"group_index":null,"retries":0,"timelimit":[null,null],"root_id":"2af4422f-4d23-48d0-8e19-8990628f4a6d","parent_id":"2af4422f-4d23-48d0-8e19-8990628f4a6d","argsrepr":"[''canvas middle'']","kwargsrepr":"{}","origin":"gen11508@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{}},"properties":{"correlation_id":"e92f7849-c475-425b-8529-93b7bc500fd8","reply_to":"5e58467c-b65f-3300-9e8d-4254ddbf2608","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"4809c8a0-4c65-4e95-bb96-e5f298c8e0c7"},"embed":{"callbacks":null,"errbacks":null,"chain":[{"task":"celery.group","args":[],"kwargs":{"tasks":[{"task":"app_0_3_0.celery_app.note","args":["canvas member 1"],"kwargs":{},"options":{"task_id":"e2e87226-b879-4bfc-9676-1a31db16fad5","reply_to":"5e58467c-b65f-3300-9e8d-4254ddbf2608","group_index":0},"subtask_type":null,"immutable":true},{"task":"app_0_3_0.celery_app.note","args":["canvas member 2"],"kwargs":{},"options":{"task_id":"last-id","reply_to":"5e58467c-b65f-3300-9e8d-4254ddbf2608","group_index":1},"subtask_type":null,"immutable":true}]},"options":{"task_id":"239d241c-3c78-4a52-9423-d322d2097b38","root_id":null,"parent_id":null},"subtask_type":"group","immutable":false}],"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["celery"], {}]', '2026-12-31 02:32:13.606572+00', '2026-12-31 02:37:13.323738+00', 'scheduled', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (15, 'default', 0, 'app_0_2_0.tasks.second_link', 'default', '{"chain":{"ids":[14,15,16],"next":[{"task":"app_0_2_0.tasks.last_link","queue":"default","priority":0,"backend":"default","payload":"{\"args\":[\"kg\"],\"kwargs\":{}}","takes_result":true,"limited":false}]},"args":[2],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "9493d912-32a3-4b95-9a0c-81ce4f7f84e9", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-31T02:32:12.755873+00:00", "traceback": "Traceback (most recent call last):\n  File \"app_0_2_0/tasks.py\", line 65, in second_link\n    fail_before_upgrade()\n    ~~~~~~~~~~~~~~~~~~~^^\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-31T02:32:12.307448+00:00"}]', NULL, '2026-12-31 02:32:11.226868+00', '2026-12-31 02:33:13.992834+00', 'retry', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (60, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["delayed"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-31 02:32:49.804122+00', '2026-12-31 02:37:49.803376+00', 'scheduled', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (61, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["not due"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-31 02:32:49.888314+00', '2027-01-30 02:32:49.88757+00', 'scheduled', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (68, 'default', 0, 'app_0_2_0.tasks.debounced', 'default', '{"args":["debounced"],"kwargs":{"revision":2},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-31 02:32:50.307742+00', '2026-12-31 02:33:50.307742+00', 'debounced', NULL, NULL, NULL, '38b4a64fe8c39ce4796afedfcc53fa6670caf199f0b4d12e5d7b68251f024bfd', '2026-12-31 02:32:50.284323+00');
+INSERT INTO public.pgbus_delayed VALUES (70, 'default', 0, 'app_0_2_0.tasks.debounced', 'default', '{"args":["debounced again"],"kwargs":{"revision":1},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-31 02:32:50.334414+00', '2026-12-31 02:33:50.334414+00', 'debounced', NULL, NULL, NULL, '0672860c3a8042eeba12c1c0056076896ca2b7423ff6c4cbd3af3100b79c4133', NULL);
+INSERT INTO public.pgbus_delayed VALUES (35, 'default', 0, 'app_0_4_0.tasks.logged', 'default', '{"args":["logged"],"kwargs":{"token":"hunter2-hunter2"},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "9493d912-32a3-4b95-9a0c-81ce4f7f84e9", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-31T02:32:12.492725+00:00", "traceback": "Traceback (most recent call last):\n  File \"app_0_4_0/tasks.py\", line 17, in logged\n    fail_before_upgrade()\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-31T02:32:11.915754+00:00"}]', NULL, '2026-12-31 02:31:49.596132+00', '2026-12-31 02:33:13.992834+00', 'retry', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (37, 'default', 0, 'app_0_5_0.tasks.backfill', 'default', '{"args":["backfill"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "9493d912-32a3-4b95-9a0c-81ce4f7f84e9", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-31T02:32:13.065453+00:00", "traceback": "Traceback (most recent call last):\n  File \"app_0_5_0/tasks.py\", line 28, in backfill\n    return workflows.each(\"rows\", Row.objects.all(), fill, size=2)\n           ~~~~~~~~~~~~~~^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^\n  File \"django_pgbus/workflows/looping.py\", line 47, in each\n    loop.advance(step(step_name, work, atomic=atomic))\n                 ~~~~^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^\n  File \"django_pgbus/workflows/run.py\", line 561, in wrapper\n    value = function(*args, **kwargs)\n  File \"django_pgbus/workflows/steps.py\", line 80, in step\n    stored = _run_atomic(run, name, func) if atomic else _store(run, name, func())\n                                                                           ~~~~^^\n  File \"django_pgbus/workflows/looping.py\", line 125, in _run_chunk\n    result = self.func(rows)\n  File \"app_0_5_0/tasks.py\", line 26, in fill\n    fail_before_upgrade()\n    ~~~~~~~~~~~~~~~~~~~^^\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-31T02:32:11.935495+00:00"}]', NULL, '2026-12-31 02:31:49.750542+00', '2026-12-31 02:33:13.992834+00', 'retry', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (33, 'celery', 0, 'app_0_3_0.celery_app.retried', 'default', '{"options":{"max_attempts":4},"args":["celery retry"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.retried","id":"882ebea0-c547-4bb5-8d72-dc5f54961f3b","shadow":null,"eta":"2026-12-31T02:33:12.453324+00:00","expires":null,"group":null,"group_index":null,"retries":1,"timelimit":[null,null],"root_id":"882ebea0-c547-4bb5-8d72-dc5f54961f3b","parent_id":"882ebea0-c547-4bb5-8d72-dc5f54961f3b","argsrepr":"(''celery retry'',)","kwargsrepr":"{}","origin":"gen8880@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{}},"properties":{"correlation_id":"882ebea0-c547-4bb5-8d72-dc5f54961f3b","reply_to":"5e58467c-b65f-3300-9e8d-4254ddbf2608","origin":"gen8880@host","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"fd34fee1-e9e1-452f-8c02-9c7dc99d1b21"},"embed":{"callbacks":null,"errbacks":null,"chain":null,"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "9493d912-32a3-4b95-9a0c-81ce4f7f84e9", "attempt": 1, "exception": "celery.exceptions.Retry", "failed_at": "2026-12-31T02:32:13.303851+00:00", "traceback": "Traceback (most recent call last):\n  File \"site-packages/celery/app/trace.py\", line 564, in trace_task\n    R = retval = fun(*args, **kwargs)\n                 ~~~^^^^^^^^^^^^^^^^^\n  File \"django_pgbus/contrib/celery/errbacks.py\", line 102, in <lambda>\n    lambda self, /, *args, **kwargs: around(self, partial(method, self), *args, **kwargs)\n                                     ~~~~~~^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^\n  File \"django_pgbus/contrib/celery/ending.py\", line 255, in _call_in_run\n    return ending.call(task, partial(function, *args, **kwargs)) if ending else function(*args, **kwargs)\n           ~~~~~~~~~~~^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^\n  File \"django_pgbus/contrib/celery/ending.py\", line 61, in call\n    value = function()\n  File \"site-packages/celery/app/trace.py\", line 883, in __protected_call__\n    return self.run(*args, **kwargs)\n           ~~~~~~~~^^^^^^^^^^^^^^^^^\n  File \"app_0_3_0/celery_app.py\", line 23, in retried\n    raise self.retry(countdown=60)\n          ~~~~~~~~~~^^^^^^^^^^^^^^\n  File \"site-packages/celery/app/task.py\", line 963, in retry\n    raise ret\ncelery.exceptions.Retry: Retry in 60s\n", "started_at": "2026-12-31T02:32:10.449645+00:00", "max_attempts": 4}]', '[["celery", "unbound-rules"], {}]', '2026-12-31 02:31:39.673198+00', '2026-12-31 02:33:13.320067+00', 'retry', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (25, 'default', 0, 'app_0_3_0.tasks.concurrent_waits', 'default', '{"args":["concurrent waits"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-31 02:31:38.933562+00', '2026-12-31 02:33:13.335548+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (27, 'default', 0, 'app_0_3_0.tasks.impatient', 'default', '{"args":["impatient"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-31 02:31:38.970662+00', '2026-12-31 02:33:13.968938+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (41, 'default', 0, 'app_0_5_0.tasks.receiving', 'default', '{"args":["waits in north"],"kwargs":{"key":"late"},"context":{"language":"en-us","timezone":"America/Chicago","app_0_2_0.middleware.TenantMiddleware":"north","django_tenants":"north"}}', 1, 0, NULL, NULL, '2026-12-31 02:31:49.852785+00', '2058-09-08 04:18:54.111799+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (42, 'default', 0, 'app_0_5_0.tasks.receiving', 'default', '{"args":["waits in south"],"kwargs":{"key":"late"},"context":{"language":"en-us","timezone":"America/Chicago","app_0_2_0.middleware.TenantMiddleware":"south","django_tenants":"south"}}', 1, 0, NULL, NULL, '2026-12-31 02:31:49.879493+00', '2058-09-08 04:18:54.111799+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (45, 'default', 0, 'upgrade_app.tasks.snoozed', 'default', '{"args":["child snoozed"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-31 02:32:11.049916+00', '2026-12-31 02:33:14.111799+00', 'snoozed', 43, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (46, 'default', 0, 'app_0_3_0.tasks.series', 'default', '{"args":["series",2],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-31 02:32:12.715132+00', '2027-01-30 02:32:14.111764+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (48, 'default', 0, 'app_0_3_0.tasks.waits_forever', 'default', '{"args":[],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-31 02:32:12.589269+00', '2058-09-08 04:18:54.111799+00', 'snoozed', 47, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (57, 'celery', 100, 'django_pgbus.contrib.celery.running.call_errback', 'default', '{"options":{"sensitive":["packed"],"timeout":null,"max_attempts":5},"args": ["app_0_5_0.tasks.errback", ["W1tbInJlcXVlc3QiLCB7ImxhbmciOiAicHkiLCAidGFzayI6ICJhcHBfMF81XzAudGFza3MuZmFpbGluZyIsICJpZCI6ICIxOTZhYTQ1OC00Y2UzLTRhZmUtYmQyYy1hMWY3YWRkNjUwNWQiLCAic2hhZG93IjogbnVsbCwgImV0YSI6IG51bGwsICJleHBpcmVzIjogbnVsbCwgImdyb3VwIjogbnVsbCwgImdyb3VwX2luZGV4IjogbnVsbCwgInJldHJpZXMiOiAwLCAidGltZWxpbWl0IjogW251bGwsIG51bGxdLCAicm9vdF9pZCI6ICIxOTZhYTQ1OC00Y2UzLTRhZmUtYmQyYy1hMWY3YWRkNjUwNWQiLCAicGFyZW50X2lkIjogbnVsbCwgImFyZ3NyZXByIjogIlsnYmFja2VkIHVwJ10iLCAia3dhcmdzcmVwciI6ICJ7fSIsICJvcmlnaW4iOiAiZ2VuODg4MEB2bSIsICJpZ25vcmVfcmVzdWx0IjogZmFsc2UsICJyZXBsYWNlZF90YXNrX25lc3RpbmciOiAwLCAic3RhbXBlZF9oZWFkZXJzIjogbnVsbCwgInN0YW1wcyI6IHt9LCAicHJvcGVydGllcyI6IHsiY29ycmVsYXRpb25faWQiOiAiMTk2YWE0NTgtNGNlMy00YWZlLWJkMmMtYTFmN2FkZDY1MDVkIiwgInJlcGx5X3RvIjogIjVlNTg0NjdjLWI2NWYtMzMwMC05ZThkLTQyNTRkZGJmMjYwOCIsICJkZWxpdmVyeV9tb2RlIjogMiwgImRlbGl2ZXJ5X2luZm8iOiB7ImV4Y2hhbmdlIjogIiIsICJyb3V0aW5nX2tleSI6ICJjZWxlcnkifSwgInByaW9yaXR5IjogMCwgImJvZHlfZW5jb2RpbmciOiBudWxsLCAiZGVsaXZlcnlfdGFnIjogIjZiNzBiMzRiLTI4MDUtNDlmNS04ZDRhLTY0MTUwOWRmNmI5YSJ9LCAicmVwbHlfdG8iOiAiNWU1ODQ2N2MtYjY1Zi0zMzAwLTllOGQtNDI1NGRkYmYyNjA4IiwgImNvcnJlbGF0aW9uX2lkIjogIjE5NmFhNDU4LTRjZTMtNGFmZS1iZDJjLWExZjdhZGQ2NTA1ZCIsICJob3N0bmFtZSI6ICJjZWxlcnlAb2xkIiwgImRlbGl2ZXJ5X2luZm8iOiB7ImV4Y2hhbmdlIjogIiIsICJyb3V0aW5nX2tleSI6ICJjZWxlcnkiLCAicHJpb3JpdHkiOiAwLCAicmVkZWxpdmVyZWQiOiBmYWxzZX0sICJhcmdzIjogWyJiYWNrZWQgdXAiXSwgImt3YXJncyI6IHt9LCAiY2FsbGJhY2tzIjogbnVsbCwgImVycmJhY2tzIjogW3sidGFzayI6ICJhcHBfMF81XzAudGFza3MuZXJyYmFjayIsICJhcmdzIjogW10sICJrd2FyZ3MiOiB7fSwgIm9wdGlvbnMiOiB7fSwgInN1YnRhc2tfdHlwZSI6IG51bGwsICJpbW11dGFibGUiOiBmYWxzZX1dLCAiY2hhaW4iOiBudWxsLCAiY2hvcmQiOiBudWxsLCAiaXNfZWFnZXIiOiBmYWxzZSwgImNhbGxlZF9kaXJlY3RseSI6IGZhbHNlLCAidGltZV9saW1pdCI6IG51bGwsICJzb2Z0X3RpbWVfbGltaXQiOiBudWxsLCAiaGVhZGVycyI6IG51bGx9XSwgWyJlcnJvciIsIHsiZXhjX3R5cGUiOiAiVmFsdWVFcnJvciIsICJleGNfbWVzc2FnZSI6IFsiYmFja2VkIHVwIl0sICJleGNfbW9kdWxlIjogImJ1aWx0aW5zIn1dLCBbInZhbHVlIiwgIlRyYWNlYmFjayAobW9zdCByZWNlbnQgY2FsbCBsYXN0KTpcbiAgRmlsZSBcIi93b3JrL21haW4vLnZlbnYtY2ktMy4xNC9saWIvcHl0aG9uMy4xNC9zaXRlLXBhY2thZ2VzL2NlbGVyeS9hcHAvdHJhY2UucHlcIiwgbGluZSA1NjQsIGluIHRyYWNlX3Rhc2tcbiAgICBSID0gcmV0dmFsID0gZnVuKCphcmdzLCAqKmt3YXJncylcbiAgICAgICAgICAgICAgICAgfn5+Xl5eXl5eXl5eXl5eXl5eXl5cbiAgRmlsZSBcIi93b3JrL3ctZHVtcDc0L2RqYW5nb19wZ2J1cy9jb250cmliL2NlbGVyeS9lcnJiYWNrcy5weVwiLCBsaW5lIDEwMiwgaW4gPGxhbWJkYT5cbiAgICBsYW1iZGEgc2VsZiwgLywgKmFyZ3MsICoqa3dhcmdzOiBhcm91bmQoc2VsZiwgcGFydGlhbChtZXRob2QsIHNlbGYpLCAqYXJncywgKiprd2FyZ3MpXG4gICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgfn5+fn5+Xl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXlxuICBGaWxlIFwiL3dvcmsvdy1kdW1wNzQvZGphbmdvX3BnYnVzL2NvbnRyaWIvY2VsZXJ5L2VuZGluZy5weVwiLCBsaW5lIDI1NSwgaW4gX2NhbGxfaW5fcnVuXG4gICAgcmV0dXJuIGVuZGluZy5jYWxsKHRhc2ssIHBhcnRpYWwoZnVuY3Rpb24sICphcmdzLCAqKmt3YXJncykpIGlmIGVuZGluZyBlbHNlIGZ1bmN0aW9uKCphcmdzLCAqKmt3YXJncylcbiAgICAgICAgICAgfn5+fn5+fn5+fn5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5cbiAgRmlsZSBcIi93b3JrL3ctZHVtcDc0L2RqYW5nb19wZ2J1cy9jb250cmliL2NlbGVyeS9lbmRpbmcucHlcIiwgbGluZSA2MSwgaW4gY2FsbFxuICAgIHZhbHVlID0gZnVuY3Rpb24oKVxuICBGaWxlIFwiL3dvcmsvbWFpbi8udmVudi1jaS0zLjE0L2xpYi9weXRob24zLjE0L3NpdGUtcGFja2FnZXMvY2VsZXJ5L2FwcC90cmFjZS5weVwiLCBsaW5lIDg4MywgaW4gX19wcm90ZWN0ZWRfY2FsbF9fXG4gICAgcmV0dXJuIHNlbGYucnVuKCphcmdzLCAqKmt3YXJncylcbiAgICAgICAgICAgfn5+fn5+fn5eXl5eXl5eXl5eXl5eXl5eXlxuICBGaWxlIFwiL3dvcmsvdy1kdW1wNzQvdGVzdHMvY29tcGF0aWJpbGl0eS9wcm9qZWN0L2FwcF8wXzVfMC90YXNrcy5weVwiLCBsaW5lIDQzLCBpbiBmYWlsaW5nXG4gICAgcmFpc2UgVmFsdWVFcnJvcihuYW1lKVxuVmFsdWVFcnJvcjogYmFja2VkIHVwXG4iXV0sIHt9XQ==", "application/json", "utf-8"]], "kwargs": {},"context":{"language": "en-us", "timezone": "America/Chicago"}}', 0, 0, NULL, '[["celery-errbacks"], {}]', '2026-12-31 02:32:41.173358+00', '2026-12-31 02:33:18.908358+00', 'scheduled', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (84, 'celery', 0, 'app_0_3_0.celery_app.note', 'default', '{"args":["celery countdown"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.note","id":"261cacfb-645b-485e-a250-389ad30c3741","shadow":null,"eta":"2026-12-31T02:37:51.006641+00:00","expires":null,"group":null,"group_index":null,"retries":0,"timelimit":[null,null],"root_id":"261cacfb-645b-485e-a250-389ad30c3741","parent_id":null,"argsrepr":"[''celery countdown'']","kwargsrepr":"{}","origin":"gen8880@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{}},"properties":{"correlation_id":"261cacfb-645b-485e-a250-389ad30c3741","reply_to":"5e58467c-b65f-3300-9e8d-4254ddbf2608","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"8550b74a-c107-4515-ac26-287c93f7c508"},"embed":{"callbacks":null,"errbacks":null,"chain":null,"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["celery", "unbound-rules"], {}]', '2026-12-31 02:32:51.017416+00', '2026-12-31 02:37:51.006641+00', 'scheduled', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_election VALUES ('dispatcher', 'ff61af83-9ecf-4dc7-a371-14f189f1b82a', '2026-12-31 02:33:19.379927+00');
+INSERT INTO public.pgbus_inbox_messages VALUES ('default', 'message-handled', '2026-12-31 02:31:38.888167+00');
+INSERT INTO public.pgbus_inbox_messages VALUES ('default', 'message-ready', '2026-12-31 02:32:50.812257+00');
+INSERT INTO public.pgbus_inbox_messages VALUES ('default', 'message-refused', '2026-12-31 02:32:50.84867+00');
+INSERT INTO public.pgbus_inboxes VALUES ('default', '2dcc1486-1584-411c-bb83-3f397dfe3494', '2026-12-31 02:32:39.724318+00', '2026-12-31 02:32:39.723758+00', NULL, '', NULL, 0, 0, 0, 0, 0, NULL, '{"bytes": 0, "max_age": 604800.0, "pending": 0, "is_ahead": null, "messages": 0, "replicas": 3, "max_bytes": null, "is_waiting": null, "is_volatile": false, "max_payload": 1048576, "discards_old": true, "last_fetched": "", "max_messages": null, "last_sequence": 0, "read_sequence": null, "dropped_unread": 0, "first_sequence": 0, "last_broker_id": "", "unacknowledged": 0, "first_stored_at": null, "duplicate_window": 120.0, "acknowledged_floor": 0, "needs_subscription": false, "max_messages_per_subject": null}');
+INSERT INTO public.pgbus_job_logs VALUES (35, 1, 1, '2026-12-31 02:32:12.058Z WARNING app_0_4_0.tasks: Zoë signs in with ********.', 0, '', '2026-12-31 02:32:13.933649+00', '2026-12-31 03:32:13.933649+00');
+INSERT INTO public.pgbus_levels VALUES ('default', 0, false, '2026-12-31 02:31:37.755618+00');
+INSERT INTO public.pgbus_levels VALUES ('@events', 0, false, '2026-12-31 02:31:38.115281+00');
+INSERT INTO public.pgbus_levels VALUES ('celery', 0, false, '2026-12-31 02:31:39.698548+00');
+INSERT INTO public.pgbus_levels VALUES ('celery', 100, false, '2026-12-31 02:32:41.359785+00');
+INSERT INTO public.pgbus_levels VALUES ('mail', 10, false, '2026-12-31 02:32:49.635656+00');
+INSERT INTO public.pgbus_limit_overrides VALUES (1, 'semaphore', 'resumed key', '', 0, NULL, '2026-12-31 02:32:50.909501+00');
+INSERT INTO public.pgbus_limit_overrides VALUES (2, 'semaphore', 'paused key', '', 0, NULL, '2026-12-31 02:32:50.94117+00');
+INSERT INTO public.pgbus_messages VALUES (51, 'default', 0, 'upgrade_app.tasks.interrupted', 'default', '{"args":["running"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-31 02:32:17.18304+00', 41, false, true, false, '2026-12-31 02:33:19.25678+00', '2026-12-31 02:32:17.18304+00', '2026-12-31 02:32:40.111084+00', 'ff61af83-9ecf-4dc7-a371-14f189f1b82a', NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (52, 'default', 0, 'upgrade_app.tasks.limited', 'default', '{"args":["slot holder"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, '{"limit": {"key": "printer", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block"}}', '2026-12-31 02:32:17.214262+00', 42, false, true, false, '2026-12-31 02:33:19.25678+00', '2026-12-31 02:32:17.214262+00', '2026-12-31 02:32:40.111084+00', 'ff61af83-9ecf-4dc7-a371-14f189f1b82a', NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (58, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["ready"],"kwargs":{"value":["Zoë",1,null]},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-31 02:32:49.504901+00', 48, false, false, false, NULL, '2026-12-31 02:32:49.504901+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (59, 'mail', 10, 'upgrade_app.tasks.echo', 'default', '{"args":["ready with priority"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-31 02:32:49.541409+00', 49, false, false, false, NULL, '2026-12-31 02:32:49.541409+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (62, 'default', 0, 'upgrade_app.tasks.unique', 'default', '{"args":["unique"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"unique": {"key": "unique", "name": "", "strategy": "until_executed", "on_conflict": "reject"}}', '2026-12-31 02:32:49.9375+00', 50, false, false, false, NULL, '2026-12-31 02:32:49.9375+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (65, '@events', 0, 'upgrade_app.handlers.on_order', 'default', '{"payload":{"order":1},"headers":{"origin":"web"},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"idempotent": true}', '2026-12-31 02:32:50.080588+00', 51, false, false, false, NULL, '2026-12-31 02:32:50.080588+00', NULL, NULL, NULL, '00000000-0000-0000-0000-000000000001', 'orders.handled', false);
+INSERT INTO public.pgbus_messages VALUES (66, '@events', 0, 'upgrade_app.handlers.on_order', 'default', '{"payload":{"order":3},"headers":{"origin":"web"},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"idempotent": true}', '2026-12-31 02:32:50.143609+00', 52, false, false, false, NULL, '2026-12-31 02:32:50.143609+00', NULL, NULL, NULL, '00000000-0000-0000-0000-000000000003', 'orders.ready', false);
+INSERT INTO public.pgbus_messages VALUES (53, '@events', 0, 'upgrade_app.handlers.on_order', 'default', '{"payload":{"order":2},"headers":{"origin":"web"},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, '{"idempotent": true}', '2026-12-31 02:32:17.250023+00', 43, false, true, false, '2026-12-31 02:33:19.25678+00', '2026-12-31 02:32:17.250023+00', '2026-12-31 02:32:40.111084+00', 'ff61af83-9ecf-4dc7-a371-14f189f1b82a', NULL, '00000000-0000-0000-0000-000000000002', 'orders.interrupted', false);
+INSERT INTO public.pgbus_messages VALUES (54, 'default', 0, 'app_0_4_0.tasks.in_child', 'default', '{"args":["in a child"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-31 02:32:17.355021+00', 44, false, true, false, '2026-12-31 02:33:19.25678+00', '2026-12-31 02:32:17.355021+00', '2026-12-31 02:32:40.111084+00', 'ff61af83-9ecf-4dc7-a371-14f189f1b82a', NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (67, 'default', 0, 'app_0_2_0.tasks.receiving', 'default', '{"args":["sent early"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-31 02:32:50.245823+00', 53, false, false, false, NULL, '2026-12-31 02:32:50.245823+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (71, 'default', 0, 'app_0_2_0.tasks.secret', 'default', '{"args":["secret"],"kwargs":{"token":"hunter2-hunter2"},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"unique": {"key": "hunter2-hunter2", "name": "********", "strategy": "until_executed", "on_conflict": "reject"}}', '2026-12-31 02:32:50.36578+00', 54, false, false, false, NULL, '2026-12-31 02:32:50.36578+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (55, 'default', 0, 'app_0_4_0.tasks.replaced', 'default', '{"args":["replaced"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, '{"unique": {"key": "replaced", "name": "", "strategy": "until_executed", "on_conflict": "reject"}}', '2026-12-31 02:32:17.400344+00', 45, false, true, true, '2026-12-31 02:33:19.25678+00', '2026-12-31 02:32:17.400344+00', '2026-12-31 02:32:40.111084+00', 'ff61af83-9ecf-4dc7-a371-14f189f1b82a', NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (72, 'default', 0, 'app_0_2_0.tasks.always_fails', 'default', '{"options":{"max_attempts":1,"timeout":30.0},"args":["one attempt"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-31 02:32:50.391322+00', 55, false, false, false, NULL, '2026-12-31 02:32:50.391322+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (73, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"options":{"expires":1.0},"args":["expired"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-31 02:32:50.40532+00', 56, false, false, false, NULL, '2026-12-31 02:32:50.40532+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (74, 'default', 0, 'app_0_2_0.tasks.typed', 'default', '{"args":["typed"],"kwargs":{"value":{"id":"00000000-0000-0000-0000-000000000007","price":"1.10","day":"2026-02-28","at":"2026-02-28T12:30:00+00:00","wait":"P0DT00H01M30S","by_number":{"404":"not found"}}},"types":[[["kwargs","value","id"],"uuid"],[["kwargs","value","price"],"decimal"],[["kwargs","value","day"],"date"],[["kwargs","value","at"],"datetime"],[["kwargs","value","wait"],"timedelta"],[["kwargs","value","by_number"],"keys","int"]],"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-31 02:32:50.427587+00', 57, false, false, false, NULL, '2026-12-31 02:32:50.427587+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (75, 'default', 0, 'app_0_2_0.tasks.in_context', 'default', '{"args":["in context"],"kwargs":{},"context":{"language":"de","timezone":"Asia/Tokyo","app_0_2_0.middleware.TenantMiddleware":"acme","django_tenants":"acme"}}', 0, 0, NULL, NULL, '2026-12-31 02:32:50.507008+00', 58, false, false, false, NULL, '2026-12-31 02:32:50.507008+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (77, 'default', 0, 'django_pgbus.tasks.batching.hooks.hooks_not_completed', 'default', '{"args":[76],"kwargs":{}}', 0, 0, NULL, NULL, '2026-12-31 02:32:50.548847+00', 59, false, false, false, NULL, '2026-12-31 02:32:50.579731+00', NULL, NULL, 76, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (78, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["message ready"],"kwargs":{}}', 0, 0, NULL, NULL, '2026-12-31 02:32:50.815586+00', 60, false, false, false, NULL, '2026-12-31 02:32:50.815586+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (82, 'default', 0, 'app_0_3_0.tasks.behind_breaker', 'default', '{"args":["behind the breaker"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["breaker"], {"breaker": {"key": "service", "name": "", "after": 5, "at_most": 300.0}}]', '2026-12-31 02:32:50.975254+00', 61, false, false, false, NULL, '2026-12-31 02:32:50.975254+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (83, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"slot":"2026-12-31T02:32:51.001757+00:00","args":["manual run"],"kwargs":{}}', 0, 0, NULL, NULL, '2026-12-31 02:32:51.002791+00', 62, false, false, false, NULL, '2026-12-31 02:32:51.002791+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (85, 'celery', 0, 'app_0_3_0.celery_app.note', 'default', '{"args":["celery compressed"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.note","id":"cd28b2f6-b60e-4981-baa8-848ce60b5e94","shadow":null,"eta":null,"expires":null,"group":null,"group_index":null,"retries":0,"timelimit":[null,null],"root_id":"cd28b2f6-b60e-4981-baa8-848ce60b5e94","parent_id":null,"argsrepr":"[''celery compressed'']","kwargsrepr":"{}","origin":"gen8880@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{},"compression":"application/x-gzip"},"properties":{"correlation_id":"cd28b2f6-b60e-4981-baa8-848ce60b5e94","reply_to":"5e58467c-b65f-3300-9e8d-4254ddbf2608","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"002fe51f-8dd8-40c5-ad16-1488fa6037e2"},"embed":{"callbacks":null,"errbacks":null,"chain":null,"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["celery", "unbound-rules"], {}]', '2026-12-31 02:32:51.038218+00', 63, false, false, false, NULL, '2026-12-31 02:32:51.038218+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (86, 'celery', 0, 'app_0_3_0.celery_app.note', 'default', '{"args":["celery revoked after the upgrade"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.note","id":"known-id","shadow":null,"eta":null,"expires":null,"group":null,"group_index":null,"retries":0,"timelimit":[null,null],"root_id":"known-id","parent_id":null,"argsrepr":"[''celery revoked after the upgrade'']","kwargsrepr":"{}","origin":"gen8880@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{}},"properties":{"correlation_id":"known-id","reply_to":"5e58467c-b65f-3300-9e8d-4254ddbf2608","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"2b96ee0e-4525-4b54-80ad-7d298fa09dd1"},"embed":{"callbacks":null,"errbacks":null,"chain":null,"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["celery", "unbound-rules"], {}]', '2026-12-31 02:32:51.047072+00', 64, false, false, false, NULL, '2026-12-31 02:32:51.047072+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (87, 'celery', 0, 'app_0_3_0.celery_app.note', 'default', '{"args":["celery link"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.note","id":"c8ecf6af-a89b-49fc-85d2-76cfddbbf882","shadow":null,"eta":null,"expires":null,"group":null,"group_index":null,"retries":0,"timelimit":[null,null],"root_id":"c8ecf6af-a89b-49fc-85d2-76cfddbbf882","parent_id":null,"argsrepr":"(''celery link'',)","kwargsrepr":"{}","origin":"gen8880@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{}},"properties":{"correlation_id":"c8ecf6af-a89b-49fc-85d2-76cfddbbf882","reply_to":"5e58467c-b65f-3300-9e8d-4254ddbf2608","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"d5cc250c-654f-492b-bb5c-a4f85b18d888"},"embed":{"callbacks":null,"errbacks":null,"chain":[{"task":"app_0_3_0.celery_app.note","args":["2"],"kwargs":{},"options":{"task_id":"aaa99fa1-58f5-4d32-899e-96d9fa1d0c81","reply_to":"5e58467c-b65f-3300-9e8d-4254ddbf2608"},"subtask_type":null,"immutable":false}],"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["celery", "unbound-rules"], {}]', '2026-12-31 02:32:51.063841+00', 65, false, false, false, NULL, '2026-12-31 02:32:51.063841+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (91, 'default', 0, 'app_0_4_0.tasks.released', 'default', '{"args":["got the slot"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"limit": {"key": "released", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block"}}', '2026-12-31 02:32:51.235174+00', 67, false, false, false, NULL, '2026-12-31 02:32:51.321483+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (92, '@events', 0, 'invoicing', 'default', '{"payload":null,"headers":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-31 02:32:51.342562+00', 68, false, false, false, NULL, '2026-12-31 02:32:51.342562+00', NULL, NULL, NULL, '01a2c9f1-698e-70fd-88cb-b6b90819896e', 'invoices.before', false);
+INSERT INTO public.pgbus_messages VALUES (94, 'celery', 100, 'django_pgbus.contrib.celery.running.report_ends', 'default', '{"options":{"sensitive":["*"]},"args":[93, false, "{\"task\" : \"app_0_3_0.celery_app.note\", \"state\" : \"discarded\", \"note\" : \"\", \"delivery\" : 0, \"payload\" : \"{\\\"args\\\":[\\\"celery unreported\\\"],\\\"kwargs\\\":{},\\\"celery\\\":{\\\"content-encoding\\\":\\\"utf-8\\\",\\\"content-type\\\":\\\"application/json\\\",\\\"headers\\\":{\\\"lang\\\":\\\"py\\\",\\\"task\\\":\\\"app_0_3_0.celery_app.note\\\",\\\"id\\\":\\\"3adad6d9-4dca-472e-8677-eaf9abc0fb4a\\\",\\\"shadow\\\":null,\\\"eta\\\":null,\\\"expires\\\":null,\\\"group\\\":null,\\\"group_index\\\":null,\\\"retries\\\":0,\\\"timelimit\\\":[null,null],\\\"root_id\\\":\\\"3adad6d9-4dca-472e-8677-eaf9abc0fb4a\\\",\\\"parent_id\\\":null,\\\"argsrepr\\\":\\\"(''celery unreported'',)\\\",\\\"kwargsrepr\\\":\\\"{}\\\",\\\"origin\\\":\\\"gen8880@host\\\",\\\"ignore_result\\\":false,\\\"replaced_task_nesting\\\":0,\\\"stamped_headers\\\":null,\\\"stamps\\\":{}},\\\"properties\\\":{\\\"correlation_id\\\":\\\"3adad6d9-4dca-472e-8677-eaf9abc0fb4a\\\",\\\"reply_to\\\":\\\"5e58467c-b65f-3300-9e8d-4254ddbf2608\\\",\\\"delivery_mode\\\":2,\\\"delivery_info\\\":{\\\"exchange\\\":\\\"\\\",\\\"routing_key\\\":\\\"celery\\\"},\\\"priority\\\":0,\\\"body_encoding\\\":null,\\\"delivery_tag\\\":\\\"702d96c7-310c-46b4-a10c-1a540e3407f5\\\"},\\\"embed\\\":{\\\"callbacks\\\":null,\\\"errbacks\\\":null,\\\"chain\\\":null,\\\"chord\\\":null}},\\\"context\\\":{\\\"language\\\":\\\"en-us\\\",\\\"timezone\\\":\\\"America/Chicago\\\"}}\", \"errors\" : null, \"result\" : null}"],"kwargs":{}}', 0, 0, NULL, '[["celery"], {}]', '2026-12-31 02:32:51.462728+00', 70, false, false, false, NULL, '2026-12-31 02:32:51.462728+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (95, 'default', 0, 'app_0_5_0.tasks.followed', 'default', '{"args":["will fail"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago","app_0_2_0.middleware.TenantMiddleware":"north","django_tenants":"north"}}', 0, 0, NULL, '[["on-failure"], {"on_failure": {"task": "app_0_5_0.tasks.clean_up", "queue": "default", "priority": 0, "backend": "default", "due_in": 0.0, "options": {}, "constraints": null}, "on_failure_pending": true}]', '2026-12-31 02:32:51.472317+00', 71, false, false, false, NULL, '2026-12-31 02:32:51.472317+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (96, 'default', 0, 'app_0_5_0.tasks.followed', 'default', '{"options":{"expires":1.0},"args":["will expire"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago","app_0_2_0.middleware.TenantMiddleware":"north","django_tenants":"north"}}', 0, 0, NULL, '[["on-failure"], {"on_failure": {"task": "app_0_5_0.tasks.clean_up", "queue": "default", "priority": 0, "backend": "default", "due_in": 0.0, "options": {}, "constraints": null}, "on_failure_pending": true}]', '2026-12-31 02:32:51.475945+00', 72, false, false, false, NULL, '2026-12-31 02:32:51.475945+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (98, 'default', 0, 'app_0_5_0.tasks.report', 'default', '{"args":["report"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago","app_0_2_0.middleware.TenantMiddleware":"north","django_tenants":"north"}}', 0, 0, NULL, '{"unique": {"key": "north:report", "name": "", "strategy": "until_executed", "on_conflict": "reject"}}', '2026-12-31 02:32:51.48234+00', 74, false, false, false, NULL, '2026-12-31 02:32:51.48234+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (99, 'default', 0, 'app_0_5_0.tasks.clean_up', 'default', '{"options":{"failure":{"id":97,"path":"app_0_5_0.tasks.followed","reason":"cancelled","exception":"django_pgbus.exceptions.JobCancelled","traceback":"The job was cancelled."}},"args":["was cancelled"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago","app_0_2_0.middleware.TenantMiddleware":"north","django_tenants":"north"}}', 0, 0, NULL, NULL, '2026-12-31 02:32:51.544131+00', 75, false, false, false, NULL, '2026-12-31 02:32:51.544131+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_processed_events VALUES ('00000000-0000-0000-0000-000000000001', 'upgrade_app.handlers.on_order@public', 10, 1, '2026-12-31 02:32:09.323093+00', '2026-12-31 02:32:10.580734+00', NULL, '2026-12-31 02:32:10.580734+00');
+INSERT INTO public.pgbus_processed_events VALUES ('00000000-0000-0000-0000-000000000032', 'app_0_5_0.handlers.on_member@north', 39, 1, '2026-12-31 02:32:09.323093+00', '2026-12-31 02:32:10.580734+00', NULL, '2026-12-31 02:32:10.580734+00');
+INSERT INTO public.pgbus_processed_events VALUES ('af678f0b-7814-5f24-b6e0-41b71e2dd885', 'app_0_5_0.handlers.on_member@north', 40, 1, '2026-12-31 02:32:09.145247+00', '2026-12-31 02:32:10.580734+00', NULL, '2026-12-31 02:32:10.580734+00');
+INSERT INTO public.pgbus_processed_events VALUES ('00000000-0000-0000-0000-000000000002', 'upgrade_app.handlers.on_order@public', 53, 1, '2026-12-31 02:32:40.463618+00', '2026-12-31 02:32:49.315439+00', '2026-12-31 02:33:19.315439+00', NULL);
+INSERT INTO public.pgbus_progress VALUES (14, 1, 1, 2, 'half', '2026-12-31 02:32:10.941273+00', '2027-01-07 03:32:10.941273+00');
+INSERT INTO public.pgbus_progress VALUES (37, 1, 2, 5, 'rows', '2026-12-31 02:32:13.824316+00', '2027-01-07 03:32:13.824316+00');
+INSERT INTO public.pgbus_rate_limits VALUES ('carrier', '', 1, 300, 1, '2026-12-31 02:37:11.677671+00', '2026-12-31 02:37:11.477671+00', '[]');
+INSERT INTO public.pgbus_releases VALUES ('23ab5258df9874d03772f9ed5424f0e6', '9663d2f316e4fc41a405f9a79b2c8008', '["app_0_2_0", "app_0_3_0", "app_0_4_0", "app_0_5_0", "django_pgbus", "django_pgbus.contrib.celery", "upgrade_app"]', '{"task": {"app_0_2_0.tasks.typed": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.secret": ["app_0_2_0.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "app_0_3_0.tasks.series": ["app_0_3_0.tasks", {}, "", []], "app_0_4_0.tasks.logged": ["app_0_4_0.tasks", {}, "", []], "app_0_5_0.tasks.report": ["app_0_5_0.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "upgrade_app.tasks.echo": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.ordered": ["app_0_3_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block", "on_dead_letter": "halt"}}, "", []], "app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.sleeping": ["app_0_2_0.tasks", {}, "", []], "app_0_4_0.tasks.in_child": ["app_0_4_0.tasks", {}, "", []], "app_0_4_0.tasks.released": ["app_0_4_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "app_0_4_0.tasks.replaced": ["app_0_4_0.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "app_0_5_0.tasks.backfill": ["app_0_5_0.tasks", {}, "", []], "app_0_5_0.tasks.clean_up": ["app_0_5_0.tasks", {}, "", []], "app_0_5_0.tasks.followed": ["app_0_5_0.tasks", {}, "", []], "upgrade_app.tasks.unique": ["upgrade_app.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "app_0_2_0.tasks.debounced": ["app_0_2_0.tasks", {"debounce": {"key": true}}, "", []], "app_0_2_0.tasks.gathering": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.last_link": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.receiving": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.impatient": ["app_0_3_0.tasks", {}, "", []], "app_0_5_0.tasks.receiving": ["app_0_5_0.tasks", {}, "", []], "upgrade_app.tasks.limited": ["upgrade_app.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "upgrade_app.tasks.retried": ["upgrade_app.tasks", {}, "", []], "upgrade_app.tasks.snoozed": ["upgrade_app.tasks", {}, "", []], "app_0_2_0.tasks.first_link": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.in_context": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.on_failure": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.on_success": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.overridden": ["app_0_3_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "app_0_2_0.tasks.second_link": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.compensated": ["app_0_3_0.tasks", {}, "", []], "app_0_2_0.tasks.always_fails": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.rate_limited": ["app_0_2_0.tasks", {"rate": {"to": 1, "key": true, "per": 300.0, "name": "", "burst": 1}}, "", []], "app_0_3_0.tasks.retried_step": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.tried_once": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.waits_forever": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.interrupted": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.behind_breaker": ["app_0_3_0.tasks", {"breaker": {"key": true, "name": "", "after": 5, "at_most": 300.0}}, "", []], "app_0_3_0.tasks.concurrent_waits": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.batch_finished": ["upgrade_app.tasks", {}, "", []]}, "group": {"changes/audit": ["app_0_4_0.handlers", {"keyed": false, "routes": false, "handler": "app_0_4_0.handlers.on_change"}, "", []], "ledger/totals": ["upgrade_app.streams", {"keyed": false, "routes": false, "handler": "upgrade_app.streams.on_entry"}, "", []], "pgbus.remote/relay": ["django_pgbus.brokers.remote", {"keyed": false, "routes": false, "handler": "django_pgbus.brokers.remote.relay()"}, "", []]}, "stream": {"pgbus.remote": ["django_pgbus.brokers.remote", {"retention": 604800.0}, "", []]}, "handler": {"invoicing": ["app_0_4_0.handlers", {"path": "app_0_4_0.handlers.on_invoice", "queue": "@events", "patterns": ["invoices.#"], "priority": 0, "idempotent": false}, "", []], "app_0_5_0.handlers.on_member": ["app_0_5_0.handlers", {"path": "app_0_5_0.handlers.on_member", "queue": "@events", "patterns": ["members.#"], "priority": 0, "idempotent": true}, "", []], "upgrade_app.handlers.on_order": ["upgrade_app.handlers", {"path": "upgrade_app.handlers.on_order", "queue": "@events", "patterns": ["orders.#"], "priority": 0, "idempotent": true}, "", []]}, "schedule": {"app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {"task": "app_0_2_0.tasks.leap_day", "timing": "0 0 29 2 * UTC", "is_named": false, "policies": ["latest", 100, "allow"]}, "", []]}, "signature": {"app_0_2_0.tasks.typed": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["value", 1, true]]}, "", []], "app_0_2_0.tasks.secret": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["token", 1, true]]}, "", []], "app_0_3_0.tasks.series": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true], ["month", 1, false]]}, "", []], "app_0_4_0.tasks.logged": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true], ["token", 1, true]]}, "", []], "app_0_5_0.tasks.report": ["app_0_5_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.echo": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true], ["value", 1, false]]}, "", []], "app_0_3_0.tasks.ordered": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {"context": false, "parameters": []}, "", []], "app_0_2_0.tasks.sleeping": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.in_child": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.released": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.replaced": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_5_0.tasks.backfill": ["app_0_5_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_5_0.tasks.clean_up": ["app_0_5_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_5_0.tasks.followed": ["app_0_5_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.unique": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.debounced": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["revision", 1, true]]}, "", []], "app_0_2_0.tasks.gathering": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.last_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true], ["unit", 1, true]]}, "", []], "app_0_2_0.tasks.receiving": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.impatient": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_5_0.tasks.receiving": ["app_0_5_0.tasks", {"context": false, "parameters": [["name", 1, true], ["key", 1, true]]}, "", []], "upgrade_app.tasks.limited": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.retried": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.snoozed": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.first_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true]]}, "", []], "app_0_2_0.tasks.in_context": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.on_failure": ["app_0_2_0.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []], "app_0_2_0.tasks.on_success": ["app_0_2_0.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []], "app_0_3_0.tasks.overridden": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.second_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true]]}, "", []], "app_0_3_0.tasks.compensated": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.always_fails": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.rate_limited": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.retried_step": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.tried_once": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.waits_forever": ["app_0_3_0.tasks", {"context": false, "parameters": []}, "", []], "upgrade_app.tasks.interrupted": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.behind_breaker": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.concurrent_waits": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.batch_finished": ["upgrade_app.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []]}, "Celery task": {}, "task module": {"app_0_2_0.tasks": ["", {"queues": ["default"]}, "", []], "app_0_3_0.tasks": ["", {"queues": ["default"]}, "", []], "app_0_4_0.tasks": ["", {"queues": ["default"]}, "", []], "app_0_5_0.tasks": ["", {"queues": ["default"]}, "", []], "upgrade_app.tasks": ["", {"queues": ["default"]}, "", []], "django_pgbus.tasks": ["", {"queues": []}, "", []]}}', '2026-12-31 02:31:46.326657+00', '2026-12-31 02:31:46.326657+00', '2026-12-31 02:31:46.326657+00', NULL);
+INSERT INTO public.pgbus_releases VALUES ('6227ede75fb272f43961a5f9b01b2215', 'd8365cb4ba95c849fb04f1a7d41cf43d', '["app_0_2_0", "app_0_3_0", "app_0_4_0", "app_0_5_0", "django_pgbus", "django_pgbus.contrib.celery", "upgrade_app"]', '{"task": {"app_0_2_0.tasks.typed": ["app_0_2_0.tasks", {}, "", []], "app_0_4_0.tasks.added": ["app_0_4_0.tasks", {}, "", []], "app_0_2_0.tasks.secret": ["app_0_2_0.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "app_0_3_0.tasks.series": ["app_0_3_0.tasks", {}, "", []], "app_0_4_0.tasks.logged": ["app_0_4_0.tasks", {}, "", []], "app_0_5_0.tasks.report": ["app_0_5_0.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "upgrade_app.tasks.echo": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.ordered": ["app_0_3_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block", "on_dead_letter": "halt"}}, "", []], "app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.sleeping": ["app_0_2_0.tasks", {}, "", []], "app_0_4_0.tasks.in_child": ["app_0_4_0.tasks", {}, "", []], "app_0_4_0.tasks.released": ["app_0_4_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "app_0_4_0.tasks.replaced": ["app_0_4_0.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "app_0_5_0.tasks.backfill": ["app_0_5_0.tasks", {}, "", []], "app_0_5_0.tasks.clean_up": ["app_0_5_0.tasks", {}, "", []], "app_0_5_0.tasks.followed": ["app_0_5_0.tasks", {}, "", []], "upgrade_app.tasks.unique": ["upgrade_app.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "app_0_2_0.tasks.debounced": ["app_0_2_0.tasks", {"debounce": {"key": true}}, "", []], "app_0_2_0.tasks.gathering": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.last_link": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.receiving": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.impatient": ["app_0_3_0.tasks", {}, "", []], "app_0_5_0.tasks.receiving": ["app_0_5_0.tasks", {}, "", []], "upgrade_app.tasks.limited": ["upgrade_app.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "upgrade_app.tasks.retried": ["upgrade_app.tasks", {}, "", []], "upgrade_app.tasks.snoozed": ["upgrade_app.tasks", {}, "", []], "app_0_2_0.tasks.first_link": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.in_context": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.on_failure": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.on_success": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.overridden": ["app_0_3_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "app_0_2_0.tasks.second_link": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.compensated": ["app_0_3_0.tasks", {}, "", []], "app_0_2_0.tasks.always_fails": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.rate_limited": ["app_0_2_0.tasks", {"rate": {"to": 1, "key": true, "per": 300.0, "name": "", "burst": 1}}, "", []], "app_0_3_0.tasks.retried_step": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.tried_once": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.waits_forever": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.interrupted": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.behind_breaker": ["app_0_3_0.tasks", {"breaker": {"key": true, "name": "", "after": 5, "at_most": 300.0}}, "", []], "app_0_3_0.tasks.concurrent_waits": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.batch_finished": ["upgrade_app.tasks", {}, "", []]}, "group": {"changes/audit": ["app_0_4_0.handlers", {"keyed": false, "routes": false, "handler": "app_0_4_0.handlers.on_change"}, "", []], "ledger/totals": ["upgrade_app.streams", {"keyed": false, "routes": false, "handler": "upgrade_app.streams.on_entry"}, "", []], "pgbus.remote/relay": ["django_pgbus.brokers.remote", {"keyed": false, "routes": false, "handler": "django_pgbus.brokers.remote.relay()"}, "", []]}, "stream": {"pgbus.remote": ["django_pgbus.brokers.remote", {"retention": 604800.0}, "", []]}, "handler": {"invoicing": ["app_0_4_0.handlers", {"path": "app_0_4_0.handlers.on_invoice", "queue": "@events", "patterns": ["invoices.#"], "priority": 0, "idempotent": false}, "", []], "app_0_5_0.handlers.on_member": ["app_0_5_0.handlers", {"path": "app_0_5_0.handlers.on_member", "queue": "@events", "patterns": ["members.#"], "priority": 0, "idempotent": true}, "", []], "upgrade_app.handlers.on_order": ["upgrade_app.handlers", {"path": "upgrade_app.handlers.on_order", "queue": "@events", "patterns": ["orders.#"], "priority": 0, "idempotent": true}, "", []]}, "schedule": {"app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {"task": "app_0_2_0.tasks.leap_day", "timing": "0 0 29 2 * UTC", "is_named": false, "policies": ["latest", 100, "allow"]}, "", []]}, "signature": {"app_0_2_0.tasks.typed": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["value", 1, true]]}, "", []], "app_0_4_0.tasks.added": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.secret": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["token", 1, true]]}, "", []], "app_0_3_0.tasks.series": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true], ["month", 1, false]]}, "", []], "app_0_4_0.tasks.logged": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true], ["token", 1, true]]}, "", []], "app_0_5_0.tasks.report": ["app_0_5_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.echo": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true], ["value", 1, false]]}, "", []], "app_0_3_0.tasks.ordered": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {"context": false, "parameters": []}, "", []], "app_0_2_0.tasks.sleeping": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.in_child": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.released": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.replaced": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_5_0.tasks.backfill": ["app_0_5_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_5_0.tasks.clean_up": ["app_0_5_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_5_0.tasks.followed": ["app_0_5_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.unique": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.debounced": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["revision", 1, true]]}, "", []], "app_0_2_0.tasks.gathering": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.last_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true], ["unit", 1, true]]}, "", []], "app_0_2_0.tasks.receiving": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.impatient": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_5_0.tasks.receiving": ["app_0_5_0.tasks", {"context": false, "parameters": [["name", 1, true], ["key", 1, true]]}, "", []], "upgrade_app.tasks.limited": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.retried": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.snoozed": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.first_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true]]}, "", []], "app_0_2_0.tasks.in_context": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.on_failure": ["app_0_2_0.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []], "app_0_2_0.tasks.on_success": ["app_0_2_0.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []], "app_0_3_0.tasks.overridden": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.second_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true]]}, "", []], "app_0_3_0.tasks.compensated": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.always_fails": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.rate_limited": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.retried_step": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.tried_once": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.waits_forever": ["app_0_3_0.tasks", {"context": false, "parameters": []}, "", []], "upgrade_app.tasks.interrupted": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.behind_breaker": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.concurrent_waits": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.batch_finished": ["upgrade_app.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []]}, "Celery task": {}, "task module": {"app_0_2_0.tasks": ["", {"queues": ["default"]}, "", []], "app_0_3_0.tasks": ["", {"queues": ["default"]}, "", []], "app_0_4_0.tasks": ["", {"queues": ["default"]}, "", []], "app_0_5_0.tasks": ["", {"queues": ["default"]}, "", []], "upgrade_app.tasks": ["", {"queues": ["default"]}, "", []], "django_pgbus.tasks": ["", {"queues": []}, "", []]}}', '2026-12-31 02:31:36.698665+00', '2026-12-31 02:31:49.352989+00', '2026-12-31 02:31:49.352989+00', NULL);
+INSERT INTO public.pgbus_releases VALUES ('1a44dacad4fc914e2faaaa20de80453e', '9663d2f316e4fc41a405f9a79b2c8008', '["app_0_2_0", "app_0_3_0", "app_0_4_0", "app_0_5_0", "django_pgbus", "django_pgbus.contrib.celery", "upgrade_app"]', '{"task": {"app_0_2_0.tasks.typed": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.secret": ["app_0_2_0.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "app_0_3_0.tasks.series": ["app_0_3_0.tasks", {}, "", []], "app_0_4_0.tasks.logged": ["app_0_4_0.tasks", {}, "", []], "app_0_5_0.tasks.report": ["app_0_5_0.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "upgrade_app.tasks.echo": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.ordered": ["app_0_3_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block", "on_dead_letter": "halt"}}, "", []], "app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.sleeping": ["app_0_2_0.tasks", {}, "", []], "app_0_4_0.tasks.in_child": ["app_0_4_0.tasks", {}, "", []], "app_0_4_0.tasks.released": ["app_0_4_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "app_0_4_0.tasks.replaced": ["app_0_4_0.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "app_0_5_0.tasks.backfill": ["app_0_5_0.tasks", {}, "", []], "app_0_5_0.tasks.clean_up": ["app_0_5_0.tasks", {}, "", []], "app_0_5_0.tasks.followed": ["app_0_5_0.tasks", {}, "", []], "upgrade_app.tasks.unique": ["upgrade_app.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "app_0_2_0.tasks.debounced": ["app_0_2_0.tasks", {"debounce": {"key": true}}, "", []], "app_0_2_0.tasks.gathering": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.last_link": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.receiving": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.impatient": ["app_0_3_0.tasks", {}, "", []], "app_0_5_0.tasks.receiving": ["app_0_5_0.tasks", {}, "", []], "upgrade_app.tasks.limited": ["upgrade_app.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "upgrade_app.tasks.retried": ["upgrade_app.tasks", {}, "", []], "upgrade_app.tasks.snoozed": ["upgrade_app.tasks", {}, "", []], "app_0_2_0.tasks.first_link": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.in_context": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.on_failure": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.on_success": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.overridden": ["app_0_3_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "app_0_2_0.tasks.second_link": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.compensated": ["app_0_3_0.tasks", {}, "", []], "app_0_2_0.tasks.always_fails": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.rate_limited": ["app_0_2_0.tasks", {"rate": {"to": 1, "key": true, "per": 300.0, "name": "", "burst": 1}}, "", []], "app_0_3_0.tasks.retried_step": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.tried_once": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.waits_forever": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.interrupted": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.behind_breaker": ["app_0_3_0.tasks", {"breaker": {"key": true, "name": "", "after": 5, "at_most": 300.0}}, "", []], "app_0_3_0.tasks.concurrent_waits": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.batch_finished": ["upgrade_app.tasks", {}, "", []], "django_pgbus.contrib.celery.running.report_ends": ["django_pgbus.contrib.celery.running", {}, "", []], "django_pgbus.contrib.celery.running.call_errback": ["django_pgbus.contrib.celery.running", {}, "", []]}, "group": {"changes/audit": ["app_0_4_0.handlers", {"keyed": false, "routes": false, "handler": "app_0_4_0.handlers.on_change"}, "", []], "ledger/totals": ["upgrade_app.streams", {"keyed": false, "routes": false, "handler": "upgrade_app.streams.on_entry"}, "", []], "pgbus.remote/relay": ["django_pgbus.brokers.remote", {"keyed": false, "routes": false, "handler": "django_pgbus.brokers.remote.relay()"}, "", []]}, "stream": {"pgbus.remote": ["django_pgbus.brokers.remote", {"retention": 604800.0}, "", []]}, "handler": {"invoicing": ["app_0_4_0.handlers", {"path": "app_0_4_0.handlers.on_invoice", "queue": "@events", "patterns": ["invoices.#"], "priority": 0, "idempotent": false}, "", []], "app_0_5_0.handlers.on_member": ["app_0_5_0.handlers", {"path": "app_0_5_0.handlers.on_member", "queue": "@events", "patterns": ["members.#"], "priority": 0, "idempotent": true}, "", []], "upgrade_app.handlers.on_order": ["upgrade_app.handlers", {"path": "upgrade_app.handlers.on_order", "queue": "@events", "patterns": ["orders.#"], "priority": 0, "idempotent": true}, "", []]}, "schedule": {"app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {"task": "app_0_2_0.tasks.leap_day", "timing": "0 0 29 2 * UTC", "is_named": false, "policies": ["latest", 100, "allow"]}, "", []]}, "signature": {"celery.map": ["", {"context": false, "parameters": [["task", 1, true], ["it", 1, true]]}, "", []], "celery.chain": ["", {"context": false, "parameters": [["args", 2, true], ["kwargs", 4, true]]}, "", []], "celery.chord": ["", {"context": false, "parameters": [["header", 1, true], ["body", 1, true], ["partial_args", 1, false], ["interval", 1, false], ["countdown", 1, false], ["max_retries", 1, false], ["eager", 1, false], ["kwargs", 4, true]]}, "", []], "celery.group": ["", {"context": false, "parameters": [["tasks", 1, true], ["result", 1, true], ["group_id", 1, true], ["partial_args", 1, true], ["add_to_parent", 1, false]]}, "", []], "celery.chunks": ["", {"context": false, "parameters": [["task", 1, true], ["it", 1, true], ["n", 1, true]]}, "", []], "celery.starmap": ["", {"context": false, "parameters": [["task", 1, true], ["it", 1, true]]}, "", []], "celery.accumulate": ["", {"context": false, "parameters": [["args", 2, true], ["kwargs", 4, true]]}, "", []], "celery.chord_unlock": ["", {"context": false, "parameters": [["group_id", 1, true], ["callback", 1, true], ["interval", 1, false], ["max_retries", 1, false], ["result", 1, false], ["Result", 1, false], ["GroupResult", 1, false], ["result_from_tuple", 1, false], ["kwargs", 4, true]]}, "", []], "app_0_2_0.tasks.typed": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["value", 1, true]]}, "", []], "app_0_2_0.tasks.secret": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["token", 1, true]]}, "", []], "app_0_3_0.tasks.series": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true], ["month", 1, false]]}, "", []], "app_0_4_0.tasks.logged": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true], ["token", 1, true]]}, "", []], "app_0_5_0.tasks.report": ["app_0_5_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "celery.backend_cleanup": ["", {"context": false, "parameters": []}, "", []], "upgrade_app.tasks.echo": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true], ["value", 1, false]]}, "", []], "app_0_3_0.tasks.ordered": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_5_0.tasks.errback": ["", {"context": false, "parameters": [["request", 1, true], ["error", 1, true], ["traceback", 1, true]]}, "", []], "app_0_5_0.tasks.failing": ["", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {"context": false, "parameters": []}, "", []], "app_0_2_0.tasks.sleeping": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.in_child": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.released": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.replaced": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_5_0.tasks.backfill": ["app_0_5_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_5_0.tasks.clean_up": ["app_0_5_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_5_0.tasks.followed": ["app_0_5_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.unique": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.debounced": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["revision", 1, true]]}, "", []], "app_0_2_0.tasks.gathering": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.last_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true], ["unit", 1, true]]}, "", []], "app_0_2_0.tasks.receiving": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.celery_app.note": ["", {"context": false, "parameters": [["words", 2, true]]}, "", []], "app_0_3_0.tasks.impatient": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_5_0.tasks.receiving": ["app_0_5_0.tasks", {"context": false, "parameters": [["name", 1, true], ["key", 1, true]]}, "", []], "upgrade_app.tasks.limited": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.retried": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.snoozed": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.first_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true]]}, "", []], "app_0_2_0.tasks.in_context": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.on_failure": ["app_0_2_0.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []], "app_0_2_0.tasks.on_success": ["app_0_2_0.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []], "app_0_3_0.celery_app.holds": ["", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.overridden": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.second_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true]]}, "", []], "app_0_3_0.tasks.compensated": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.always_fails": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.rate_limited": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.celery_app.retried": ["", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.retried_step": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.tried_once": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.waits_forever": ["app_0_3_0.tasks", {"context": false, "parameters": []}, "", []], "upgrade_app.tasks.interrupted": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.behind_breaker": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.celery_app.holds_late": ["", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.concurrent_waits": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.batch_finished": ["upgrade_app.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []], "django_pgbus.contrib.celery.running.report_ends": ["django_pgbus.contrib.celery.running", {"context": false, "parameters": [["id", 1, true], ["terminated", 1, true], ["copied", 1, true]]}, "", []], "django_pgbus.contrib.celery.running.call_errback": ["django_pgbus.contrib.celery.running", {"context": false, "parameters": [["name", 1, true], ["packed", 1, true]]}, "", []]}, "Celery task": {"celery.map": ["", {}, "", []], "celery.chain": ["", {}, "", []], "celery.chord": ["", {}, "", []], "celery.group": ["", {}, "", []], "celery.chunks": ["", {}, "", []], "celery.starmap": ["", {}, "", []], "celery.accumulate": ["", {}, "", []], "celery.chord_unlock": ["", {}, "", []], "celery.backend_cleanup": ["", {}, "", []], "app_0_5_0.tasks.errback": ["", {}, "", []], "app_0_5_0.tasks.failing": ["", {}, "", []], "app_0_3_0.celery_app.note": ["", {}, "", []], "app_0_3_0.celery_app.holds": ["", {}, "", []], "app_0_3_0.celery_app.retried": ["", {}, "", []], "app_0_3_0.celery_app.holds_late": ["", {}, "", []]}, "task module": {"app_0_2_0.tasks": ["", {"queues": ["default"]}, "", []], "app_0_3_0.tasks": ["", {"queues": ["default"]}, "", []], "app_0_4_0.tasks": ["", {"queues": ["default"]}, "", []], "app_0_5_0.tasks": ["", {"queues": ["default"]}, "", []], "upgrade_app.tasks": ["", {"queues": ["default"]}, "", []], "django_pgbus.tasks": ["", {"queues": []}, "", []], "django_pgbus.contrib.celery.running": ["", {"queues": ["default"]}, "", []]}}', '2026-12-31 02:31:46.326657+00', '2026-12-31 02:31:46.326657+00', NULL, '2026-12-31 02:32:42.610591+00');
+INSERT INTO public.pgbus_run_counts VALUES (1, 'raw', '2026-12-31 02:32:12.190907+00', 'default', 'upgrade_app.tasks.echo', false, 4, 0, 0, 0, 0, 0, 1.1040714410046348, 126.32350949400643, 0.5049713980006345, '{0,0,0,0,1,1,1,1,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,4,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (2, 'raw', '2026-12-31 02:32:12.190907+00', 'default', 'upgrade_app.tasks.snoozed', false, 0, 0, 0, 1, 0, 0, 0.6432418240001425, 31.590863759000058, 0.6432418240001425, '{0,0,0,0,0,0,0,1,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,1,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (3, 'raw', '2026-12-31 02:32:12.190907+00', '@events', 'app_0_5_0.handlers.on_member', true, 2, 0, 0, 0, 0, 0, 0.8069314830026997, 39.82768299199961, 0.7259169999997539, '{0,0,0,0,1,0,0,1,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,2,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (4, 'raw', '2026-12-31 02:32:12.190907+00', 'default', 'upgrade_app.tasks.retried', false, 0, 2, 0, 0, 0, 0, 0.7170713439991232, 63.33735267600059, 0.6085208369986503, '{0,0,0,0,0,1,0,1,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,2,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (5, 'raw', '2026-12-31 02:32:12.190907+00', 'default', 'upgrade_app.tasks.tried_once', false, 0, 0, 3, 0, 0, 0, 1.2990115379980125, 94.54282462300034, 0.5071887859994604, '{0,0,0,0,0,0,2,1,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,3,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (6, 'raw', '2026-12-31 02:32:12.190907+00', '@events', 'upgrade_app.handlers.on_order', true, 1, 0, 0, 0, 0, 0, 0.14824634199976572, 31.920988866000698, 0.14824634199976572, '{0,0,0,0,0,1,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,1,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (7, 'raw', '2026-12-31 02:32:12.190907+00', 'default', 'app_0_2_0.tasks.sleeping', false, 0, 0, 0, 1, 0, 0, 0.9586708450005972, 30.911261328001274, 0.9586708450005972, '{0,0,0,0,0,0,0,1,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,1,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (8, 'raw', '2026-12-31 02:32:12.190907+00', 'default', 'app_0_2_0.tasks.first_link', false, 1, 0, 0, 0, 0, 0, 0.1512355970007775, 31.750305123001453, 0.1512355970007775, '{0,0,0,0,0,1,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,1,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (9, 'raw', '2026-12-31 02:32:12.190907+00', 'default', 'app_0_2_0.tasks.receiving', false, 0, 0, 0, 1, 0, 0, 0.8098762250010623, 31.08646021000095, 0.8098762250010623, '{0,0,0,0,0,0,0,1,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,1,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (10, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_2_0.tasks.rate_limited', false, 1, 0, 0, 0, 0, 0, 0.05908288800128503, 0.18759936400238075, 0.05908288800128503, '{0,0,0,0,1,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,1,0,0,0,0,0,0,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (11, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_3_0.tasks.compensated', false, 0, 0, 0, 1, 0, 0, 0.6926973699992232, 31.725120985000103, 0.6926973699992232, '{0,0,0,0,0,0,0,1,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,1,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (12, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_2_0.tasks.gathering', false, 0, 0, 0, 1, 0, 0, 1.2851040300010936, 31.892394313003024, 1.2851040300010936, '{0,0,0,0,0,0,0,0,1,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,1,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (13, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_4_0.tasks.added', false, 0, 0, 0, 1, 0, 0, 0, 0, 0, '{1,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (14, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_3_0.tasks.series', false, 1, 0, 0, 1, 0, 0, 0.3075041610027256, 32.88150114599921, 0.16637248100232682, '{0,0,0,0,0,2,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,1,0,0,0,0,0,1,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (15, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_3_0.tasks.retried_step', false, 0, 0, 0, 1, 0, 0, 0.6010700760016334, 32.19528331800029, 0.6010700760016334, '{0,0,0,0,0,0,0,1,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,1,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (16, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_3_0.tasks.ordered', false, 0, 0, 1, 0, 0, 0, 0.04873139800110948, 32.533750443002646, 0.04873139800110948, '{0,0,0,1,0,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,1,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (17, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_3_0.tasks.behind_breaker', false, 0, 0, 0, 1, 0, 0, 0.2861661999995704, 32.50881574700179, 0.2861661999995704, '{0,0,0,0,0,0,1,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,1,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (18, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_4_0.tasks.logged', false, 0, 1, 0, 0, 0, 0, 0.5769709359992703, 22.099468474003515, 0.5769709359992703, '{0,0,0,0,0,0,0,1,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (19, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'upgrade_app.tasks.echo', false, 1, 0, 0, 0, 0, 0, 0.048068104002595646, 0.9658256740003708, 0.048068104002595646, '{0,0,0,1,0,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,1,0,0,0,0,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (20, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_5_0.tasks.receiving', false, 0, 0, 0, 2, 0, 0, 1.2228000420000171, 43.913205263004784, 0.6364720689998649, '{0,0,0,0,0,0,0,2,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,2,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (21, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'upgrade_app.tasks.snoozed', false, 0, 0, 0, 1, 0, 0, 0.49630700099805836, 0.8667028050003864, 0.49630700099805836, '{0,0,0,0,0,0,1,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,1,0,0,0,0,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (22, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_2_0.tasks.second_link', false, 0, 1, 0, 0, 0, 0, 0.4484250259993132, 0.6989179049996892, 0.4484250259993132, '{0,0,0,0,0,0,1,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,1,0,0,0,0,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (23, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_5_0.tasks.followed', false, 0, 0, 1, 0, 0, 0, 0.0011949009967793245, 21.968430696000723, 0.0011949009967793245, '{1,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (24, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_3_0.tasks.concurrent_waits', false, 0, 0, 0, 1, 0, 0, 1.6158190140013176, 32.15652371300166, 1.6158190140013176, '{0,0,0,0,0,0,0,0,1,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,1,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (25, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_3_0.tasks.impatient', false, 0, 0, 0, 1, 0, 0, 0.9490611149994947, 32.44657714900313, 0.9490611149994947, '{0,0,0,0,0,0,0,1,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,1,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (26, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_5_0.tasks.backfill', false, 0, 1, 0, 0, 0, 0, 1.1299572590032767, 21.96053465300065, 1.1299572590032767, '{0,0,0,0,0,0,0,0,1,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (27, 'raw', '2026-12-31 02:32:14.815388+00', 'celery', 'app_0_3_0.celery_app.retried', false, 0, 1, 0, 0, 0, 0, 2.854205932999321, 30.807741142998566, 2.854205932999321, '{0,0,0,0,0,0,0,0,0,1,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,1,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (28, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_3_0.tasks.waits_forever', false, 0, 0, 0, 1, 0, 0, 0.48260294400097337, 0.5421158130011463, 0.48260294400097337, '{0,0,0,0,0,0,1,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,1,0,0,0,0,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (29, 'raw', '2026-12-31 02:32:14.815388+00', 'celery', 'app_0_3_0.celery_app.note', false, 1, 0, 0, 0, 0, 0, 2.9838302659991314, 21.033919423000043, 2.9838302659991314, '{0,0,0,0,0,0,0,0,0,1,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (30, 'raw', '2026-12-31 02:32:14.815388+00', 'default', 'app_0_5_0.tasks.clean_up', false, 1, 0, 0, 0, 0, 0, 0.030461649999779183, 0.09109932899809792, 0.030461649999779183, '{0,0,0,1,0,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,1,0,0,0,0,0,0,0,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (31, 'raw', '2026-12-31 02:32:41.259023+00', 'default', 'app_0_4_0.tasks.added', false, 0, 0, 0, 1, 0, 0, 0, 0, 0, '{1,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0}');
+INSERT INTO public.pgbus_schedule_versions VALUES ('4469a4791f1ca28374b369b410d9c481', '2026-12-31 02:32:08.247358+00', '2026-12-31 02:33:18.775326+00');
+INSERT INTO public.pgbus_schedules VALUES (1, 'app_0_2_0.tasks.leap_day', 'app_0_2_0.tasks.leap_day', '{"args":[],"kwargs":{}}', NULL, NULL, NULL, '0 0 29 2 *', NULL, 'UTC', 'latest', 100, 'allow', '["4469a4791f1ca28374b369b410d9c481"]', NULL, NULL, '', '2028-02-29 00:00:00+00', '2028-02-29 00:00:00+00', NULL, NULL, NULL, NULL, '', NULL, '2026-12-31 02:32:08.572152+00', NULL, NULL);
+INSERT INTO public.pgbus_schedules VALUES (2, 'due', 'upgrade_app.tasks.echo', '{"args":["scheduled"],"kwargs":{}}', NULL, NULL, NULL, NULL, '00:05:00', 'America/Chicago', 'latest', 100, 'allow', NULL, NULL, NULL, '', '2026-12-31 02:35:00+00', '2026-12-31 02:35:00+00', NULL, NULL, NULL, NULL, '', NULL, '2026-12-31 02:32:50.664082+00', NULL, NULL);
+INSERT INTO public.pgbus_schedules VALUES (3, 'paused', 'upgrade_app.tasks.echo', '{"args":["scheduled while paused"],"kwargs":{}}', NULL, NULL, NULL, '* * * * *', NULL, 'Europe/Berlin', 'latest', 100, 'allow', NULL, NULL, '2026-12-31 02:32:50.78405+00', '', '2026-12-31 02:33:00+00', '2026-12-31 02:33:00+00', NULL, NULL, NULL, NULL, '', NULL, '2026-12-31 02:32:50.744964+00', NULL, NULL);
+INSERT INTO public.pgbus_schedules VALUES (4, 'by hand', 'upgrade_app.tasks.echo', '{"args":["manual run"],"kwargs":{}}', NULL, NULL, NULL, '0 0 29 2 *', NULL, 'UTC', 'latest', 100, 'allow', NULL, NULL, NULL, '', '2028-02-29 00:00:00+00', '2028-02-29 00:00:00+00', '2026-12-31 02:32:51.001757+00', 83, '2026-12-31 02:32:51.003859+00', NULL, '', NULL, '2026-12-31 02:32:50.986067+00', '{"runs": [[83, 1798684371001757, true]], "periods": [], "last_job_id": 83}', NULL);
+INSERT INTO public.pgbus_schedules VALUES (5, 'yearly', 'upgrade_app.tasks.echo', '{"args":["yearly"],"kwargs":{}}', NULL, NULL, NULL, NULL, '365 days', 'America/Chicago', 'latest', 100, 'allow', NULL, NULL, '2026-12-31 02:32:51.524301+00', '', '2027-12-18 00:00:00+00', '2027-12-18 00:00:00+00', NULL, NULL, NULL, NULL, '', NULL, '2026-12-31 02:32:51.511032+00', NULL, 'north');
+INSERT INTO public.pgbus_semaphore_slots VALUES (29, 'account', 1, 900, NULL, '2026-12-31 02:31:38.984758+00', true);
+INSERT INTO public.pgbus_semaphore_slots VALUES (52, 'printer', 1, 900, '2026-12-31 02:47:49.282604+00', '2026-12-31 02:32:17.214262+00', false);
+INSERT INTO public.pgbus_semaphore_slots VALUES (91, 'released', 1, 900, NULL, '2026-12-31 02:32:51.321483+00', false);
+INSERT INTO public.pgbus_semaphores VALUES ('account', '', 1);
+INSERT INTO public.pgbus_semaphores VALUES ('printer', '', 1);
+INSERT INTO public.pgbus_semaphores VALUES ('released', '', 1);
+INSERT INTO public.pgbus_steps VALUES (11, 'before sleep', 'step', 1, 'done', '{"id":"00000000-0000-0000-0000-000000000007","price":"1.10","day":"2026-02-28","at":"2026-02-28T12:30:00+00:00","wait":"P0DT00H01M30S","by_number":{"404":"not found"}}
+[[["result","id"],"uuid"],[["result","price"],"decimal"],[["result","day"],"date"],[["result","at"],"datetime"],[["result","wait"],"timedelta"],[["result","by_number"],"keys","int"]]', NULL, NULL, NULL, false, 1, '2026-12-31 02:32:10.139801+00', '2026-12-31 02:32:10.157907+00', 'c9ef6ec13adc5aed', NULL);
+INSERT INTO public.pgbus_steps VALUES (12, 'before receiving', 'step', 1, 'done', '{"id":"00000000-0000-0000-0000-000000000007","price":"1.10","day":"2026-02-28","at":"2026-02-28T12:30:00+00:00","wait":"P0DT00H01M30S","by_number":{"404":"not found"}}
+[[["result","id"],"uuid"],[["result","price"],"decimal"],[["result","day"],"date"],[["result","at"],"datetime"],[["result","wait"],"timedelta"],[["result","by_number"],"keys","int"]]', NULL, NULL, NULL, false, 1, '2026-12-31 02:32:10.129341+00', '2026-12-31 02:32:10.18006+00', 'c9ef6ec13adc5aed', NULL);
+INSERT INTO public.pgbus_steps VALUES (11, 'declined', 'step', 2, 'failed', '{"args":["no funds"],"attributes":{"reason":"no funds"},"classes":["django_pgbus.exceptions:GiveUp","builtins:Exception","builtins:BaseException"],"details":{"$":"error","classes":["django_pgbus.exceptions:GiveUp","builtins:Exception","builtins:BaseException"],"args":["no funds"],"attributes":{"reason":"no funds"},"str":"no funds"},"turn":[1798684330.157907,1]}', NULL, NULL, NULL, false, 1, '2026-12-31 02:32:10.254713+00', '2026-12-31 02:32:10.334562+00', 'c9ef6ec13adc5aed', NULL);
+INSERT INTO public.pgbus_steps VALUES (11, 'nap', 'sleep', 3, 'waiting', NULL, NULL, NULL, '2026-12-31 02:33:10.351905+00', false, 1, '2026-12-31 02:32:10.332048+00', NULL, 'c9ef6ec13adc5aed', NULL);
+INSERT INTO public.pgbus_steps VALUES (12, 'paid', 'receive', 2, 'waiting', NULL, 'receiving', NULL, NULL, false, 1, '2026-12-31 02:32:10.316178+00', NULL, 'c9ef6ec13adc5aed', 'public');
+INSERT INTO public.pgbus_steps VALUES (24, 'release', 'on_cancel', 1, 'done', '{"task":"upgrade_app.tasks.echo"}', NULL, NULL, NULL, false, 1, '2026-12-31 02:32:10.919168+00', '2026-12-31 02:32:10.939085+00', 'e8a040c34c7cf6c4', NULL);
+INSERT INTO public.pgbus_steps VALUES (13, 'children', 'gather', 1, 'waiting', '{"children": [44, 45]}', NULL, 43, NULL, false, 1, '2026-12-31 02:32:10.772093+00', NULL, 'c9ef6ec13adc5aed', NULL);
+INSERT INTO public.pgbus_steps VALUES (24, 'paid', 'receive', 2, 'waiting', NULL, 'compensated', NULL, NULL, false, 1, '2026-12-31 02:32:11.053931+00', NULL, 'e8a040c34c7cf6c4', 'public');
+INSERT INTO public.pgbus_steps VALUES (26, 'book (next attempt)', 'sleep', 2, 'waiting', '{"failures": 1}', NULL, NULL, '2026-12-31 02:33:11.352228+00', false, 1, '2026-12-31 02:32:11.212264+00', NULL, NULL, NULL);
+INSERT INTO public.pgbus_steps VALUES (25, 'nap', 'sleep', 1, 'waiting', NULL, NULL, NULL, '2026-12-31 02:33:11.86149+00', false, 1, '2026-12-31 02:32:11.861468+00', NULL, 'e8a040c34c7cf6c4', NULL);
+INSERT INTO public.pgbus_steps VALUES (25, 'paid', 'receive', 2, 'waiting', NULL, 'concurrent waits', NULL, NULL, false, 1, '2026-12-31 02:32:11.911877+00', NULL, 'e8a040c34c7cf6c4', 'public');
+INSERT INTO public.pgbus_steps VALUES (37, 'rows', 'step', 1, 'done', '{"last":["00000000-0000-0000-0000-000000000005"],"rows":5}', NULL, NULL, NULL, false, 1, '2026-12-31 02:32:12.27269+00', '2026-12-31 02:32:12.47441+00', '6fffb537c7a1faa8', NULL);
+INSERT INTO public.pgbus_steps VALUES (42, 'approval', 'receive', 1, 'waiting', NULL, 'late', NULL, NULL, false, 1, '2026-12-31 02:32:12.236819+00', NULL, '6fffb537c7a1faa8', 'south');
+INSERT INTO public.pgbus_steps VALUES (41, 'approval', 'receive', 1, 'waiting', NULL, 'late', NULL, NULL, false, 1, '2026-12-31 02:32:12.141371+00', NULL, '6fffb537c7a1faa8', 'north');
+INSERT INTO public.pgbus_steps VALUES (37, 'rows:1', 'step', 2, 'done', '{"last":["00000000-0000-0000-0000-000000000002"],"rows":2}', NULL, NULL, NULL, false, 1, '2026-12-31 02:32:12.501224+00', '2026-12-31 02:32:12.762579+00', '6fffb537c7a1faa8', NULL);
+INSERT INTO public.pgbus_steps VALUES (27, 'children', 'gather', 1, 'waiting', '{"children": [48]}', NULL, 47, '2026-12-31 02:33:12.877202+00', false, 1, '2026-12-31 02:32:12.257133+00', NULL, 'e8a040c34c7cf6c4', NULL);
+INSERT INTO public.pgbus_steps VALUES (46, 'next month', 'sleep', 1, 'waiting', NULL, NULL, NULL, '2027-01-30 02:32:13.17025+00', false, 1, '2026-12-31 02:32:13.170228+00', NULL, 'e8a040c34c7cf6c4', NULL);
+INSERT INTO public.pgbus_steps VALUES (48, 'never', 'receive', 1, 'waiting', NULL, 'never', NULL, NULL, false, 1, '2026-12-31 02:32:13.162608+00', NULL, 'e8a040c34c7cf6c4', 'public');
+INSERT INTO public.pgbus_stream_1_p0 VALUES (1, '2026-12-31 02:31:49.622913+00', '1');
+INSERT INTO public.pgbus_stream_1_p0 VALUES (2, '2026-12-31 02:32:51.398078+00', '2');
+INSERT INTO public.pgbus_stream_2_p0 VALUES (1, '2026-12-31 02:31:38.12264+00', '{"number":1}');
+INSERT INTO public.pgbus_stream_2_p0 VALUES (2, '2026-12-31 02:31:38.12264+00', '{"number":2}');
+INSERT INTO public.pgbus_stream_2_p0 VALUES (3, '2026-12-31 02:31:38.12264+00', '{"number":3}');
+INSERT INTO public.pgbus_stream_2_p0 VALUES (4, '2026-12-31 02:31:38.12264+00', '{"number":4}');
+INSERT INTO public.pgbus_stream_2_p0 VALUES (5, '2026-12-31 02:32:17.314923+00', '{"number":5}');
+INSERT INTO public.pgbus_stream_2_p0 VALUES (6, '2026-12-31 02:32:50.17791+00', '{"number":6}');
+INSERT INTO public.pgbus_stream_2_p0 VALUES (7, '2026-12-31 02:32:50.17791+00', '{"number":7}');
+INSERT INTO public.pgbus_stream_3_p0 VALUES (1, '2026-12-31 02:32:50.874219+00', '{"database":"east","shard":60,"job":{"task":"upgrade_app.tasks.echo"},"masked_context":{"language":"en-us","timezone":"America/Chicago"},"call":{"args":["remote"],"kwargs":{}}}');
+INSERT INTO public.pgbus_stream_cursors VALUES (3, 0, 0, 0, 0, NULL, 1, '7725290127340114343/17085', 0, 0, '2026-12-31 02:31:37.65165+00');
+INSERT INTO public.pgbus_stream_cursors VALUES (1, 1, 1, 0, 0, NULL, 1, '7725290127340114343/17001', 0, 1, '2026-12-31 02:32:08.982109+00');
+INSERT INTO public.pgbus_stream_cursors VALUES (2, 5, 1, 0, 0, NULL, 1, '7725290127340114343/17043', 0, 5, '2026-12-31 02:32:39.865178+00');
+INSERT INTO public.pgbus_stream_exceptions VALUES (1, 2, 'ready', 1, '2026-12-31 02:33:09.171159+00', NULL, NULL, NULL, 'builtins.ValueError', 'Traceback (most recent call last):
+  File "upgrade_app/streams.py", line 17, in on_entry
+    fail_before_upgrade()
+    ~~~~~~~~~~~~~~~~~~~^^
+  File "upgrade_app/calls.py", line 17, in fail_before_upgrade
+    raise ValueError("failed before the upgrade")
+ValueError: failed before the upgrade
+', '2026-12-31 02:32:09.171159+00', '2026-12-31 02:32:09.171159+00', NULL, NULL, 2, false, NULL);
+INSERT INTO public.pgbus_stream_exceptions VALUES (2, 3, 'dead', 1, '2026-12-31 02:32:09.171159+00', NULL, NULL, NULL, 'builtins.ValueError', 'Traceback (most recent call last):
+  File "upgrade_app/streams.py", line 17, in on_entry
+    fail_before_upgrade()
+    ~~~~~~~~~~~~~~~~~~~^^
+  File "upgrade_app/calls.py", line 17, in fail_before_upgrade
+    raise ValueError("failed before the upgrade")
+ValueError: failed before the upgrade
+', '2026-12-31 02:32:09.171159+00', '2026-12-31 02:32:09.171159+00', '{"number":3}', '2026-12-31 02:31:38.12264+00', 2, false, NULL);
+INSERT INTO public.pgbus_stream_groups VALUES (3, 'relay', 'django_pgbus.brokers.remote.relay()', false, false, NULL, '2026-12-31 02:31:37.643575+00', '2026-12-31 02:32:39.423098+00', 3, NULL, NULL, 0, '', NULL);
+INSERT INTO public.pgbus_stream_groups VALUES (2, 'totals', 'upgrade_app.streams.on_entry', false, false, NULL, '2026-12-31 02:31:37.55155+00', '2026-12-31 02:32:39.467356+00', 2, NULL, NULL, 0, '', NULL);
+INSERT INTO public.pgbus_stream_groups VALUES (1, 'audit', 'app_0_4_0.handlers.on_change', false, false, NULL, '2026-12-31 02:31:37.493575+00', '2026-12-31 02:32:39.555911+00', 1, NULL, NULL, 0, '', NULL);
+INSERT INTO public.pgbus_stream_leases VALUES (3, '54a8d0cb-b01c-43ce-96e2-f7d0beb283b5', 4, 5, 'ff61af83-9ecf-4dc7-a371-14f189f1b82a', '2026-12-31 02:33:19.354915+00', 0, '2026-12-31 02:32:39.864508+00', 2);
+INSERT INTO public.pgbus_streams VALUES (1, 'changes', 1000, NULL, false, '2026-12-31 02:31:36.859367+00');
+INSERT INTO public.pgbus_streams VALUES (2, 'ledger', 1000, NULL, false, '2026-12-31 02:31:37.045069+00');
+INSERT INTO public.pgbus_streams VALUES (3, 'pgbus.remote', 10000000, '7 days', false, '2026-12-31 02:31:37.258913+00');
+INSERT INTO public.pgbus_subscriptions VALUES (1, 'members.#', 'app_0_5_0.handlers.on_member', '@events', 0, true, 'members', '', '^\.members(?:\.[^.]+)*$', '2026-12-31 02:31:36.810558+00', '2026-12-31 02:32:39.459212+00');
+INSERT INTO public.pgbus_subscriptions VALUES (3, 'orders.#', 'upgrade_app.handlers.on_order', '@events', 0, true, 'orders', '', '^\.orders(?:\.[^.]+)*$', '2026-12-31 02:31:36.810558+00', '2026-12-31 02:32:39.459212+00');
+INSERT INTO public.pgbus_unbindings VALUES ('invoicing', 'invoices.#');
+INSERT INTO public.pgbus_uniqueness_keys VALUES ('unique', '', 62, NULL, 'until_executed', 'default', '2026-12-31 02:32:49.9375+00');
+INSERT INTO public.pgbus_uniqueness_keys VALUES ('hunter2-hunter2', '********', 71, NULL, 'until_executed', 'default', '2026-12-31 02:32:50.36578+00');
+INSERT INTO public.pgbus_uniqueness_keys VALUES ('pgbus-stopping:6c1aa50442a93e42c0eb2907cf4e017c', '', 55, NULL, 'until_executed', 'default', '2026-12-31 02:32:51.166702+00');
+INSERT INTO public.pgbus_uniqueness_keys VALUES ('replaced', '', 89, NULL, 'until_executed', 'default', '2026-12-31 02:32:51.170347+00');
+INSERT INTO public.pgbus_uniqueness_keys VALUES ('north:report', '', 98, NULL, 'until_executed', 'default', '2026-12-31 02:32:51.48234+00');
+INSERT INTO public.pgbus_workers VALUES ('ff61af83-9ecf-4dc7-a371-14f189f1b82a', '530841ed-b2fd-4e2e-bf10-39ad25f60f32', 'old', 'host', 12023, '0.5.0', '*,@*: 8', 16, 6, 0, 'running', true, '00:00:30', '2026-12-31 02:32:38.79258+00', '2026-12-31 02:32:49.379927+00', 'changes/audit, ledger/totals, pgbus.remote/relay', 'breaker,celery,celery-errbacks,on-failure,ordered,overrides,unbound-rules', '1a44dacad4fc914e2faaaa20de80453e');
+INSERT INTO public.pgbus_workflow_message_ids VALUES ('pgbus:public:unclaimed', 'first', '2027-01-07 02:32:50.884248+00');
+INSERT INTO public.pgbus_workflow_message_ids VALUES ('pgbus:north:early', 'first', '2027-01-07 02:32:51.488195+00');
+INSERT INTO public.pgbus_workflow_messages VALUES (1, 'sent early', '"stored message"', '2026-12-31 02:32:50.206699+00', '2027-01-07 02:32:50.206699+00', false, NULL);
+INSERT INTO public.pgbus_workflow_messages VALUES (2, 'unclaimed', '1', '2026-12-31 02:32:50.884248+00', '2027-01-07 02:32:50.884248+00', false, NULL);
+INSERT INTO public.pgbus_workflow_messages VALUES (3, 'early', '"stored for north"', '2026-12-31 02:32:51.488195+00', '2027-01-07 02:32:51.488195+00', false, 'north');
+INSERT INTO public.pgbus_workflow_waits VALUES (11, 1, 'nap', NULL, true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (26, 1, 'book (next attempt)', NULL, true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (12, 1, 'paid', 'receiving', true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (13, 1, 'children', 'pgbus:batch:43', true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (24, 1, 'paid', 'compensated', true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (25, 1, 'nap', NULL, true, true);
+INSERT INTO public.pgbus_workflow_waits VALUES (46, 1, 'next month', NULL, true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (27, 1, 'children', 'pgbus:batch:47', true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (41, 1, 'approval', 'late', true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (42, 1, 'approval', 'late', true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (48, 1, 'never', 'never', true, false);
+SELECT pg_catalog.setval('public.app_calls_id_seq', 42, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 44, true);
+SELECT pg_catalog.setval('public.pgbus_batch_counts_id_seq', 11, true);
+SELECT pg_catalog.setval('public.pgbus_event_counts_id_seq', 1, false);
+SELECT pg_catalog.setval('public.pgbus_limit_overrides_id_seq', 2, true);
+SELECT pg_catalog.setval('public.pgbus_position', 75, true);
+SELECT pg_catalog.setval('public.pgbus_run_counts_id_seq', 31, true);
+SELECT pg_catalog.setval('public.pgbus_schedules_id_seq', 5, true);
+SELECT pg_catalog.setval('public.pgbus_stream_1_position', 2, true);
+SELECT pg_catalog.setval('public.pgbus_stream_2_position', 7, true);
+SELECT pg_catalog.setval('public.pgbus_stream_3_position', 1, true);
+SELECT pg_catalog.setval('public.pgbus_stream_exceptions_id_seq', 2, true);
+SELECT pg_catalog.setval('public.pgbus_stream_groups_id_seq', 15, true);
+SELECT pg_catalog.setval('public.pgbus_stream_keys_id_seq', 1, false);
+SELECT pg_catalog.setval('public.pgbus_stream_leases_id_seq', 3, true);
+SELECT pg_catalog.setval('public.pgbus_streams_id_seq', 3, true);
+SELECT pg_catalog.setval('public.pgbus_subscriptions_id_seq', 15, true);
+SELECT pg_catalog.setval('public.pgbus_task_id', 99, true);
+SELECT pg_catalog.setval('public.pgbus_workflow_messages_id_seq', 3, true);
+ALTER TABLE ONLY public.app_calls
+    ADD CONSTRAINT app_calls_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.app_rows
+    ADD CONSTRAINT app_rows_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.django_migrations
+    ADD CONSTRAINT django_migrations_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_archive
+    ADD CONSTRAINT pgbus_archive_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_batch_counts
+    ADD CONSTRAINT pgbus_batch_counts_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_batches
+    ADD CONSTRAINT pgbus_batches_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_blocked_executions
+    ADD CONSTRAINT pgbus_blocked_executions_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_breakers
+    ADD CONSTRAINT pgbus_breakers_pkey PRIMARY KEY (key);
+ALTER TABLE ONLY public.pgbus_celery_ids
+    ADD CONSTRAINT pgbus_celery_ids_pkey PRIMARY KEY (task_id, job_id);
+ALTER TABLE ONLY public.pgbus_compensations
+    ADD CONSTRAINT pgbus_compensations_pkey PRIMARY KEY (job_id, name);
+ALTER TABLE ONLY public.pgbus_concurrent_waits
+    ADD CONSTRAINT pgbus_concurrent_waits_pkey PRIMARY KEY (job_id, step);
+ALTER TABLE ONLY public.pgbus_dead_letters
+    ADD CONSTRAINT pgbus_dead_letters_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_delayed
+    ADD CONSTRAINT pgbus_delayed_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_election
+    ADD CONSTRAINT pgbus_election_pkey PRIMARY KEY (office);
+ALTER TABLE ONLY public.pgbus_event_counts
+    ADD CONSTRAINT pgbus_event_counts_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_inbox_messages
+    ADD CONSTRAINT pgbus_inbox_messages_pkey PRIMARY KEY (inbox, message_id);
+ALTER TABLE ONLY public.pgbus_inboxes
+    ADD CONSTRAINT pgbus_inboxes_pkey PRIMARY KEY (name);
+ALTER TABLE ONLY public.pgbus_job_logs
+    ADD CONSTRAINT pgbus_job_logs_pkey PRIMARY KEY (job_id, delivery);
+ALTER TABLE ONLY public.pgbus_levels
+    ADD CONSTRAINT pgbus_levels_pkey PRIMARY KEY (queue, priority, suspect);
+ALTER TABLE ONLY public.pgbus_limit_overrides
+    ADD CONSTRAINT pgbus_limit_overrides_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_messages
+    ADD CONSTRAINT pgbus_messages_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_limit_overrides
+    ADD CONSTRAINT pgbus_overrides_once UNIQUE (kind, key);
+ALTER TABLE ONLY public.pgbus_processed_events
+    ADD CONSTRAINT pgbus_processed_events_pkey PRIMARY KEY (event_id, handler);
+ALTER TABLE ONLY public.pgbus_progress
+    ADD CONSTRAINT pgbus_progress_pkey PRIMARY KEY (job_id);
+ALTER TABLE ONLY public.pgbus_queue_states
+    ADD CONSTRAINT pgbus_queue_states_pkey PRIMARY KEY (queue);
+ALTER TABLE ONLY public.pgbus_rate_limits
+    ADD CONSTRAINT pgbus_rate_limits_pkey PRIMARY KEY (key);
+ALTER TABLE ONLY public.pgbus_releases
+    ADD CONSTRAINT pgbus_releases_pkey PRIMARY KEY (fingerprint);
+ALTER TABLE ONLY public.pgbus_run_counts
+    ADD CONSTRAINT pgbus_run_counts_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_schedule_jobs
+    ADD CONSTRAINT pgbus_schedule_jobs_pkey PRIMARY KEY (schedule_id, job_id);
+ALTER TABLE ONLY public.pgbus_schedule_versions
+    ADD CONSTRAINT pgbus_schedule_versions_pkey PRIMARY KEY (fingerprint);
+ALTER TABLE ONLY public.pgbus_schedules
+    ADD CONSTRAINT pgbus_schedules_name UNIQUE (name);
+ALTER TABLE ONLY public.pgbus_schedules
+    ADD CONSTRAINT pgbus_schedules_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_semaphore_slots
+    ADD CONSTRAINT pgbus_semaphore_slots_pkey PRIMARY KEY (message_id);
+ALTER TABLE ONLY public.pgbus_semaphores
+    ADD CONSTRAINT pgbus_semaphores_pkey PRIMARY KEY (key);
+ALTER TABLE ONLY public.pgbus_semaphore_slots
+    ADD CONSTRAINT pgbus_slots_once UNIQUE (key, ordinal);
+ALTER TABLE ONLY public.pgbus_steps
+    ADD CONSTRAINT pgbus_steps_pkey PRIMARY KEY (job_id, name);
+ALTER TABLE ONLY public.pgbus_stream_cursors
+    ADD CONSTRAINT pgbus_stream_cursors_pkey PRIMARY KEY (group_id);
+ALTER TABLE ONLY public.pgbus_stream_exceptions
+    ADD CONSTRAINT pgbus_stream_exceptions_once UNIQUE (group_id, "position");
+ALTER TABLE ONLY public.pgbus_stream_exceptions
+    ADD CONSTRAINT pgbus_stream_exceptions_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_stream_groups
+    ADD CONSTRAINT pgbus_stream_groups_once UNIQUE (stream_id, name);
+ALTER TABLE ONLY public.pgbus_stream_groups
+    ADD CONSTRAINT pgbus_stream_groups_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_stream_keys
+    ADD CONSTRAINT pgbus_stream_keys_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_stream_leases
+    ADD CONSTRAINT pgbus_stream_leases_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_stream_leases
+    ADD CONSTRAINT pgbus_stream_leases_token_key UNIQUE (token);
+ALTER TABLE ONLY public.pgbus_stream_routed
+    ADD CONSTRAINT pgbus_stream_routed_pkey PRIMARY KEY (group_id, "position");
+ALTER TABLE ONLY public.pgbus_streams
+    ADD CONSTRAINT pgbus_streams_name_key UNIQUE (name);
+ALTER TABLE ONLY public.pgbus_streams
+    ADD CONSTRAINT pgbus_streams_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_subscriptions
+    ADD CONSTRAINT pgbus_subscriptions_once UNIQUE (handler, pattern);
+ALTER TABLE ONLY public.pgbus_subscriptions
+    ADD CONSTRAINT pgbus_subscriptions_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_unbindings
+    ADD CONSTRAINT pgbus_unbindings_pkey PRIMARY KEY (handler, pattern);
+ALTER TABLE ONLY public.pgbus_uniqueness_keys
+    ADD CONSTRAINT pgbus_uniqueness_keys_pkey PRIMARY KEY (key);
+ALTER TABLE ONLY public.pgbus_workers
+    ADD CONSTRAINT pgbus_workers_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_workflow_message_ids
+    ADD CONSTRAINT pgbus_workflow_message_ids_pkey PRIMARY KEY (key, message_id);
+ALTER TABLE ONLY public.pgbus_workflow_messages
+    ADD CONSTRAINT pgbus_workflow_messages_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_workflow_waits
+    ADD CONSTRAINT pgbus_workflow_waits_pkey PRIMARY KEY (job_id);
+CREATE INDEX pgbus_archive_batch ON public.pgbus_archive USING btree (batch_id, id) WHERE (batch_id IS NOT NULL);
+CREATE INDEX pgbus_archive_event ON public.pgbus_archive USING btree (event_id, id) WHERE (event_id IS NOT NULL);
+CREATE INDEX pgbus_archive_finished ON public.pgbus_archive USING btree (finished_at);
+CREATE INDEX pgbus_archive_on_failure ON public.pgbus_archive USING btree (id) WHERE (((outcome)::text = 'discarded'::text) AND (note = ANY (ARRAY[''::text, 'expired'::text])) AND ((constraints)::text ~ '"on_failure_pending": true'::text));
+CREATE INDEX pgbus_batch_counts_batch ON public.pgbus_batch_counts USING btree (batch_id, id);
+CREATE INDEX pgbus_batches_finished ON public.pgbus_batches USING btree (finished_at) WHERE (finished_at IS NOT NULL);
+CREATE INDEX pgbus_batches_unfinished ON public.pgbus_batches USING btree (id) WHERE (finished_at IS NULL);
+CREATE INDEX pgbus_blocked_awaited ON public.pgbus_blocked_executions USING btree (waits_for, key COLLATE "C") WHERE ((due_at IS NULL) AND (length(key) > 0));
+CREATE INDEX pgbus_blocked_batch ON public.pgbus_blocked_executions USING btree (batch_id, id) WHERE (batch_id IS NOT NULL);
+CREATE INDEX pgbus_blocked_deadline ON public.pgbus_blocked_executions USING btree (deadline) WHERE (deadline IS NOT NULL);
+CREATE INDEX pgbus_blocked_due ON public.pgbus_blocked_executions USING btree (queue, due_at) WHERE (due_at IS NOT NULL);
+CREATE INDEX pgbus_blocked_line ON public.pgbus_blocked_executions USING btree (waits_for, key, due_at, priority DESC, id) WHERE (waits_for IS NOT NULL);
+CREATE INDEX pgbus_blocked_parked ON public.pgbus_blocked_executions USING btree (parked_at);
+CREATE INDEX pgbus_blocked_queue ON public.pgbus_blocked_executions USING btree (queue) WHERE (length((waits_for)::text) > 0);
+CREATE INDEX pgbus_blocked_rates ON public.pgbus_blocked_executions USING btree (key, queue, priority DESC, id) WHERE ((due_at IS NULL) AND ((waits_for)::text = 'rate'::text) AND (length((queue)::text) > 0));
+CREATE INDEX pgbus_blocked_turns ON public.pgbus_blocked_executions USING btree (waits_for, key, queue, parked_at, id) WHERE (NOT ((waits_for)::text = ANY ((ARRAY['semaphore'::character varying, 'key'::character varying, 'rate'::character varying, 'feature'::character varying])::text[])));
+CREATE INDEX pgbus_breakers_idle ON public.pgbus_breakers USING btree (next_at);
+CREATE INDEX pgbus_breakers_key_3eedbe25_like ON public.pgbus_breakers USING btree (key text_pattern_ops);
+CREATE INDEX pgbus_celery_ids_check ON public.pgbus_celery_ids USING btree (check_at);
+CREATE INDEX pgbus_celery_ids_revoked ON public.pgbus_celery_ids USING btree (check_at) WHERE (job_id = 0);
+CREATE INDEX pgbus_concurrent_key ON public.pgbus_concurrent_waits USING btree (key, job_id);
+CREATE INDEX pgbus_concurrent_unchecked ON public.pgbus_concurrent_waits USING btree (job_id) WHERE (NOT checked);
+CREATE INDEX pgbus_dead_letters_batch ON public.pgbus_dead_letters USING btree (batch_id, id) WHERE (batch_id IS NOT NULL);
+CREATE INDEX pgbus_dead_letters_died ON public.pgbus_dead_letters USING btree (died_at);
+CREATE INDEX pgbus_dead_letters_event ON public.pgbus_dead_letters USING btree (event_id, id) WHERE (event_id IS NOT NULL);
+CREATE INDEX pgbus_dead_letters_queue ON public.pgbus_dead_letters USING btree (queue, died_at);
+CREATE INDEX pgbus_delayed_batch ON public.pgbus_delayed USING btree (batch_id, id) WHERE (batch_id IS NOT NULL);
+CREATE UNIQUE INDEX pgbus_delayed_debounce ON public.pgbus_delayed USING btree (debounce_key) WHERE (debounce_key IS NOT NULL);
+CREATE INDEX pgbus_delayed_due ON public.pgbus_delayed USING btree (queue, due_at);
+CREATE INDEX pgbus_delayed_event ON public.pgbus_delayed USING btree (event_id, id) WHERE (event_id IS NOT NULL);
+CREATE INDEX pgbus_election_office_2bcd3943_like ON public.pgbus_election USING btree (office varchar_pattern_ops);
+CREATE INDEX pgbus_event_counts_kind ON public.pgbus_event_counts USING btree (status, reason, name);
+CREATE INDEX pgbus_inbox_messages_age ON public.pgbus_inbox_messages USING btree (received_at);
+CREATE INDEX pgbus_inboxes_name_839b29ef_like ON public.pgbus_inboxes USING btree (name text_pattern_ops);
+CREATE INDEX pgbus_job_logs_check ON public.pgbus_job_logs USING btree (check_at);
+CREATE INDEX pgbus_mailbox_expiry ON public.pgbus_workflow_messages USING btree (expires_at);
+CREATE INDEX pgbus_mailbox_ids_expiry ON public.pgbus_workflow_message_ids USING btree (expires_at);
+CREATE INDEX pgbus_mailbox_key ON public.pgbus_workflow_messages USING btree (key, id);
+CREATE INDEX pgbus_mailbox_unchecked ON public.pgbus_workflow_messages USING btree (id) WHERE (NOT checked);
+CREATE INDEX pgbus_messages_batch ON public.pgbus_messages USING btree (batch_id, id) WHERE (batch_id IS NOT NULL);
+CREATE INDEX pgbus_messages_event ON public.pgbus_messages USING btree (event_id, id) WHERE (event_id IS NOT NULL);
+CREATE INDEX pgbus_messages_line ON public.pgbus_messages USING btree (queue, priority, suspect, "position");
+CREATE INDEX pgbus_overrides_paused ON public.pgbus_limit_overrides USING btree (kind, key) WHERE (value = 0);
+CREATE INDEX pgbus_processed_events_done ON public.pgbus_processed_events USING btree (completed_at) WHERE (completed_at IS NOT NULL);
+CREATE INDEX pgbus_processed_events_pending ON public.pgbus_processed_events USING btree (message_id) WHERE (completed_at IS NULL);
+CREATE INDEX pgbus_progress_check ON public.pgbus_progress USING btree (check_at);
+CREATE INDEX pgbus_queue_states_queue_26eb69d0_like ON public.pgbus_queue_states USING btree (queue varchar_pattern_ops);
+CREATE INDEX pgbus_rate_limits_key_ccea2fa7_like ON public.pgbus_rate_limits USING btree (key text_pattern_ops);
+CREATE INDEX pgbus_rates_idle ON public.pgbus_rate_limits USING btree (next_at) WHERE (wake_at IS NULL);
+CREATE INDEX pgbus_rates_wake ON public.pgbus_rate_limits USING btree (wake_at) WHERE (wake_at IS NOT NULL);
+CREATE INDEX pgbus_releases_fingerprint_4a069327_like ON public.pgbus_releases USING btree (fingerprint varchar_pattern_ops);
+CREATE INDEX pgbus_run_counts_span ON public.pgbus_run_counts USING btree (resolution, bucket);
+CREATE INDEX pgbus_schedule_jobs_job ON public.pgbus_schedule_jobs USING btree (job_id);
+CREATE INDEX pgbus_schedule_versions_fingerprint_7290617c_like ON public.pgbus_schedule_versions USING btree (fingerprint varchar_pattern_ops);
+CREATE INDEX pgbus_schedules_due ON public.pgbus_schedules USING btree (due_at) WHERE ((paused_at IS NULL) AND (removed_at IS NULL));
+CREATE INDEX pgbus_schedules_in_code ON public.pgbus_schedules USING btree (id) WHERE (declared_by IS NOT NULL);
+CREATE INDEX pgbus_semaphores_key_443e9bb9_like ON public.pgbus_semaphores USING btree (key text_pattern_ops);
+CREATE INDEX pgbus_slots_leased ON public.pgbus_semaphore_slots USING btree (leased_until) WHERE (leased_until IS NOT NULL);
+CREATE INDEX pgbus_steps_batch ON public.pgbus_steps USING btree (batch_id) WHERE (batch_id IS NOT NULL);
+CREATE UNIQUE INDEX pgbus_stream_1_pkey ON ONLY public.pgbus_stream_1 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_1 REPLICA IDENTITY USING INDEX pgbus_stream_1_pkey;
+CREATE UNIQUE INDEX pgbus_stream_1_p0_position_idx ON public.pgbus_stream_1_p0 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_1_p0 REPLICA IDENTITY USING INDEX pgbus_stream_1_p0_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_1_p1_position_idx ON public.pgbus_stream_1_p1 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_1_p1 REPLICA IDENTITY USING INDEX pgbus_stream_1_p1_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_1_p2_position_idx ON public.pgbus_stream_1_p2 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_1_p2 REPLICA IDENTITY USING INDEX pgbus_stream_1_p2_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_2_pkey ON ONLY public.pgbus_stream_2 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_2 REPLICA IDENTITY USING INDEX pgbus_stream_2_pkey;
+CREATE UNIQUE INDEX pgbus_stream_2_p0_position_idx ON public.pgbus_stream_2_p0 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_2_p0 REPLICA IDENTITY USING INDEX pgbus_stream_2_p0_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_2_p1_position_idx ON public.pgbus_stream_2_p1 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_2_p1 REPLICA IDENTITY USING INDEX pgbus_stream_2_p1_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_2_p2_position_idx ON public.pgbus_stream_2_p2 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_2_p2 REPLICA IDENTITY USING INDEX pgbus_stream_2_p2_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_3_pkey ON ONLY public.pgbus_stream_3 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_3 REPLICA IDENTITY USING INDEX pgbus_stream_3_pkey;
+CREATE UNIQUE INDEX pgbus_stream_3_p0_position_idx ON public.pgbus_stream_3_p0 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_3_p0 REPLICA IDENTITY USING INDEX pgbus_stream_3_p0_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_3_p1_position_idx ON public.pgbus_stream_3_p1 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_3_p1 REPLICA IDENTITY USING INDEX pgbus_stream_3_p1_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_3_p2_position_idx ON public.pgbus_stream_3_p2 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_3_p2 REPLICA IDENTITY USING INDEX pgbus_stream_3_p2_position_idx;
+CREATE INDEX pgbus_stream_exceptions_dead ON public.pgbus_stream_exceptions USING btree (failed_at) WHERE (((status)::text = 'dead'::text) AND (failed_at IS NOT NULL));
+CREATE INDEX pgbus_stream_exceptions_due ON public.pgbus_stream_exceptions USING btree (group_id, status, due_at);
+CREATE INDEX pgbus_stream_exceptions_key ON public.pgbus_stream_exceptions USING btree (group_id, key, "position") WHERE ((key IS NOT NULL) AND (NOT ((status)::text = 'dead'::text)));
+CREATE INDEX pgbus_stream_exceptions_open ON public.pgbus_stream_exceptions USING btree (group_id, "position") WHERE ((status)::text = ANY ((ARRAY['ready'::character varying, 'running'::character varying])::text[]));
+CREATE INDEX pgbus_stream_groups_stream_id_2d900dcb ON public.pgbus_stream_groups USING btree (stream_id);
+CREATE INDEX pgbus_stream_keys_held ON public.pgbus_stream_keys USING btree (group_id, key);
+CREATE INDEX pgbus_stream_keys_lease_id_ea5ab856 ON public.pgbus_stream_keys USING btree (lease_id);
+CREATE INDEX pgbus_stream_leases_group_id_a6f6af18 ON public.pgbus_stream_leases USING btree (group_id);
+CREATE INDEX pgbus_streams_name_ccb06755_like ON public.pgbus_streams USING btree (name varchar_pattern_ops);
+CREATE INDEX pgbus_subscriptions_route ON public.pgbus_subscriptions USING btree (prefix, suffix);
+CREATE INDEX pgbus_uniqueness_created ON public.pgbus_uniqueness_keys USING btree (created_at);
+CREATE INDEX pgbus_uniqueness_keys_key_094c8e49_like ON public.pgbus_uniqueness_keys USING btree (key text_pattern_ops);
+CREATE INDEX pgbus_uniqueness_message ON public.pgbus_uniqueness_keys USING btree (message_id);
+CREATE INDEX pgbus_waits_key ON public.pgbus_workflow_waits USING btree (key, job_id);
+CREATE INDEX pgbus_waits_unchecked ON public.pgbus_workflow_waits USING btree (job_id) WHERE (NOT checked);
+ALTER INDEX public.pgbus_stream_1_pkey ATTACH PARTITION public.pgbus_stream_1_p0_position_idx;
+ALTER INDEX public.pgbus_stream_1_pkey ATTACH PARTITION public.pgbus_stream_1_p1_position_idx;
+ALTER INDEX public.pgbus_stream_1_pkey ATTACH PARTITION public.pgbus_stream_1_p2_position_idx;
+ALTER INDEX public.pgbus_stream_2_pkey ATTACH PARTITION public.pgbus_stream_2_p0_position_idx;
+ALTER INDEX public.pgbus_stream_2_pkey ATTACH PARTITION public.pgbus_stream_2_p1_position_idx;
+ALTER INDEX public.pgbus_stream_2_pkey ATTACH PARTITION public.pgbus_stream_2_p2_position_idx;
+ALTER INDEX public.pgbus_stream_3_pkey ATTACH PARTITION public.pgbus_stream_3_p0_position_idx;
+ALTER INDEX public.pgbus_stream_3_pkey ATTACH PARTITION public.pgbus_stream_3_p1_position_idx;
+ALTER INDEX public.pgbus_stream_3_pkey ATTACH PARTITION public.pgbus_stream_3_p2_position_idx;
+CREATE TRIGGER app_append AFTER INSERT ON public.app_changes FOR EACH ROW EXECUTE FUNCTION public.app_append();
+CREATE TRIGGER pgbus_check_features BEFORE UPDATE OF worker ON public.pgbus_messages FOR EACH ROW WHEN ((json_typeof(old.constraints) = 'array'::text)) EXECUTE FUNCTION public.pgbus_check_features();
+CREATE TRIGGER pgbus_check_order AFTER DELETE ON public.pgbus_blocked_executions FOR EACH ROW WHEN (((old.constraints)::text ~ '^[[][[][^]]*"ordered"'::text)) EXECUTE FUNCTION public.pgbus_check_order();
+CREATE TRIGGER pgbus_check_pauses BEFORE UPDATE OF worker ON public.pgbus_messages FOR EACH ROW WHEN (((json_typeof(old.constraints) = 'object'::text) AND (old.event_id IS NULL) AND (new.worker <> '00000000-0000-0000-0000-000000000000'::uuid))) EXECUTE FUNCTION public.pgbus_check_pauses();
+CREATE TRIGGER pgbus_end_concurrent_waits AFTER DELETE OR UPDATE OF delivery ON public.pgbus_workflow_waits FOR EACH ROW WHEN (old.concurrent) EXECUTE FUNCTION public.pgbus_end_concurrent_waits();
+CREATE TRIGGER pgbus_keep_halting_letter BEFORE DELETE ON public.pgbus_dead_letters FOR EACH ROW WHEN (((old.constraints)::text ~ '^[[][[][^]]*"ordered"'::text)) EXECUTE FUNCTION public.pgbus_keep_halting_letter();
+CREATE TRIGGER pgbus_keep_ordered_slot BEFORE DELETE ON public.pgbus_semaphore_slots FOR EACH ROW WHEN (old.ordered) EXECUTE FUNCTION public.pgbus_keep_ordered_slot();
+CREATE TRIGGER pgbus_redirect_wait BEFORE UPDATE OF checked ON public.pgbus_workflow_messages FOR EACH ROW WHEN ((new.checked AND (new.expires_at > statement_timestamp()) AND (new.tenant IS NULL))) EXECUTE FUNCTION public.pgbus_redirect_wait();
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_1 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_1 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_1_p0 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_1_p0 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_1_p1 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_1_p1 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_1_p2 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_1_p2 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_2 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_2 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_2_p0 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_2_p0 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_2_p1 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_2_p1 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_2_p2 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_2_p2 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_3 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_3 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_3_p0 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_3_p0 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_3_p1 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_3_p1 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_3_p2 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_3_p2 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+ALTER TABLE ONLY public.pgbus_stream_cursors
+    ADD CONSTRAINT pgbus_stream_cursors_group_id_8e221edb_fk_pgbus_str FOREIGN KEY (group_id) REFERENCES public.pgbus_stream_groups(id) DEFERRABLE INITIALLY DEFERRED;
+ALTER TABLE ONLY public.pgbus_stream_exceptions
+    ADD CONSTRAINT pgbus_stream_excepti_group_id_0983a77c_fk_pgbus_str FOREIGN KEY (group_id) REFERENCES public.pgbus_stream_groups(id) DEFERRABLE INITIALLY DEFERRED;
+ALTER TABLE ONLY public.pgbus_stream_groups
+    ADD CONSTRAINT pgbus_stream_groups_stream_id_2d900dcb_fk_pgbus_streams_id FOREIGN KEY (stream_id) REFERENCES public.pgbus_streams(id) DEFERRABLE INITIALLY DEFERRED;
+ALTER TABLE ONLY public.pgbus_stream_keys
+    ADD CONSTRAINT pgbus_stream_keys_group_id_2e3f3ac2_fk_pgbus_stream_groups_id FOREIGN KEY (group_id) REFERENCES public.pgbus_stream_groups(id) DEFERRABLE INITIALLY DEFERRED;
+ALTER TABLE ONLY public.pgbus_stream_keys
+    ADD CONSTRAINT pgbus_stream_keys_lease_id_ea5ab856_fk_pgbus_stream_leases_id FOREIGN KEY (lease_id) REFERENCES public.pgbus_stream_leases(id) DEFERRABLE INITIALLY DEFERRED;
+ALTER TABLE ONLY public.pgbus_stream_leases
+    ADD CONSTRAINT pgbus_stream_leases_group_id_a6f6af18_fk_pgbus_stream_groups_id FOREIGN KEY (group_id) REFERENCES public.pgbus_stream_groups(id) DEFERRABLE INITIALLY DEFERRED;
+ALTER TABLE ONLY public.pgbus_stream_routed
+    ADD CONSTRAINT pgbus_stream_routed_group_id_e1b884c7_fk_pgbus_stream_groups_id FOREIGN KEY (group_id) REFERENCES public.pgbus_stream_groups(id) DEFERRABLE INITIALLY DEFERRED;
