@@ -93,6 +93,12 @@ def test_an_entry_that_failed_holds_back_those_behind_it_and_one_that_died_does_
     assert len(out_of_order([run(1, 2, 2), run(3, 4, 1)], set())) == 1
 
 
+def test_an_entry_is_through_with_its_first_success_even_if_a_frozen_run_began_earlier():
+    frozen, takeover = run(1, 9, 1), run(4, 5, 1, pid=8)
+    assert out_of_order([frozen, takeover, run(6, 7, 2, pid=8)], set()) == []
+    assert len(out_of_order([frozen, takeover, run(4.5, 7, 2, pid=9)], set())) == 1
+
+
 def held(began, ended, low=0, high=10, *, pid=7) -> Tenure:
     return Tenure(low, high, pid, at(began), None if ended is None else at(ended))
 

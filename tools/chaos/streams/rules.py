@@ -120,7 +120,7 @@ def repeats(group: str, runs: Sequence[Ran], kills: dict[int, list[Kill]]) -> tu
     return again, unexplained
 
 
-def out_of_order(runs: Iterable[Ran], stubborn: set[int]) -> list[str]:
+def out_of_order(runs: Sequence[Ran], stubborn: set[int]) -> list[str]:
     """Return each entry that first started before the previous entry of its key had succeeded or failed permanently."""
     first: dict[int, Ran] = {}
     through: dict[int, datetime] = {}
@@ -129,16 +129,16 @@ def out_of_order(runs: Iterable[Ran], stubborn: set[int]) -> list[str]:
         if run.position in stubborn:
             through[run.position] = run.ended or run.began
         elif run.ended and not run.failed:
-            through.setdefault(run.position, run.ended)
+            # A frozen run may end after the run that has taken over from it.
+            through[run.position] = min(run.ended, through.get(run.position, run.ended))
     wrong = []
     last: dict[int, int] = {}
     for position in sorted(first):
         run = first[position]
         before = last.get(run.key)
         if before is not None and not (before in through and through[before] <= run.began):
-            wrong.append(
-                f"{position} of key {run.key} began at {run.began}, {before} was through {through.get(before)}"
-            )
+            earlier = ", ".join(str(one) for one in runs if one.position == before)
+            wrong.append(f"{run} began before {before} was through at {through.get(before)}: {earlier}")
         last[run.key] = position
     return wrong
 
