@@ -46,7 +46,8 @@ def on_cancel(name: str, call: CallLike) -> None:
     delivery = run.delivery
     delivery.has_compensations = True
     if (outer := current_step.get()) is not None:
-        _register_inside(run, name, call, outer)
+        with run.bookkeeping(only_outages=True):
+            _register_inside(run, name, call, outer)
         return
     with _even_if_stopped(run, lambda: _register_late(run, name, call)):
         if (stored := run.begin(name, KIND)) is not None:
@@ -78,7 +79,10 @@ def withdraw_on_cancel(name: str) -> None:
     run = current_run("withdraw_on_cancel")
     if isinstance(name, str):
         require_name(name, "A step's name")
-    if not isinstance(name, str) or (step := run.steps.get(name) or _load(run, name)) is None or step.kind != KIND:
+    is_in_step = current_step.get() is not None
+    with run.bookkeeping(only_outages=is_in_step):
+        step = (run.steps.get(name) or _load(run, name)) if isinstance(name, str) else None
+    if step is None or step.kind != KIND:
         raise WorkflowError(
             f"withdraw_on_cancel() expects the name of an earlier on_cancel() of this job, got {name!r}."
         )
@@ -89,12 +93,13 @@ def withdraw_on_cancel(name: str) -> None:
 
     if "withdrawn" in decode(step):
         return
-    if current_step.get() is None:
+    if not is_in_step:
         # Beginning a step stores the errors that the code has caught, so a replay also reaches this call.
         with _even_if_stopped(run, lambda: retrying(withdraw)):
             run.begin(label := f"withdraw_on_cancel({step.number})", "withdraw_on_cancel")
         run.allow_again(label)
-    retrying(withdraw)
+    with run.bookkeeping(only_outages=is_in_step):
+        retrying(withdraw)
 
 
 async def awithdraw_on_cancel(name: str) -> None:

@@ -25,8 +25,6 @@ from functools import partial
 from itertools import islice
 from typing import Any, Final, NoReturn
 
-from django.db import Error
-
 from django_pgbus.batches import counts, finish
 from django_pgbus.batches.batch import Batch
 from django_pgbus.conf import get_settings
@@ -126,15 +124,6 @@ def _errors_stored(run: WorkflowRun, name: str) -> Iterator[None]:
         raise
 
 
-@contextlib.contextmanager
-def _halting_on_database_errors(run: WorkflowRun) -> Iterator[None]:
-    """Fail the attempt even if the job catches the error, because the children may exist and be running."""
-    try:
-        yield
-    except Error as error:
-        run.halt(error)
-
-
 def _store_error(run: WorkflowRun, name: str, error: Exception) -> None:
     try:
         text = run.encode(name, error_to_value(error))
@@ -145,14 +134,14 @@ def _store_error(run: WorkflowRun, name: str, error: Exception) -> None:
 
 
 def _store_final(run: WorkflowRun, name: str, outcome: dict[str, Any]) -> None:
-    with _halting_on_database_errors(run):
+    with run.bookkeeping():
         run.write(name, state=FAILED, value=json.dumps({**outcome, "final": True, "turn": run.turns.get(name)}))
 
 
 def _start(run: WorkflowRun, name: str, calls: Iterable[CallLike], due: float | datetime | None) -> Checkpoint:
     """Enqueue the children and suspend. Return the finished step if there are no calls."""
     checked = _checked_calls(name, calls)
-    with _halting_on_database_errors(run):
+    with run.bookkeeping():
         if not checked:
             return run.write(name, value="[]")
         jobs = [(one.path, rules.bind(one.task, one.payload.args, one.payload.kwargs)) for one in checked]
@@ -254,7 +243,7 @@ def _collect(run: WorkflowRun, step: Checkpoint) -> Checkpoint:
     stored = decode(step)
     # Other members of the batch that had failed are looked up by id too, since a redrive takes them out of the batch.
     known = [*stored["children"], *(one[1] for one in stored.get("failures", ()))]
-    with _halting_on_database_errors(run):
+    with run.bookkeeping():
         totals = [] if is_late else counts.totals([step.batch_id])
         if any(batch.finished_at is None for batch in totals):
             _wait_for_batch(run, step)
@@ -339,7 +328,7 @@ def _raise_failure(run: WorkflowRun, step: Checkpoint) -> NoReturn:
         raise error_from_value(decode_result(stored["error"]))
     if "timed_out" in stored and not _has_later_step(run, step):
         # A replay repeats this, in case the run that stored the timeout crashed. So does a sweep, if there is no replay.
-        with _halting_on_database_errors(run):
+        with run.bookkeeping():
             _cancel_late(step, [id for _, id, _, state, _ in stored["failures"] if state == LATE])
     if not _is_final(run, step):
         # The next step may be a refund, whose effects can start long before it is stored.

@@ -101,16 +101,20 @@ class _Loop:
         report_progress(self.done, self.done if self.last == self.end else max(self.done, self.total), self.name)
 
     def _measure(self) -> _Span:
-        key = self.queryset.values_list(*self.columns).last()
-        return _Span(last=None, rows=0) if key is None else _Span(last=self._stored(key), rows=self.queryset.count())
+        with self.run.bookkeeping(only_outages=True):
+            key = self.queryset.values_list(*self.columns).last()
+            if key is None:
+                return _Span(last=None, rows=0)
+            return _Span(last=self._stored(key), rows=self.queryset.count())
 
     def _run_chunk(self) -> _Span | Awaitable[_Span]:
         assert self.end is not None
         rest = self.queryset.filter(pk__lte=self._key(self.end))
         if self.last is not None:
             rest = rest.filter(pk__gt=self._key(self.last))
-        self._require_enough_steps(rest)
-        found = list(rest[: self.size])
+        with self.run.bookkeeping(only_outages=True):
+            self._require_enough_steps(rest)
+            found = list(rest[: self.size])
         rows = list({row.pk: row for row in found}.values())  # A join can repeat a row.
         # `func` may change the list, and delete() clears a row's key, so read both first.
         span = _Span(last=self.end, rows=len(rows))

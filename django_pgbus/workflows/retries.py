@@ -19,7 +19,7 @@ from django_pgbus.execution import backoff
 from django_pgbus.execution.outcomes import StepExcused
 from django_pgbus.execution.runnable import Call, load
 from django_pgbus.jobs import hooks
-from django_pgbus.postgres import retrying
+from django_pgbus.workflows.outages import with_reconnects
 from django_pgbus.workflows.run import MAX_NAME_LENGTH, WorkflowRun, decode
 from django_pgbus.workflows.store import WAITING
 
@@ -54,7 +54,7 @@ def retry_later(run: WorkflowRun, name: str, error: Exception, max_attempts: int
             run.forget(row_name)
             run.write(row_name, state=WAITING, value=json.dumps({"failures": failures}), due=delay)
 
-    retrying(replace_row)
+    with_reconnects(replace_row)
     run.retry_rows[name] = row_name
     run.suspend(delay, step=row_name)
 

@@ -18,7 +18,7 @@ import json
 import sys
 import threading
 import time
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Iterator
 from contextvars import ContextVar
 from datetime import datetime
 from functools import cached_property, wraps
@@ -44,6 +44,7 @@ from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.workflows import patience, store
 from django_pgbus.workflows.failures import Failure, Turn, already_stored, seen_among
 from django_pgbus.workflows.history import History, hash_of_code, turn_of
+from django_pgbus.workflows.outages import is_outage
 from django_pgbus.workflows.scheduling import AsyncCall, Scheduler, StepCancelled, current_call
 from django_pgbus.workflows.store import DONE, FAILED, WAITING, Checkpoint
 
@@ -136,9 +137,10 @@ class WorkflowRun:
                 f"{kind}({name!r}) was called inside a transaction, whose rollback would undo the stored step. Remove "
                 "atomic() or transactional=True, and use step(..., atomic=True) for database writes."
             )
-        if (unfinished := self.steps.pop(patience.UNFINISHED_STEP, None)) is not None:
-            self.unfinished_runs = decode(unfinished)
-            self.forget(unfinished.name)
+        with self.bookkeeping():
+            if (unfinished := self.steps.pop(patience.UNFINISHED_STEP, None)) is not None:
+                self.unfinished_runs = decode(unfinished)
+                self.forget(unfinished.name)
         if (stored := self.steps.get(name)) is not None and stored.kind != kind:
             raise WorkflowError(
                 f"The step {name!r} was stored by {stored.kind}(), but is now used by {kind}(). Give it a new name."
@@ -205,6 +207,21 @@ class WorkflowRun:
         """End the run with `error` if the code moves past it. It is not stored, so a replay would take another path."""
         self.postponed = self.postponed or error
 
+    @contextlib.contextmanager
+    def bookkeeping(self, *, only_outages: bool = False) -> Iterator[None]:
+        """
+        Fail the attempt after a database error in the block, even if the job catches it. It is no outcome of a step.
+
+        Pass `only_outages` inside a step's function, where other errors can result from the job's query or transaction.
+        """
+        try:
+            yield
+        except Error as error:
+            # A stopped job begins no other step, and must end for the reason that it was stopped.
+            if self.is_stopped or (only_outages and not is_outage(error)):
+                raise
+            self.halt(error)
+
     def cancellation(self, name: str) -> Failure | None:
         """Return the failure to remember for a cancelled step, or None if the step has an outcome or the run is over."""
         stored = self.known_steps.get(name)
@@ -267,7 +284,7 @@ class WorkflowRun:
 
     def store_failures(self, failures: Collection[Failure]) -> None:
         """Store those of these errors that are not stored yet. Either all are stored, or the run ends."""
-        with self._storing:
+        with self._storing, self.bookkeeping():
             try:
                 for failure in [one for one in list(self.failures) if one in failures]:
                     failure.store()

@@ -7,7 +7,6 @@ import contextlib
 import inspect
 import re
 import threading
-import time
 import uuid
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from dataclasses import dataclass, field
@@ -29,21 +28,20 @@ from django_pgbus.execution.outcomes import is_rejected_data
 from django_pgbus.execution.reporting import masked
 from django_pgbus.execution.timeouts import INTERRUPTS
 from django_pgbus.postgres.cleanup import restore_connections
-from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
+from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, sqlstate
 from django_pgbus.signals import report_error
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.workflows import retries, store
 from django_pgbus.workflows.chain_results import ChainResult
 from django_pgbus.workflows.errors import error_from_value, error_to_value
+from django_pgbus.workflows.outages import is_outage, with_reconnects
 from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, decode, in_order
 from django_pgbus.workflows.scheduling import AsyncCall, current_call
 from django_pgbus.workflows.store import DONE, FAILED, Checkpoint
 
 T = TypeVar("T")
 
-# Seconds to wait before each new try after a database error. Later, the job's lease has probably expired.
-RECONNECT_DELAYS: Final = (0.0, 0.1, 0.5, 1.0, 2.0, 2.0, 2.0, 2.0)
 _KEY_NAMESPACE: Final = uuid.UUID("5b0f6f0e-6a1c-4d0b-9c57-0f3f6d1b7a42")  # Changing it changes keys of running jobs.
 _RESULTS: Final = (TaskResult, ChainResult)
 _WRITE: Final = re.compile(r"\s*(INSERT|UPDATE|DELETE|MERGE)\b", re.IGNORECASE)
@@ -204,7 +202,8 @@ def _failed(run: WorkflowRun, name: str, error: Exception, max_attempts: int | N
         run.stop_at_next_step(error)  # These concern the run, and the step must run again.
         return
     if max_attempts is not None:
-        retries.retry_later(run, name, error, max_attempts)
+        with run.bookkeeping():
+            retries.retry_later(run, name, error, max_attempts)
     run.before_next_step(partial(_store_failure, run, name, error))
 
 
@@ -229,7 +228,8 @@ def _outcome(stored: Checkpoint) -> Any:
 
 def _store(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
     """Store the value of a step whose function has returned. Outlast a brief outage, or the function would run again."""
-    return _with_reconnects(partial(_write, run, name, _encoded(run, name, value), atomic=False))
+    with run.bookkeeping():
+        return with_reconnects(partial(_write, run, name, _encoded(run, name, value), atomic=False))
 
 
 def _store_failure(run: WorkflowRun, name: str, error: Exception) -> None:
@@ -238,7 +238,7 @@ def _store_failure(run: WorkflowRun, name: str, error: Exception) -> None:
         text = run.encode(name, {**error_to_value(error), "turn": turn})
     except InvalidPayload:
         text = _encoded(run, name, {**error_to_value(error, with_details=False), "turn": turn})
-    _with_reconnects(partial(_write, run, name, text, atomic=False, state=FAILED))
+    with_reconnects(partial(_write, run, name, text, atomic=False, state=FAILED))
 
 
 def _encoded(run: WorkflowRun, name: str, value: Any) -> str:
@@ -286,23 +286,6 @@ def _refuse(run: WorkflowRun, name: str, reason: str, cause: Exception | None) -
     run.halt(error)
 
 
-def _with_reconnects(call: Callable[[], T]) -> T:
-    """Return the result of `call`, and repeat it after temporary database errors. `call` must be safe to repeat."""
-    connection = connections[database()]
-    for delay in RECONNECT_DELAYS:
-        try:
-            return call()
-        except Exception as error:
-            is_lost = is_connection_loss(error)
-            # Reconnecting would destroy the transaction of a TestCase.
-            if connection.in_atomic_block or not (is_lost or is_conflict(error) or is_server_trouble(error)):
-                raise
-        if is_lost:
-            connection.close()
-        time.sleep(delay)
-    return call()
-
-
 # --- atomic steps -----------------------------------------------------------------------------------
 
 
@@ -311,11 +294,13 @@ def _run_atomic(run: WorkflowRun, name: str, func: Callable[[], Any]) -> Checkpo
     tries = 0
     while True:
         tries += 1
-        stored = None
+        stored, is_in_function = None, False
         try:
             with transaction.atomic(using=database()):
                 with restore_connections(database()), refusing_uncovered_writes(name, DEFAULT_DB_ALIAS):
+                    is_in_function = True
                     value = func()
+                    is_in_function = False
                 stored = _write(run, name, _encoded(run, name, value), atomic=True)
         except INTERRUPTS:
             raise
@@ -323,6 +308,10 @@ def _run_atomic(run: WorkflowRun, name: str, func: Callable[[], Any]) -> Checkpo
             if stored is not None and _was_committed(run, name, error):
                 return stored
             if not (is_conflict(error) and tries < MAX_CONFLICT_TRIES):
+                # Other errors after the function, such as that of a deferred constraint, result from its writes.
+                if not is_in_function and (is_outage(error) or is_conflict(error)):
+                    with run.bookkeeping():
+                        raise
                 raise
             run.check()
         else:
@@ -332,7 +321,7 @@ def _run_atomic(run: WorkflowRun, name: str, func: Callable[[], Any]) -> Checkpo
 def _was_committed(run: WorkflowRun, name: str, error: Exception) -> bool:
     """Return whether a step was committed although COMMIT or an on_commit hook raised `error`."""
     try:
-        found = _with_reconnects(partial(run.reload, name))
+        found = with_reconnects(partial(run.reload, name))
     except Error:
         run.halt(error)
     if found is not None:

@@ -51,14 +51,15 @@ def sleep(name: str, duration: float | timedelta | datetime) -> None:
     earlier = run.begin(name, "sleep")
     # The claim's time comes from the database's clock. An async workflow may first have to park the sleep for its rivals.
     is_over = isinstance(due, datetime) and due <= from_microseconds(run.delivery.claimed_at)
-    step = earlier or run.write(name, state=DONE if is_over and current_call.get() is None else WAITING, due=due)
-    if step.state != WAITING:
-        return
-    if not _is_due(step) or _has_rivals():
-        run.suspend(step.remaining, step=name)
-    run.write(name)
-    if earlier:
-        mailbox.end_wait(run.delivery)
+    with run.bookkeeping():
+        step = earlier or run.write(name, state=DONE if is_over and current_call.get() is None else WAITING, due=due)
+        if step.state != WAITING:
+            return
+        if not _is_due(step) or _has_rivals():
+            run.suspend(step.remaining, step=name)
+        run.write(name)
+        if earlier:
+            mailbox.end_wait(run.delivery)
 
 
 @in_order
@@ -75,15 +76,16 @@ def receive(
     due = None if timeout is None else checked_time(timeout, "timeout")
     run = current_run("receive")
     step = run.begin(name, "receive")
-    if (step is None or step.state == WAITING) and _has_rivals():
-        if step is None or step.key != key or (due is not None and step.due_at is None):
-            step = run.write(name, state=WAITING, key=key, due=due)
-        mailbox.note_tenant(run.delivery.id, key, _tenant(run))
-        run.suspend(step.remaining, key, step=name)
-    while step is None or step.state == WAITING:
-        step = retrying(partial(_take_message, run, name, key, due, step))
-        if step.state == WAITING and not _is_due(step):
+    with run.bookkeeping():
+        if (step is None or step.state == WAITING) and _has_rivals():
+            if step is None or step.key != key or (due is not None and step.due_at is None):
+                step = run.write(name, state=WAITING, key=key, due=due)
+            mailbox.note_tenant(run.delivery.id, key, _tenant(run))
             run.suspend(step.remaining, key, step=name)
+        while step is None or step.state == WAITING:
+            step = retrying(partial(_take_message, run, name, key, due, step))
+            if step.state == WAITING and not _is_due(step):
+                run.suspend(step.remaining, key, step=name)
     if step.state != TIMED_OUT:
         return decode(step)
     if default is _NO_DEFAULT:
