@@ -12,7 +12,7 @@ from typing import Any
 from django.db import connection, connections, transaction
 
 from django_pgbus.postgres.own_connection import BASE_SETTINGS, PIN_PLANS, own_connection, prepare_statements
-from django_pgbus.streams import groups, partitions
+from django_pgbus.streams import groups, partitions, range_sql
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.fence import Fence, check_session
@@ -142,7 +142,7 @@ def _claims(entries: int) -> dict[str, float]:
         found += len(claim.range.rows)
         claiming.append(len(claim.range.rows) / took)
         began = time.perf_counter()
-        rows = leases.sql.READ_RANGE.of(group.stream).tuples(low=low, high=claim.range.high, limit=LIMIT)
+        rows = range_sql.READ_RANGE.of(group.stream).tuples(low=low, high=claim.range.high, limit=LIMIT)
         reading.append(len(rows) / (time.perf_counter() - began))
     parts: list[Any] = partitions.attached(group.stream)
     return {
