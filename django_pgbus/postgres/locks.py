@@ -16,7 +16,7 @@ LOCK_ORDER: Final = {
     "schedule_jobs": "The scheduler deletes the rows of finished jobs after it has locked their schedule.",
     "messages": "Only the transaction that locks a job's row may settle the job, so this lock precedes the job's others.",
     "delayed": "A job is in this table or in `messages`, never both, so its row here serves the same purpose.",
-    "dead_letters": "A redrive locks the dead letter and moves the job back to `messages`.",
+    "dead_letters": "A retry locks the dead letter and moves the job back to `messages`.",
     "archive": "Only the retention sweep deletes these rows. A cancelled restart updates the row that it has inserted.",
     "batches": "Reopening a batch locks it so that it cannot finish. Finishing releases its key and waits for no job.",
     "batch_counts": "Only the transaction that has locked a batch changes its count rows, by merging them into the batch.",

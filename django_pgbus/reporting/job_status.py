@@ -147,7 +147,7 @@ HEARTBEAT_MISSED: Final = _(
     "the job will be requeued."
 )
 LEASE_EXPIRED_DISCARDED: Final = _(
-    "Worker %(worker)s stopped responding. The job will be discarded and will not run again."
+    "Worker %(worker)s stopped responding. The job will be cancelled and will not run again."
 )
 DISCARD_REQUESTED: Final = _(
     "Cancellation was requested, but the job is still running on worker %(worker)s. A sync task stops only if it checks "

@@ -41,7 +41,7 @@ TABLES: Final = {state: MODELS[place] for state, place in stats.STATES.items()}
 MAX_KEY_CHARACTERS: Final = 60
 SHORT_ID_CHARACTERS: Final = 8
 MAX_LISTED_CHARACTERS: Final = 80  # A list of jobs truncates longer progress messages.
-JOB_CANCELLED: Final = _("The job was cancelled by code or discarded by an operator, and will not run again.")
+JOB_CANCELLED: Final = _("The job was cancelled by code or by an operator, and will not run again.")
 JOB_EXPIRED: Final = _("The job expired before it could run, or run again.")
 SKIP_REASONS: Final[dict[str, Text]] = {
     "completed": _("The handler had already handled this event in another job."),
