@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import copy
 import json
+import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -18,7 +19,6 @@ from functools import partial
 from typing import Any, Final
 
 from celery import group, maybe_signature, states
-from celery.backends.redis import RedisBackend
 from celery.local import Proxy
 
 from django_pgbus.contrib.celery import requests, sending, sql
@@ -193,7 +193,10 @@ def _may_end_chord(context: Any) -> bool:
 
 def _is_claimed(backend: Any, group_id: str) -> bool:
     """Return whether a chord's body is reserved for the member that has completed it. Redis does that since Celery 5.7."""
-    claim = backend.client.get(backend.get_key_for_group(group_id, ".c")) if isinstance(backend, RedisBackend) else None
+    module = sys.modules.get("celery.backends.redis")  # Importing it would fail in a project without `redis`.
+    if module is None or not isinstance(backend, module.RedisBackend):
+        return False
+    claim = backend.client.get(backend.get_key_for_group(group_id, ".c"))
     return claim not in {None, b"done", "done"}
 
 
