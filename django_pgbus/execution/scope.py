@@ -19,6 +19,7 @@ from typing import Any, Final, TypeVar
 
 from django_pgbus import signals
 from django_pgbus.execution import programs
+from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.postgres import cancelling
 from django_pgbus.queues.message import Delivery, current_job, handler_job
 
@@ -46,7 +47,7 @@ class Scope:
         # Maps each database session to a unique object that identifies the statement it is running.
         self.statements: dict[Any, object] = {}
         # Held while a statement is being cancelled, so that the cancel request cannot hit the session's next statement.
-        self.cancelling = threading.Lock()
+        self.cancelling = InterruptSafeLock()
         # The database connections that threads shared by several jobs have reserved for this job; see
         # isolation/helper_threads.py.
         self.set_aside: dict[threading.Thread, dict[str, Any]] = {}

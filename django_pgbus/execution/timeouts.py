@@ -25,6 +25,7 @@ from typing import Final, Protocol
 
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
 from django_pgbus.execution import scope
+from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.queues.message import Delivery, Stop
 from django_pgbus.tasks.policy import Policy
 
@@ -107,7 +108,7 @@ class TimeoutWatch:
     def __init__(self, limits: HardLimits | None = None) -> None:
         self.has_stopped_a_run = False  # The threads of that run may still be working.
         self._limits = limits
-        self._lock = threading.Lock()
+        self._lock = InterruptSafeLock()
         self._armed: dict[int, _Armed] = {}
         self._awaited: dict[LeasedWork, _Timed] = {}
 

@@ -23,6 +23,7 @@ from django.db import connections
 
 from django_pgbus.execution.scope import Scope, thread_state
 from django_pgbus.isolation import kept_sessions
+from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.postgres import cleanup
 from django_pgbus.postgres.session_state import state_of
 from django_pgbus.postgres.tenants import has_tenants
@@ -55,7 +56,7 @@ retired: Final[deque[Any]] = deque()  # connections that no thread can reach any
 sync_thread_users: Final[set[Scope]] = set()  # jobs that have used asgiref's thread; see `cleanup.reset_sync_thread()`
 
 _executing: Final = _Executing()
-_lock: Final = threading.Lock()  # guards `helpers` and `Scope.set_aside`
+_lock: Final = InterruptSafeLock()  # guards `helpers` and `Scope.set_aside`
 
 
 def in_call() -> bool:

@@ -25,6 +25,7 @@ from django_pgbus.execution.runnable import known, without_secrets
 from django_pgbus.joblogs import redaction
 from django_pgbus.joblogs.buffer import MAX_HEAD, MAX_TAIL, Buffer, Excerpt, Pending, text_of
 from django_pgbus.jobs.outcomes import Rescheduled, Success
+from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.run_state import OWN_MESSAGE, RunState
 
@@ -70,11 +71,11 @@ def log_of(job: Delivery) -> Buffer | None:
 
 class _Process:
     factory: object = None
-    lock = threading.RLock()  # reentrant, because a signal handler or a finalizer may log
+    lock = InterruptSafeLock()  # reentrant, because a signal handler or a finalizer may log
 
 
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=lambda: setattr(_Process, "lock", threading.RLock()))
+    os.register_at_fork(after_in_child=lambda: setattr(_Process, "lock", InterruptSafeLock()))
 
 
 def install() -> None:

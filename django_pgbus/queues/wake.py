@@ -10,7 +10,6 @@ Outside a transaction, `insert_and_notify()` sends a single job and its notifica
 from __future__ import annotations
 
 import enum
-import threading
 import time
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass
@@ -20,6 +19,7 @@ from django.db import connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
+from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.after_commit import CommitHook, shared_hook
 from django_pgbus.postgres.follow_up import row_then
@@ -68,7 +68,7 @@ class Coalescer:
     """Tracks the traffic per key, such as a queue and priority. Thread-safe. Losing its state only adds notifications."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = InterruptSafeLock()
         self.traffic: dict[Hashable, _Traffic] = {}
 
     def decide(self, key: Hashable, position: int, now: float) -> Send:

@@ -37,6 +37,7 @@ from django_pgbus.execution.runnable import load
 from django_pgbus.execution.timeouts import INTERRUPTS
 from django_pgbus.formats import payload
 from django_pgbus.jobs.outcomes import AwaitedStep, ChildJobs
+from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.postgres.values import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery, Stop
 from django_pgbus.reprs import short_repr
@@ -60,7 +61,7 @@ UNSTORED_ERROR: Final = "unstored error"  # the cause of a cancellation that a r
 
 # The name of the step whose function is running.
 current_step: Final[ContextVar[str | None]] = ContextVar("pgbus_current_step", default=None)
-_creating: Final = threading.Lock()
+_creating: Final = InterruptSafeLock()
 
 
 class WorkflowRun:
@@ -81,8 +82,8 @@ class WorkflowRun:
         self.turns: dict[str, Turn] = {}  # when the code got the error of each step
         self.errors: dict[str, BaseException | None] = {}  # what each async call has raised
         self._sync_calls: dict[int, str] = {}  # thread: the step whose outcome it has yet to get
-        self._storing = threading.Lock()
-        self._lock = threading.Lock()
+        self._storing = InterruptSafeLock()
+        self._lock = InterruptSafeLock()
         self._stored: dict[str, Checkpoint] | None = None
         self._begun: dict[str, tuple[str, int, float, str | None]] = {}  # name: kind, number, start time, code hash
         self._count = self._last_number = self._bytes = 0

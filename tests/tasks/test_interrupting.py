@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 import time
+from contextvars import copy_context
+from traceback import walk_stack
+from types import SimpleNamespace
 
 import pytest
 
@@ -11,7 +15,9 @@ from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
 from django_pgbus.execution.executor import Executor
 from django_pgbus.execution.timeouts import HARD_MARGIN_SECONDS, TimeoutWatch
 from django_pgbus.jobs.outcomes import DeadLettered
+from django_pgbus.streams.consuming.group_runner import GroupRunner
 from tests.queueing import COMMITTED, claim_one, long_server_uptime, put  # noqa: F401
+from tests.waiting import poll
 
 pytestmark = COMMITTED
 
@@ -128,3 +134,57 @@ def test_an_interruption_while_the_timer_is_being_set_leaves_nothing_armed(deliv
 
     Executor(worker="w", watch=watch, armed=hit).prepare(delivery).sync()
     assert watch._armed == {}
+
+
+@pytest.mark.parametrize(("method", "args"), [("disarm", ()), ("disarm_forced", ()), ("shift", (1.0,))])
+def test_a_thread_that_is_interrupted_while_it_waits_for_the_watch_does_not_block_it(method, args):
+    watch, armed, go, raised = TimeoutWatch(), threading.Event(), threading.Event(), []
+
+    class Lease:
+        @property
+        def superseded(self):
+            """`interrupt()` reads this while it holds the watch's lock."""
+            go.set()
+            return poll(has_called, seconds=10, pause=0.001)
+
+    def has_called():
+        return method in {frame.f_code.co_name for frame, _ in walk_stack(sys._current_frames()[thread.ident])}
+
+    def run():
+        watch.arm(Lease())
+        armed.set()
+        go.wait()
+        try:
+            getattr(watch, method)(*args)
+        except TaskSuperseded as error:
+            raised.append(error)
+        watch.disarm()
+
+    thread = threading.Thread(target=run, daemon=True)
+    thread.start()
+    assert armed.wait(10)
+    watch.interrupt(time.monotonic())
+    thread.join(10)
+    assert raised
+    assert not thread.is_alive()
+    assert watch.stuck() == {}
+
+
+@pytest.mark.parametrize("moment", ["start", "end"])
+def test_an_interruption_at_the_edge_of_a_stream_handler_leaves_nothing_armed(delivery, moment, monkeypatch):
+    monkeypatch.setattr("django_pgbus.streams.consuming.group_runner.reset_between_calls", lambda: None)
+    watch = TimeoutWatch()
+    real = watch.disarm
+
+    def hit():
+        watch.disarm = real
+        raise TaskSuperseded
+
+    def call_handler():
+        with runner.limited(delivery, 1000):
+            watch.disarm = hit
+
+    runner = GroupRunner(SimpleNamespace(name="g"), watch, hit if moment == "start" else lambda: None, lambda: None)
+    with pytest.raises(TaskSuperseded):
+        copy_context().run(call_handler)
+    assert watch.next_deadline() == float("inf")

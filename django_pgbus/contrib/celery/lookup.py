@@ -8,7 +8,6 @@ import math
 import os
 import re
 import sys
-import threading
 import weakref
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -31,12 +30,13 @@ from django.core.exceptions import ImproperlyConfigured
 from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS
 from django_pgbus.conf import get_settings
 from django_pgbus.limits.rate.policy import Rate
+from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.tasks.lookup import autodiscover, checks_import_tasks, is_worker
 from django_pgbus.tasks.task import PgbusTask
 
 logger: Final = logging.getLogger("django_pgbus")
 
-_lock: Final = threading.RLock()
+_lock: Final = InterruptSafeLock()
 _find_app: Final = cache(find_app)
 # By app. Each is entered before the imports, because a task module or a check may ask for the app.
 _failures: Final[dict[Any, BaseException | None]] = {}

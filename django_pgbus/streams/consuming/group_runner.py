@@ -380,14 +380,17 @@ class GroupRunner:
     @contextlib.contextmanager
     def limited(self, held: Range | RetryEntry, timeout: float | None) -> Iterator[None]:
         """Interrupt the enclosed handler call after `timeout` seconds, or when its lease is lost."""
-        self._watch.arm(held, timeout)
-        if timeout is not None:
-            self._on_deadline_set()
         try:
+            self._watch.arm(held, timeout)
+            if timeout is not None:
+                self._on_deadline_set()
             yield
         finally:
             try:
                 self._watch.disarm()
+            except BaseException:
+                self._watch.disarm()  # The interrupt may have cut the first call short. There is no second interrupt.
+                raise
             finally:
                 reset_between_calls()
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import threading
 import time
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Final
@@ -12,6 +11,7 @@ from django_pgbus import signals
 from django_pgbus.execution import shortages
 from django_pgbus.execution.shortages import Shortage
 from django_pgbus.isolation import kept_sessions
+from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.signals import send_safely
 
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ class Throttle:
         self.groups: list[QueueGroup] = []
         self.budget = budget
         self._on_change = on_change
-        self._lock = threading.Lock()
+        self._lock = InterruptSafeLock()
         self._shortage: Shortage | None = None
         self._lowest = 1
         self._refused_at = 0.0
