@@ -59,6 +59,17 @@ class Deployment:
         process.send_signal(number)
         assert process.wait(harness.PATIENCE) == 0
 
+    def stop_beat(self, stage):
+        """Have beat send itself SIGTERM after its next task. See `record_send()`."""
+        self.open(f"stop beat {stage}")
+        assert self.running.pop((stage, "beat")).wait(harness.PATIENCE) == 0
+
+    def stop_celery_worker(self, stage):
+        """Stop it once it is idle, because Celery 5.3 can record a task that ends during the shutdown as lost."""
+        with self.site.start(f"{stage}-drain", "tests.site.template.drain", *QUEUES.split(",")) as drain:
+            assert drain.wait(harness.PATIENCE) == 0
+        self.stop(stage, "worker")
+
     def until(self, condition):
         def is_met():
             assert not [name for name, process in self.running.items() if process.poll() is not None]
@@ -70,7 +81,7 @@ class Deployment:
         """Replace the web server without dropping a request. Two beat processes never run together."""
         self.start(stage, "web", f"manage.py runserver --noreload {HOST}:0")
         if old:
-            self.stop(old, "beat")
+            self.stop_beat(old)
         self.start(stage, "beat", "celery beat -l INFO")
         found = self.until(lambda: re.search(r"server at http://[\d.]+:(\d+)/", self.log(stage, "web")))
         with self.balancer:
@@ -140,7 +151,7 @@ def test_every_task_runs_once_on_the_way_there_and_back(tmp_path):
         site.see_working("before", collector)
         site.start("switched", "worker", f"manage.py runworker -c 2 -Q {QUEUES}")
         site.deploy_senders("switched", old="before")
-        site.stop("before", "worker")
+        site.stop_celery_worker("before")
         assert "Left" not in site.run("switched", "move", f"celery migrate {redis} pgbus:// --ack-messages -Q {QUEUES}")
         site.open("switched")
         site.see_working("switched", collector)
@@ -158,9 +169,9 @@ def test_every_task_runs_once_on_the_way_there_and_back(tmp_path):
         load.result()
         site.open("end")
         stack.callback(print_unfinished, site, redis, collector)
-        site.stop("back", "beat")
+        site.stop_beat("back")
         site.until(lambda: site.effects("total") and len(set(site.effects("sent")) - set(site.effects("ran"))) == 1)
-        site.stop("back", "worker")
+        site.stop_celery_worker("back")
 
         assert [run for run, count in Counter(site.effects("ran")).items() if count > 1] == []
         for kind in ("shipped", "reminded"):

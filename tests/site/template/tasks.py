@@ -1,7 +1,9 @@
 import logging
+import signal
 from datetime import datetime
 
 from celery import shared_task, signals
+from django.conf import settings
 from django.utils import timezone
 
 from tests.site.template.models import Effect
@@ -22,6 +24,10 @@ def record_send(headers, **kwargs):
     record("sent", f"{headers['id']} {headers['retries']}")
     if headers["task"] == pulse.name:
         record("beat", headers["id"])
+        # Beat saves its schedule inside its signal handler. With django-celery-beat, a signal that arrives during a query
+        # therefore deadlocks it, on any broker. No query runs here.
+        if is_open(f"stop beat {settings.STAGE}"):
+            signal.raise_signal(signal.SIGTERM)
 
 
 @signals.task_prerun.connect
