@@ -21,6 +21,10 @@ class InterruptSafeLock:
     def __init__(self) -> None:
         self._lock = threading.RLock()  # It knows its owner, so `__enter__` cannot release it for another thread.
 
+    def condition(self) -> threading.Condition:
+        """Return a condition variable for this lock. Enter the lock to use it, because entering a condition has the gap."""
+        return threading.Condition(self._lock)
+
     def __enter__(self) -> None:
         try:
             self._lock.acquire()

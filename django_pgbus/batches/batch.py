@@ -12,7 +12,6 @@ transactions, so an `async with` block buffers its jobs and stores them in one t
 from __future__ import annotations
 
 import json
-import threading
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -32,6 +31,7 @@ from django_pgbus.formats.document import to_store
 from django_pgbus.formats.payload import encode_value
 from django_pgbus.jobs.outcomes import Enqueued
 from django_pgbus.limits.uniqueness.policy import ON_CONFLICT
+from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.queues.message import current_job
 from django_pgbus.queues.stats import percent_done
@@ -155,7 +155,7 @@ class Batch:
         self._block: Block | None = None
         # For each database alias, the number of on_commit hooks registered before the `with` block.
         self._earlier_hooks: dict[str, int] = {}
-        self._lock = threading.Lock()
+        self._lock = InterruptSafeLock()
 
     def __repr__(self) -> str:
         return f"<Batch {self.id or 'new'} {short_repr(self.description)}>"

@@ -11,7 +11,6 @@ delayed job that is deleted after the last hook. If the hooks do not all run, th
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from contextvars import ContextVar
@@ -29,6 +28,7 @@ from django_pgbus.formats.payload import encode
 from django_pgbus.jobs import hooks, inserting, operations
 from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, KeyConflict, NewJob
 from django_pgbus.jobs.sql import ALLOCATE_IDS, SERVER
+from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.postgres import retrying
 from django_pgbus.queues import wake
 from django_pgbus.tasks import create
@@ -77,7 +77,7 @@ class Block:
         self.atomic: Any = None
         self._connection = None if buffers else connections[database()]
         self._buffered: list[BufferedJob] = []
-        self._lock = threading.Lock()
+        self._lock = InterruptSafeLock()
 
     def for_hook(self) -> Block:
         """Return a `Block` through which an `on_commit` hook can add jobs to this batch. It does not open a transaction."""

@@ -6,7 +6,6 @@ import codecs
 import io
 import logging
 import re
-import threading
 from contextvars import ContextVar
 from typing import Any, Final
 
@@ -14,6 +13,7 @@ from django.core.management import BaseCommand, CommandError, call_command
 
 from django_pgbus.execution import threads
 from django_pgbus.execution.runnable import without_secrets
+from django_pgbus.locking import InterruptSafeLock
 
 MAX_LINE_LENGTH: Final = 20_000  # `dumpdata` writes a whole database as one line.
 
@@ -60,7 +60,7 @@ class _LoggedOutput(io.TextIOBase):
         self._level = level
         self._job = threads.running_task_or_handler()
         self._unfinished = ""
-        self._lock = threading.RLock()  # A command may write from its threads or from a signal handler.
+        self._lock = InterruptSafeLock()  # A command may write from its threads or from a signal handler.
 
     def fileno(self) -> int:
         """Return the process's own descriptor, for a command that passes its output to `subprocess`."""

@@ -24,6 +24,7 @@ from types import FunctionType, ModuleType
 from typing import Final, NamedTuple
 
 from django_pgbus.formats.payload import decode_result
+from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.workflows import patience
 from django_pgbus.workflows.failures import Turn
 from django_pgbus.workflows.store import FAILED, WAITING, Checkpoint
@@ -76,7 +77,8 @@ class History:
         self.expected: set[str] = set()  # the stored steps that this run's code must reach, because it is unchanged
         self._fail, self._patience = fail, patience.after(max(attempts - 1, 0), patience.SECONDS)
         self.writing: set[str] = set()  # the steps whose outcome is being stored, and whose turn is not known yet
-        self._changed = threading.Condition()
+        self._lock = InterruptSafeLock()
+        self._changed = self._lock.condition()
         self._events: list[_Event] = []  # a heap
         self._begun: set[str] = set()
         self._ended: set[str] = set()
@@ -98,7 +100,7 @@ class History:
             if (turn := turn_of(step)) is not None:
                 found.append((turn, True, step.name, step.delivery * (step.state != FAILED)))
         offset, last_run = 0.0, 0
-        with self._changed:
+        with self._lock:
             for turn, is_end, name, run in sorted(found):
                 if self._latest and not 0 < last_run < run:
                     offset += min(turn[0] - self._latest, MAX_GAP_SECONDS)
@@ -108,20 +110,20 @@ class History:
     def add(self, step: Checkpoint) -> None:
         """Add an outcome that this run has stored."""
         if step.kind in KINDS and step.state != FAILED and (turn := turn_of(step)) is not None:
-            with self._changed:
+            with self._lock:
                 self._latest, self._progress_at = max(self._latest, turn[0]), time.monotonic()
                 heapq.heappush(self._events, _Event(turn, True, step.name))
 
     def begin(self, name: str) -> None:
         """Record that the code has called a step. `end()` must follow."""
-        with self._changed:
+        with self._lock:
             self._begun.add(name)
             self._progress_at = time.monotonic()
             self._changed.notify_all()
 
     def end(self, name: str, turn: Turn | None, *, is_new_error: bool = False) -> Turn:
         """Record that the code now gets a step's outcome, and return the turn to store with a new error."""
-        with self._changed:
+        with self._lock:
             self._ended.add(name)
             self._progress_at = self._ended_at = time.monotonic()
             self._ended_in = threading.get_ident()
@@ -147,7 +149,7 @@ class History:
         may_arrive: tells whether other code of the job could still call a step. With None, no step is given up.
         is_contended: tells whether that code only waits for a lock, which the caller of this step may be holding.
         """
-        with self._changed:
+        with self._lock:
             while self._events:
                 event = self._events[0]
                 if event.name not in (self._ended if event.is_end else self._begun):
@@ -179,7 +181,7 @@ class History:
     def wait(self, name: str, turn: Turn | None, may_arrive: Callable[[], bool], is_over: Callable[[], bool]) -> None:
         """Block this thread until an outcome is next, or the run is over."""
         place, earlier_writes = turn or self.last_turn(), self.writing.copy()
-        with self._changed:
+        with self._lock:
             while not is_over():
                 seconds = POLL_SECONDS
                 if earlier_writes.isdisjoint(self.writing) and self.allows(name, place, may_arrive):
