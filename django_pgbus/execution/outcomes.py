@@ -25,7 +25,7 @@ from django_pgbus.jobs.outcomes import (
     StoredOutcome,
     Success,
 )
-from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
+from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.queues.message import Delivery, Stop
 from django_pgbus.queues.run_state import LOCAL, RunState
 from django_pgbus.tasks import tracing
@@ -257,11 +257,6 @@ def snoozed(sender: type, call: Call, seconds: float, wait: AwaitedStep | None =
 # --- Replace the outcome of a finished run when it cannot be stored, so that the job's work is not repeated -
 
 NOT_RETRIED: Final = "The function has already returned, so the job is not retried."
-
-
-def is_temporary(error: BaseException) -> bool:
-    """Return whether writing the same outcome again may succeed."""
-    return is_connection_loss(error) or is_conflict(error) or is_server_trouble(error)
 
 
 def is_rejected_data(error: BaseException) -> bool:

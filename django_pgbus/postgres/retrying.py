@@ -62,6 +62,16 @@ def is_server_trouble(error: BaseException) -> bool:
     return (sqlstate(error) or "").startswith(("53", "57", "58"))
 
 
+def is_outage(error: BaseException) -> bool:
+    """Return whether the connection or the server has failed, rather than the statement or its transaction."""
+    return is_connection_loss(error) or is_server_trouble(error)
+
+
+def is_temporary(error: BaseException) -> bool:
+    """Return whether repeating the same transaction may succeed."""
+    return is_outage(error) or is_conflict(error)
+
+
 def retrying(transition: Callable[[], T], *, attempts: int = MAX_ATTEMPTS) -> T:
     """
     Call `transition` and return its result, retrying after a serialization failure, a deadlock or a lock timeout.

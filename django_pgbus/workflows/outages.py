@@ -1,4 +1,4 @@
-"""Recognise a database outage, and outlast a brief one. `WorkflowRun.bookkeeping()` ends the run after a longer one."""
+"""Outlast a brief database outage. `WorkflowRun.bookkeeping()` ends the run after a longer one."""
 
 from __future__ import annotations
 
@@ -9,17 +9,12 @@ from typing import Final, TypeVar
 from django.db import connections
 
 from django_pgbus.conf import database
-from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
+from django_pgbus.postgres.retrying import is_connection_loss, is_temporary
 
 T = TypeVar("T")
 
 # Seconds to wait before each new try after a database error. Later, the job's lease has probably expired.
 RECONNECT_DELAYS: Final = (0.0, 0.1, 0.5, 1.0, 2.0, 2.0, 2.0, 2.0)
-
-
-def is_outage(error: BaseException) -> bool:
-    """Return whether the connection or the server has failed, rather than the statement or its transaction."""
-    return is_connection_loss(error) or is_server_trouble(error)
 
 
 def with_reconnects(call: Callable[[], T]) -> T:
@@ -31,7 +26,7 @@ def with_reconnects(call: Callable[[], T]) -> T:
         except Exception as error:
             is_lost = is_connection_loss(error)
             # Reconnecting would destroy the transaction of a TestCase.
-            if connection.in_atomic_block or not (is_outage(error) or is_conflict(error)):
+            if connection.in_atomic_block or not is_temporary(error):
                 raise
         if is_lost:
             connection.close()

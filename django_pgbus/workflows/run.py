@@ -38,6 +38,7 @@ from django_pgbus.execution.timeouts import INTERRUPTS
 from django_pgbus.formats import payload
 from django_pgbus.jobs.outcomes import AwaitedStep, ChildJobs
 from django_pgbus.locking import InterruptSafeLock
+from django_pgbus.postgres.retrying import is_outage
 from django_pgbus.postgres.values import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery, Stop
 from django_pgbus.reprs import short_repr
@@ -45,7 +46,6 @@ from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.workflows import patience, store
 from django_pgbus.workflows.failures import Failure, Turn, already_stored, seen_among
 from django_pgbus.workflows.history import History, hash_of_code, turn_of
-from django_pgbus.workflows.outages import is_outage
 from django_pgbus.workflows.scheduling import AsyncCall, Scheduler, StepCancelled, current_call
 from django_pgbus.workflows.store import DONE, FAILED, WAITING, Checkpoint
 

@@ -28,14 +28,14 @@ from django_pgbus.execution.outcomes import is_rejected_data
 from django_pgbus.execution.reporting import masked
 from django_pgbus.execution.timeouts import INTERRUPTS
 from django_pgbus.postgres.cleanup import restore_connections
-from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, sqlstate
+from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_temporary, sqlstate
 from django_pgbus.signals import report_error
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.workflows import retries, store
 from django_pgbus.workflows.chain_results import ChainResult
 from django_pgbus.workflows.errors import error_from_value, error_to_value
-from django_pgbus.workflows.outages import is_outage, with_reconnects
+from django_pgbus.workflows.outages import with_reconnects
 from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, decode, in_order
 from django_pgbus.workflows.scheduling import AsyncCall, current_call
 from django_pgbus.workflows.store import DONE, FAILED, Checkpoint
@@ -294,7 +294,8 @@ def _run_atomic(run: WorkflowRun, name: str, func: Callable[[], Any]) -> Checkpo
     tries = 0
     while True:
         tries += 1
-        stored, is_in_function = None, False
+        stored = None
+        is_in_function = False
         try:
             with transaction.atomic(using=database()):
                 with restore_connections(database()), refusing_uncovered_writes(name, DEFAULT_DB_ALIAS):
@@ -309,7 +310,7 @@ def _run_atomic(run: WorkflowRun, name: str, func: Callable[[], Any]) -> Checkpo
                 return stored
             if not (is_conflict(error) and tries < MAX_CONFLICT_TRIES):
                 # Other errors after the function, such as that of a deferred constraint, result from its writes.
-                if not is_in_function and (is_outage(error) or is_conflict(error)):
+                if not is_in_function and is_temporary(error):
                     with run.bookkeeping():
                         raise
                 raise

@@ -34,8 +34,8 @@ from django_pgbus.conf import database
 from django_pgbus.events import publishing
 from django_pgbus.exceptions import MessageRefused
 from django_pgbus.jobs.outcomes import Enqueued, NewJob
-from django_pgbus.postgres import is_conflict, is_connection_loss
-from django_pgbus.postgres.retrying import is_server_trouble
+from django_pgbus.postgres import is_conflict
+from django_pgbus.postgres.retrying import is_outage
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.postgres.values import texts
 from django_pgbus.streams import appending
@@ -149,7 +149,7 @@ def _store_or_split(inbox: str, items: Sequence[_InboxItem], batch: ReceivedBatc
 
 def _is_outage(error: BaseException) -> bool:
     """Return whether the database is at fault. A key function's query reports that as the cause of InvalidKey."""
-    return any(one and (is_connection_loss(one) or is_server_trouble(one)) for one in (error, error.__cause__))
+    return any(one and is_outage(one) for one in (error, error.__cause__))
 
 
 def _commit(inbox: str, items: Sequence[_InboxItem], lock_timeout: str | None) -> Counter[str]:

@@ -23,10 +23,9 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import payloads, sending, sql
 from django_pgbus.contrib.celery.errbacks import Errbacks
 from django_pgbus.execution import endings, timeouts
-from django_pgbus.execution.outcomes import is_temporary
 from django_pgbus.jobs import end
 from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Enqueued, NewJob, Success
-from django_pgbus.postgres.retrying import DISK_FULL, is_conflict, is_connection_loss, sqlstate
+from django_pgbus.postgres.retrying import DISK_FULL, is_conflict, is_connection_loss, is_temporary, sqlstate
 from django_pgbus.queues.message import Delivery
 
 RETRY_SECONDS: Final = 0.5

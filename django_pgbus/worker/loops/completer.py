@@ -22,7 +22,7 @@ from django_pgbus.log import logger
 from django_pgbus.log.core import log_success
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres.own_connection import PIN_PLANS
-from django_pgbus.postgres.retrying import DISK_FULL, sqlstate
+from django_pgbus.postgres.retrying import DISK_FULL, is_temporary, sqlstate
 from django_pgbus.progress.reporting import ProgressWriter
 from django_pgbus.queues import requirements, start_marks
 from django_pgbus.queues.leases import HeldDeliveries
@@ -181,7 +181,7 @@ class Completer(ConnectedLoop):
     _busy = False
 
     def _is_temporary(self, error: BaseException) -> bool:
-        return self.is_loss(error) or unstorable.is_temporary(error)
+        return self.is_loss(error) or is_temporary(error)
 
     def _settle_or_split(self, batch: Sequence[Outcome]) -> None:
         """Settle the outcomes together, or each alone if that fails. Raises only an error that a later try may avoid."""
@@ -299,7 +299,7 @@ class Completer(ConnectedLoop):
         except Exception as error:
             if self.is_loss(error):
                 raise
-            if len(gained) > 1 and not unstorable.is_temporary(error):
+            if len(gained) > 1 and not is_temporary(error):
                 return {job: failed[job] for job, text in gained.items() if (failed := self._bind_late({job: text}))}
             signals.report_error("binding of new rules", error)
             return dict.fromkeys(gained, error)
@@ -334,7 +334,7 @@ class Completer(ConnectedLoop):
                 is_small = isinstance(outcome, Success) and len(outcome.result) <= SMALL_RESULT_CHARACTERS
                 if self.is_loss(error) or (is_small and sqlstate(error) == DISK_FULL):
                     raise
-                if unstorable.is_temporary(error) and self._tries < MAX_WRITE_RETRIES:
+                if is_temporary(error) and self._tries < MAX_WRITE_RETRIES:
                     self._tries += 1
                     raise
                 written.update(self._write_substitute(outcome, error, overrides))

@@ -148,7 +148,8 @@ class Child:
             check = protocol.Check(job.token, protocol.fields_for_child(job), demand)
             if check == self._last_check and not is_overdue and time.monotonic() < self._repeat_check_at:
                 return
-            self._last_check, self._repeat_check_at = check, time.monotonic() + QUIET_SECONDS
+            self._last_check = check
+            self._repeat_check_at = time.monotonic() + QUIET_SECONDS
             with contextlib.suppress(BrokenPipeError):  # The other channel shows how the child has ended.
                 self._checks.send(check)
             self._is_checking = True
