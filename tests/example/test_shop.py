@@ -103,7 +103,7 @@ GOOD = {"order_id": "17", "customer_id": "3", "placed_on": "1997-01-18", "quanti
 HEADER = "order_id,customer_id,placed_on,quantity,amount\n"
 SHIPPING = ("book-parcel", "collected", "send-receipt")
 SAMPLE = Path(rows.__file__).resolve().parents[1] / "orders_sample.csv"
-REAL = Path(os.environ.get("PGBUS_TEST_ORDERS") or SAMPLE.parents[2] / "shared" / "data" / "orders.csv")
+REAL = os.environ.get("PGBUS_TEST_ORDERS")
 
 
 @contextmanager
@@ -1021,9 +1021,9 @@ class Files(SimpleTestCase):
         assert asked.broken == 7
         assert min(asked.orders) == 900_001
 
-    @pytest.mark.skipif(not REAL.exists(), reason=f"{REAL} is not here")
+    @pytest.mark.skipif(not REAL, reason="PGBUS_TEST_ORDERS does not name the file")
     def test_the_real_file_is_all_orders(self) -> None:
-        asked = closing.expected(REAL)
+        asked = closing.expected(Path(REAL))
         assert asked.broken == 0
         found = [order for kinds in asked.orders.values() for order in kinds.elements()]
         assert len(found) == len(asked.orders) == 6919
