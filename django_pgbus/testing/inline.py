@@ -7,7 +7,7 @@ import time
 import uuid
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from types import TracebackType
 from typing import Any, Final, TypeVar
@@ -22,7 +22,7 @@ from django_pgbus.batches import counts, finish
 from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
 from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
 from django_pgbus.events import claims
-from django_pgbus.execution import concluding, runnable
+from django_pgbus.execution import concluding, runnable, scope
 from django_pgbus.execution.awaiting import await_with_steps, call_with_steps
 from django_pgbus.execution.executor import Executor, JobRun, Outcome, Requeued
 from django_pgbus.execution.timeouts import TimeoutWatch
@@ -122,7 +122,8 @@ def run_all(
             if delivery.rate_token is not None:
                 pacing.give_back([delivery.rate_token])
             continue
-        error = executor.run_and_settle(delivery)
+        with _sharing_connections():
+            error = executor.run_and_settle(delivery)
         if error is not None and (raise_failures or isinstance(error, KeyboardInterrupt)):
             raise error
         yield delivery, error
@@ -222,6 +223,25 @@ def _promote_and_finish_batches() -> None:
 
 
 # --- running ------------------------------------------------------------------------------------------
+
+
+@contextmanager
+def _sharing_connections() -> Iterator[None]:
+    """
+    Put the test's connections into the context that each job starts with.
+
+    Django keeps connections in context variables while an event loop runs in the thread, as Playwright's does. A job would
+    then open its own connection, and commit outside the test's transaction.
+    """
+    before = scope.thread_state.context
+    context = before.copy()
+    for connection in connections.all(initialized_only=True):
+        context.run(connections.__setitem__, connection.alias, connection)
+    scope.thread_state.context = context
+    try:
+        yield
+    finally:
+        scope.thread_state.context = before
 
 
 class _InlineExecutor(Executor):
