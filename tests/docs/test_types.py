@@ -24,6 +24,9 @@ pytestmark = [pytest.mark.timeout(600)]
 # In an example, `migrations` is Django's module. `dir()` lists ours once another test has imported it.
 MUST_BE_IMPORTED = {*dir(django_pgbus), *sys.stdlib_module_names} - {"migrations"}
 
+# pyright rejects factory-boy's documented `class Meta` and `factory.Sequence` in any project.
+FACTORY_BOY = "\n# pyright: reportIncompatibleVariableOverride=false, reportPrivateImportUsage=false\n"
+
 # A `type: ignore` that is not needed is an error too, so these lines assert that the checker finds the mistake.
 TASKS = """
 from typing import Any, assert_type
@@ -82,7 +85,13 @@ def modules_of(page: str) -> dict[str, str]:
         placeholders = sorted(used - defined_in.keys() - MUST_BE_IMPORTED - set(dir(builtins)))
         header = ["import typing as _typing", *imports, *(f"{one}: _typing.Any = ..." for one in placeholders)]
         modules[name] = "; ".join(header) + "\n" * block.line + block.text
+        if "factory" in defined:
+            modules[name] += FACTORY_BOY
         defined_in |= dict.fromkeys(defined, name)
+        # pyright does not pass on a name from a module that it cannot find, such as the reader's models.
+        for node in tree.body:
+            if isinstance(node, ast.ImportFrom) and not node.level:
+                defined_in |= {alias.name: node.module for alias in node.names if not alias.asname}
     return modules
 
 
