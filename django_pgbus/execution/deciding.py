@@ -103,7 +103,7 @@ def after_exception(run: JobRun, error: BaseException) -> Outcome:
         return _fail(run, error.error)
 
     # The job has lost its lease, or was cancelled.
-    if isinstance(error, TaskSuperseded):
+    if isinstance(error, TaskSuperseded) or _hides_lost_lease(run.delivery, error):
         return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.call.began)
     # Once the job has been told of its cancellation, treat any exception as that rather than as a failure, because a
     # library can wrap JobCancelled in another exception.
@@ -139,6 +139,19 @@ def after_exception(run: JobRun, error: BaseException) -> Outcome:
     if isinstance(error, TaskTimeout):
         run.call.defer_timeout(endings.timed_out, run.sender, run.delivery, hard=False)
     return _fail(run, error)
+
+
+def _hides_lost_lease(delivery: Delivery, error: BaseException) -> bool:
+    """Return whether `error` has replaced the interrupt for a lost lease, as Django's does after an interrupted rollback."""
+    if delivery.stop is not Stop.LEASE_LOST:
+        return False
+    for _ in range(shortages.MAX_CAUSES):
+        if error.__context__ is None:
+            break
+        error = error.__context__
+        if isinstance(error, TaskSuperseded | Aborted):
+            return True
+    return False
 
 
 def after_error_outside_call(run: JobRun, error: BaseException) -> Outcome:

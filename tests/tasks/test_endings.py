@@ -5,19 +5,21 @@ from __future__ import annotations
 import threading
 from contextlib import contextmanager
 from contextvars import Context, ContextVar
+from unittest import mock
 
 import pytest
 from asgiref.sync import async_to_sync
-from django.db import DataError
+from django.db import DataError, connection, transaction
 
 from django_pgbus import signals, task
 from django_pgbus.compat import task_finished
-from django_pgbus.exceptions import GiveUp, TaskTimeout
+from django_pgbus.exceptions import GiveUp, TaskSuperseded, TaskTimeout
 from django_pgbus.execution import concluding, deciding, killed
 from django_pgbus.execution.executor import Executor, JobRun
-from django_pgbus.execution.timeouts import TimeoutWatch
+from django_pgbus.execution.timeouts import Aborted, TimeoutWatch
 from django_pgbus.jobs import operations, recover
 from django_pgbus.jobs.outcomes import HeldMessage
+from django_pgbus.queues.message import current_job
 from django_pgbus.tasks.middleware import Middleware
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.reports import Reporter
@@ -217,3 +219,26 @@ def test_the_fallback_gives_the_same_reason(monkeypatch):
     plain.enqueue(fails=True)
     assert run_and_store(claim_one()).reason == "gave_up"
     assert reports == in_tenant(DEAD)
+
+
+@task(max_attempts=1)
+def loses_lease_during_rollback(aborts):
+    def interrupted_rollback():
+        connection.connection.pgconn.send_query(b"ROLLBACK")
+        current_job.get().superseded = True
+        raise Aborted if aborts else TaskSuperseded
+
+    operations.requeue_running([current_job.get().id])
+    with mock.patch.object(connection, "rollback", interrupted_rollback), transaction.atomic():
+        transaction.set_rollback(True)
+
+
+@pytest.mark.django_db(transaction=True)
+@pytest.mark.parametrize("aborts", [False, True])
+def test_a_lost_lease_is_no_failure_even_if_its_interrupt_breaks_the_connection(aborts):
+    loses_lease_during_rollback.enqueue(aborts)
+    try:
+        Executor(worker="w", watch=TimeoutWatch()).prepare(claim_one()).sync()
+    finally:
+        connection.close()
+    assert reports == in_tenant(["interrupted"])
