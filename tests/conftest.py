@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import gc
+import logging
 from unittest import mock
 
 import pytest
@@ -136,6 +137,15 @@ def _no_current_job():
 
     yield
     current_job.set(None)
+
+
+@pytest.fixture(autouse=True)
+def _same_log_level():
+    """`runworker` sets the level of the package's logger, which would add records to the logs of later tests."""
+    logger = logging.getLogger("django_pgbus")
+    level = logger.level
+    yield
+    logger.setLevel(level)
 
 
 @pytest.fixture(scope="session", autouse=True)
