@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ctypes
 import logging
 import sys
 import threading
@@ -14,6 +13,7 @@ import pytest
 from django_pgbus.batches.batch import Batch
 from django_pgbus.batches.context import Block
 from django_pgbus.exceptions import TaskTimeout
+from django_pgbus.execution.timeouts import _raise_in
 from django_pgbus.joblogs.commands import _LoggedOutput
 from django_pgbus.workflows.history import History
 from tests.waiting import poll
@@ -53,6 +53,6 @@ def test_another_thread_gets_the_lock_afterwards(kind):
     with lock:
         job.start()
         poll(has_called, seconds=10, pause=0.001)
-        ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(job.ident), ctypes.py_object(TaskTimeout))
+        _raise_in(job.ident, TaskTimeout)
     assert interrupted.wait(10)
     assert acquired.wait(10)

@@ -2,9 +2,10 @@
 
 import os
 import sys
-import time
 
 from celery import Celery
+
+from tests.waiting import poll
 
 TIMEOUT_SECONDS = 60
 
@@ -22,5 +23,5 @@ if __name__ == "__main__":
     control = Celery(broker=os.environ["SITE_REDIS"], fixups=[]).control
     for queue in sys.argv[1:]:
         assert control.cancel_consumer(queue, reply=True, limit=1, timeout=TIMEOUT_SECONDS)
-    while is_busy(control.inspect(limit=1, timeout=TIMEOUT_SECONDS)):
-        time.sleep(0.1)
+    inspect = control.inspect(limit=1, timeout=TIMEOUT_SECONDS)
+    poll(lambda: not is_busy(inspect), seconds=TIMEOUT_SECONDS, pause=0.1)
