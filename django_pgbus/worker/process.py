@@ -415,8 +415,9 @@ class WorkerProcess:
     def _await_children(self, seconds: float) -> None:
         """Wait for the children that are exiting. The supervisor kills those that run a job, after this process's exit."""
         deadline = time.monotonic() + seconds
+        # Look at the threads first, because a busy one may yet tell a child to exit.
         while time.monotonic() < deadline and any(
-            group.children.is_stopping_children or (group.threads.busy and not self._held)
+            (group.threads.busy and not self._held) or group.children.is_stopping_children
             for group in self._child_groups
         ):
             time.sleep(0.005)

@@ -304,6 +304,13 @@ if "PGBUS_TEST_WORKER" in os.environ:
     for signal_name in [*WORKER_SIGNALS, "worker_before_create_process"]:
         getattr(signals, signal_name).connect(_write_signal)
 
+    def _hinder_fork_if_asked():
+        while Path("forks slowly").exists():
+            Path("is forking").touch()
+            time.sleep(0.01)
+
+    os.register_at_fork(before=_hinder_fork_if_asked)
+
     @signals.worker_process_init.connect
     def _hinder_start_if_asked(**kwargs):
         while Path("starts slowly").exists():

@@ -180,6 +180,22 @@ def test_a_child_is_replaced_at_celerys_limit_without_its_worker_process(celery_
     assert {one["pid"] for one in seen} <= set(started)
 
 
+def test_a_child_that_is_being_forked_at_a_stop_runs_its_shutdown_hooks(celery_worker, tmp_path):
+    worker = celery_worker(settings={"CELERY_WORKER_CONCURRENCY": 2, "CELERY_WORKER_MAX_TASKS_PER_CHILD": 1})
+    worker.ready()
+    until(lambda: len(senders(tmp_path, "worker_process_init")) == 2)
+    (flag := tmp_path / "forks slowly").touch()
+    add.delay(1, 2)
+    until((tmp_path / "is forking").exists)
+    worker.send(signal.SIGTERM)
+    until(lambda: len(senders(tmp_path, "worker_process_shutdown")) == 2)  # The pool has stopped its idle child.
+    flag.unlink()
+    assert worker.wait() == 0
+    stopped = senders(tmp_path, "worker_process_shutdown")
+    assert len(stopped) == 3
+    assert set(stopped) == set(senders(tmp_path, "worker_process_init"))
+
+
 def test_a_worker_whose_children_cannot_start_shows_that_until_one_does(celery_worker, tmp_path):
     def not_ready():
         with closing(HTTPConnection("127.0.0.1", port, timeout=10)) as probe:

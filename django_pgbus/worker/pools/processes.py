@@ -234,6 +234,8 @@ class ProcessPool:
         with contextlib.suppress(OSError):
             for _ in range(count):
                 self._idle.insert(0, self._new_child())
+        if self._is_draining:  # The drain may have begun during a fork.
+            self.stop_idle()
 
     def _new_child(self) -> Child:
         """Start a child with the lowest free index. Projects use it to choose a GPU, for example."""
