@@ -12,7 +12,7 @@ from django.db import OperationalError, connections
 from psycopg.errors import LockNotAvailable
 
 from django_pgbus import enqueue_many, limits_rate, task
-from django_pgbus.jobs import recover
+from django_pgbus.jobs import operations, recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.models import Message
 from django_pgbus.queues import queue, wake
@@ -381,6 +381,36 @@ def test_draining_hands_back_the_buffers_even_when_the_first_try_fails(worker, m
     assert w.loop.drained
     assert len(w.held) == 0
     assert set(Message.objects.values_list("attempts", flat=True)) == {0}
+
+
+@pytest.mark.parametrize(("function", "place"), [(unlimited, "ready"), (rated, "parked")], ids=["plain", "rated"])
+def test_a_claim_that_returns_after_the_drain_has_begun_starts_nothing(worker, unpaced, monkeypatch, function, place):
+    id = int(function.enqueue("k").id)
+    w = worker()
+    add = HeldDeliveries.add
+
+    def drain_and_add(held, deliveries):
+        w.loop.drain()
+        return add(held, deliveries)
+
+    monkeypatch.setattr(HeldDeliveries, "add", drain_and_add)
+    monkeypatch.setattr(w.shelf, "put", (passed_on := []).extend)
+    w.settle()
+    assert not w.loop.is_claiming
+    assert (passed_on, len(w.held)) == ([], 0)
+    assert (state(id), operations.find(id).attempts) == (place, 0)
+
+
+def test_a_job_that_another_thread_buffers_during_the_drain_is_requeued(worker):
+    (id,) = put()
+    w = worker()
+    w.settle()
+    on_its_way = w.shelf.take_back()
+    w.loop.drain()
+    w.step()
+    w.shelf.put(on_its_way)
+    w.step()
+    assert (state(id), len(w.held)) == ("ready", 0)
 
 
 def suspects(*queues):

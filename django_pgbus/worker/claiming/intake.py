@@ -66,6 +66,7 @@ class Intake:
     requeuer: Requeuer
     stop_run: Callable[[Delivery], None]
     is_loss: Callable[[Exception], bool]
+    is_draining: Callable[[], bool]
 
     _contended: ContendedJobs = field(default_factory=ContendedJobs)
 
@@ -80,6 +81,10 @@ class Intake:
                 self.stop_run(older)
             self.reporter.claimed(deliveries)
             group.on_claimed(deliveries)
+        # Check after adding the jobs to `held`, so that a shutdown which begins later finds them there.
+        if self.is_draining():
+            self.requeuer.requeue(deliveries)
+            return []
         if any(delivery.constraints is not None and _has_needs(delivery) for delivery in deliveries):
             return self._put_constrained(group, deliveries)
         group.put(deliveries)

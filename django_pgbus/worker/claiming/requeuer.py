@@ -61,9 +61,10 @@ class Requeuer:
         """Requeue all jobs whose rows are not locked."""
         if not self._jobs:
             return
+        rate_limited = [one for one in self._jobs if one.start is not None or one.rate_token is not None]
         self._pacer.paced.forgo(self._jobs)
         # A rate-limited job is parked instead, because it would lose its place at the end of its queue.
-        parked = pacing.park_again([one for one in self._jobs if one.start is not None])
+        parked = pacing.park_again(rate_limited)
         if parked:
             self._pacer.scanner.on_parked()
         others = [one for one in self._jobs if one not in parked]

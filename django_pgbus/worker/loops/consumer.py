@@ -116,6 +116,7 @@ class Consumer(ConnectedLoop):
             requeuer=self._requeuer,
             stop_run=stop_run,
             is_loss=self.is_loss,
+            is_draining=lambda: self._draining,
         )
         self._levels = KnownLevels(queue_groups, self._intake.requeue_paused)
         self._demand = Demand(
@@ -205,11 +206,12 @@ class Consumer(ConnectedLoop):
         return self._seconds_to_wait(retry_in)
 
     def _round_while_draining(self) -> float:
-        """Requeue the jobs that have not started. Later rounds only retry what is left."""
+        """Requeue the jobs that have not started. Every round does, because another thread may have been buffering one."""
         if not self.drained:
             self._turns.leave()
             self._pacer.stop()
-            self._intake.requeue_all()
+        self._intake.requeue_all()
+        if not self.drained:
             self._poller.requeue_lost()
             self.drained = True
         self._requeuer.requeue_leftovers()
@@ -223,7 +225,7 @@ class Consumer(ConnectedLoop):
 
     @property
     def _may_claim_now(self) -> bool:
-        return self.may_claim and not self._waits_for_completer
+        return self.is_claiming and not self._waits_for_completer
 
     def _reserved(self, group: QueueGroup) -> int:
         return self._intake.reserved(group)
