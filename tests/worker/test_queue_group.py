@@ -10,6 +10,8 @@ import pytest
 from django_pgbus.worker.config import parse_queues
 from django_pgbus.worker.pools import queue_group as queue_group_module
 from django_pgbus.worker.pools.queue_group import BUFFER_STALE_SECONDS, QueueGroup
+from django_pgbus.worker.pools.throttle import Throttle
+from django_pgbus.worker.recycling import JobBudget
 from tests.running import a_plan
 
 
@@ -108,3 +110,14 @@ def test_a_newly_buffered_job_is_not_requeued_early(group: Any, clock: Clock) ->
     assert group.take_stale() == []
     clock.now += BUFFER_STALE_SECONDS * 0.2
     assert len(group.take_stale()) == 1
+
+
+@pytest.mark.parametrize(("has_children", "capacity"), [(True, 2), (False, 0)])
+def test_only_jobs_that_wait_for_a_thread_count_against_max_jobs(group, has_children, capacity):
+    waiting = [mock.Mock(started=False) for _ in range(5)]
+    throttle = Throttle(budget=JobBudget(2, mock.Mock(all=lambda: waiting), lambda: None))
+    group.has_children = has_children
+    group.threads.put(waiting)
+    throttle.groups.append(group)
+    idle = QueueGroup(group.spec, None, None, None, None, "idle", throttle=throttle)
+    assert idle.capacity() == capacity

@@ -61,7 +61,9 @@ class Throttle:
         room = self._room_in_shortage(group)
         if self.budget is None or group.has_children:
             return room
-        return self.budget.room() if room is None else min(room, self.budget.room())
+        # The budget has subtracted every job that has not started, but those for children will not use it.
+        in_budget = self.budget.room() + sum(one.threads.buffered for one in self.groups if one.has_children)
+        return in_budget if room is None else min(room, in_budget)
 
     def _room_in_shortage(self, group: QueueGroup) -> int | None:
         if self.shortage is None:
