@@ -33,6 +33,7 @@ from django_pgbus.worker.django_setup import Project
 
 MAX_THREADS: Final = 1000
 MAX_TIME_LIMIT: Final = 366 * 86400
+TOLERATED_STALL_SECONDS: Final = 5.0  # of a heartbeat, if the lease is long enough
 CELERY_POOLS: Final = {"prefork": PROCESS, "processes": PROCESS, "solo": PROCESS, "threads": THREAD}
 MINIMUMS: Final = {"lease": 0.1, "beat": 0.01, "poll": 0.01, "grace": 0, "max_jobs": 1, "max_memory": 1, "max_age": 0.1}
 
@@ -155,6 +156,11 @@ class ProcessPlan:
     def threads(self) -> int:
         """Return the total number of job threads in this process."""
         return sum(group.threads for group in self.queue_groups)
+
+    @property
+    def renewal_timeout(self) -> float:
+        """Return the seconds that a heartbeat's statement may take. Frequent heartbeats must not fail at a short stall."""
+        return max(self.beat / 2, min(TOLERATED_STALL_SECONDS, self.lease / 6))
 
     @property
     def pool_sizes(self) -> list[int]:

@@ -132,8 +132,11 @@ def test_a_single_run_that_is_never_renewed_is_treated_as_superseded_too(hearts,
     assert one.told.beaten == [True]
 
 
-def test_no_heartbeat_statement_takes_longer_than_half_the_interval(hearts):
-    one = hearts(beat=8.0, lease=24.0)
+@pytest.mark.parametrize(
+    ("beat", "lease", "limit"), [(8.0, 24.0, "4s"), (20.0, 60.0, "10s"), (0.2, 6.0, "1s"), (0.2, 600.0, "5s")]
+)
+def test_a_heartbeat_statement_times_out_long_before_the_lease_ends(hearts, beat, lease, limit):
+    one = hearts(beat=beat, lease=lease)
     one.beat()
     limits = []
 
@@ -146,7 +149,7 @@ def test_no_heartbeat_statement_takes_longer_than_half_the_interval(hearts):
         one.beat()
     finally:
         leases.renew = real
-    assert limits == ["4s"]
+    assert limits == [limit]
 
 
 def test_one_dispatcher_is_elected_and_the_next_when_its_term_is_over(hearts):

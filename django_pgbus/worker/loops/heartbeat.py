@@ -63,7 +63,9 @@ class HeartbeatLoop(ConnectedLoop):
         # Use short network timeouts. This thread must notice when leases could not be renewed, so it must not hang on a
         # database host that does not respond.
         stall_seconds = max(1.0, min(STALL_SECONDS, plan.beat / 2))
-        super().__init__(connect_timeout=3, tcp_user_timeout=int(plan.beat * 500), stall_seconds=stall_seconds)
+        super().__init__(
+            connect_timeout=3, tcp_user_timeout=int(plan.renewal_timeout * 1000), stall_seconds=stall_seconds
+        )
         self._plan = plan
         self._worker = worker
         self._supervisor = supervisor
@@ -89,9 +91,9 @@ class HeartbeatLoop(ConnectedLoop):
         self.alive = False
 
     def connected(self) -> None:
-        """Limit each statement to half a heartbeat interval. A lease renewal that takes longer fails and is retried."""
+        """Limit the time of each statement, so that a stuck lease renewal is retried before the lease ends."""
         PIN_PLANS.hold()
-        STATEMENT_TIMEOUT.hold(milliseconds=str(int(self._plan.beat * 500)))
+        STATEMENT_TIMEOUT.hold(milliseconds=str(int(self._plan.renewal_timeout * 1000)))
         self._is_refused = False
 
     def work(self) -> float:

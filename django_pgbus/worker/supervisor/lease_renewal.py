@@ -100,7 +100,7 @@ class LeaseRenewer(ConnectedLoop):
     part: ClassVar[str] = "supervisor"
 
     def __init__(self, plan: ProcessPlan) -> None:
-        super().__init__(connect_timeout=3, tcp_user_timeout=int(plan.beat * 500))
+        super().__init__(connect_timeout=3, tcp_user_timeout=int(plan.renewal_timeout * 1000))
         self._plan = plan
         self._waiting: dict[uuid.UUID, Renewal] = {}
         self._needed_until = 0.0
@@ -125,7 +125,7 @@ class LeaseRenewer(ConnectedLoop):
     def connected(self) -> None:
         """Apply the same session settings as the heartbeat thread."""
         PIN_PLANS.hold()
-        STATEMENT_TIMEOUT.hold(milliseconds=str(int(self._plan.beat * 500)))
+        STATEMENT_TIMEOUT.hold(milliseconds=str(int(self._plan.renewal_timeout * 1000)))
 
     def work(self) -> float:
         """Renew the leases of each worker process for which a request is pending."""
