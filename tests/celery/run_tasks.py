@@ -223,13 +223,13 @@ def blocks():
     threading.Event().wait()
 
 
-@app.task(time_limit=0.5)
+@app.task(time_limit=2)
 def holds_the_gil():
     native.record("gil", "began")
     ctypes.PyDLL(None).sleep(600)
 
 
-@app.task(bind=True, time_limit=0.5, acks_late=True, acks_on_timeout=False)
+@app.task(bind=True, time_limit=2, acks_late=True, acks_on_timeout=False)
 def times_out_once(self):
     if not self.request.delivery_info["redelivered"]:
         time.sleep(600)

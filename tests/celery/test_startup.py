@@ -66,12 +66,12 @@ app.on_after_finalize.connect(lambda **named: note("finalized"), weak=False)
 def speak():
     logger.info("<module line>")
     task_logger.info("<task line>")
-    print("<printed>")
+    print("<printed>\\n", end="")  # One write, because the two tasks run at once.
 
 @task
 def native():
     logger.warning("<native line>")
-    print("<native print>")
+    print("<native print>\\n", end="")
     raise LookupError
 """
 VIEWS = """

@@ -52,10 +52,8 @@ def test_limits_and_termination_interrupt_only_their_own_task(celery_worker, hol
     worker = celery_worker("--threads=10", *(["--pool=thread"] if pool == "thread" else []))
     with holding("joins"):
         other = tasks.joins.delay(allowed=True)
-        soft = [tasks.survives_soft_limit.apply_async((how,), soft_time_limit=0.5) for how in (False, True, "atomic")]
-        hard = tasks.swallows.apply_async(
-            ("hard",), soft_time_limit=0.5, time_limit=1.5, link_error=tasks.record_error.s()
-        )
+        soft = [tasks.survives_soft_limit.apply_async((how,), soft_time_limit=2) for how in (False, True, "atomic")]
+        hard = tasks.swallows.apply_async(("hard",), soft_time_limit=2, time_limit=4, link_error=tasks.record_error.s())
         terminated = tasks.swallows.delay("terminated")
         until(lambda: runs("terminated") and runs("joins"))
         assert ended(tasks.joins.delay(allowed=False)) == "refused"
@@ -132,7 +130,8 @@ def test_only_tasks_with_acks_late_run_again_after_a_crash(celery_worker, holdin
         if supervisor_too:
             worker.send(signal.SIGKILL)
         os.kill(child, signal.SIGKILL)
-        until(lambda: not alive(child))
+        runner = value("SELECT pid FROM process_test_runs WHERE name = 'once'")  # It outlives its parent for a moment.
+        until(lambda: not alive(child) and not alive(runner))
     if supervisor_too:
         celery_worker(**options)
     assert isinstance(ended(once), WorkerLostError)

@@ -18,6 +18,7 @@ from django.db import connection, transaction
 
 from django_pgbus import is_cancelled, limits_rate, report_progress, task, workflows
 from django_pgbus.exceptions import TaskTimeout
+from django_pgbus.queues.message import current_job
 from tests.processes.tasks import at_once, record, sleep
 
 
@@ -74,7 +75,9 @@ def dies(name, how):
         ctypes.string_at(0)
     if how == "exit":
         os._exit(3)
-    time.sleep(0.3)  # The worker process reads the child's size meanwhile.
+    report_progress(1, 2)
+    while not current_job.get().progress.stored:  # The check that collects the report has read the child's size.
+        time.sleep(0.01)
     os.kill(os.getpid(), signal.SIGKILL)
 
 

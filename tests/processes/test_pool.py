@@ -125,7 +125,7 @@ def test_a_child_that_dies_fails_only_its_job_and_names_the_reason(runworker, ho
 def test_a_timeout_reaches_any_blocking_call_and_ends_the_jobs_programs(runworker, tmp_path):
     worker = runworker(POOL, "--threads=4", hard_margin=3.0)
     processes = worker.ready()
-    jobs = {how: pool_tasks.blocks.using(timeout=1.5).enqueue(how, how) for how in pool_tasks.BLOCKS}
+    jobs = {how: pool_tasks.blocks.using(timeout=3).enqueue(how, how) for how in pool_tasks.BLOCKS}
     for how, job in jobs.items():
         until(lambda: is_dead(job.id))  # noqa: B023
         assert [error["exception"] for error in dead(job.id)["errors"]] == [TIMEOUT], how
