@@ -217,13 +217,13 @@ def after_earlier_attempts(run: JobRun) -> DeadLettered | None:
 
 def after_failed_binding(delivery: Delivery, error: BaseException) -> Rescheduled:
     """
-    Return the outcome of a job that could not get its task's new rules. It waits as it does in any shortage.
+    Return the outcome of a job whose rules could not be added or acquired. It waits as it does in any shortage.
 
     The completer must not run the project's code, so a job without excuses left fails its attempt after its next claim.
     """
     count = shortages.excuses_used(delivery) + 1
     # The error's own message may quote the job's arguments.
-    text = f"The task's new rules could not be applied to the job ({path_of(error)}); see the worker log."
+    text = f"The job's rules could not be applied ({path_of(error)}); see the worker log."
     return Rescheduled(
         delivery=delivery,
         delay=shortages.delay_after(count) if count <= shortages.MAX_EXCUSES else 0.0,

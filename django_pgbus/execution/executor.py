@@ -203,7 +203,7 @@ class Executor:
         try:
             if delivery.not_picked_up is not None:
                 if is_server_trouble(delivery.not_picked_up):
-                    return self.snooze_unstarted(run, "pick-up", delivery.not_picked_up)
+                    return self._wait_for_rules(run, "pick-up", delivery.not_picked_up)
                 raise delivery.not_picked_up
             if (outcome := self._open(run, runnable)) is not None:
                 return outcome
@@ -255,19 +255,23 @@ class Executor:
         try:
             gained = late_binding.gained_constraints(run.delivery, call.args, call.kwargs, runnable.rules, task)
         except OperationalError as error:
-            report_error("binding of new rules", error)
-            return self._stop_binding(run) or deciding.after_failed_binding(run.delivery, error)
+            return self._wait_for_rules(run, "binding of new rules", error)
         if not gained:
             return None
         return self._stop_binding(run) or Requeued(delivery=run.delivery, ran_for=0.0, gained=gained)
 
+    def _wait_for_rules(self, run: JobRun, part: str, error: Exception) -> Outcome:
+        """Log that a database error has kept the job's rules from being applied, and delay the job."""
+        report_error(part, error)
+        return self._stop_binding(run) or deciding.after_failed_binding(run.delivery, error)
+
     def _stop_binding(self, run: JobRun) -> Outcome | None:
-        """End a job that has expired while it waited for its new rules, and raise if it has no excuses left."""
+        """End a job that has expired while it waited for its rules, and raise if it has no excuses left."""
         tries = shortages.excuses_used(run.delivery)
         if tries and outcomes.expires_within(run.call, 0.0):
             return outcomes.expire(run.sender, run.call)
         if tries > shortages.MAX_EXCUSES:
-            raise OperationalError(f"The task's new rules could not be applied in {tries} tries; see the worker log.")
+            raise OperationalError(f"The job's rules could not be applied in {tries} tries; see the worker log.")
         return None
 
     def _awaiting(self, run: JobRun, need: Need) -> Outcome | None:

@@ -310,7 +310,7 @@ def _worker_problems(found: Mapping[str, Any], *, name_workers: bool) -> Iterato
             text = gettext("These workers claim fewer jobs: %(names)s.") % _named(names)
             yield Problem("throttled_workers", f"{cause} {text}", "worker")
     if names := [worker.label for worker in workers if worker.takes_jobs and worker.shortage is Shortage.NEW_RULES]:
-        text = gettext("Jobs were delayed because a new limit could not be applied. See the logs of: %(names)s.")
+        text = gettext("Jobs were delayed because a limit or key could not be applied. See the logs of: %(names)s.")
         yield Problem("unapplied_rules", text % _named(names), "worker")
     if any(worker.takes_jobs for worker in workers) and not any(worker.dispatcher for worker in workers):
         text = gettext("No worker is the dispatcher: sweeps and repairs wait until one is elected.")

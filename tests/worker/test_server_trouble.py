@@ -1,15 +1,17 @@
-"""A pick-up that fails for the server's reasons costs no attempt, and keeps no other job waiting."""
+"""A pick-up that fails for the server's reasons is excused for a while, and keeps no other job waiting."""
 
 from __future__ import annotations
 
 import pytest
 
+from django_pgbus.execution import shortages
 from django_pgbus.jobs import operations
 from django_pgbus.limits import acquiring
+from django_pgbus.reporting.health import health_report
 from tests.limits.constrained import enqueue, one
 from tests.queueing import COMMITTED, state
-from tests.running import run_burst
-from tests.sessions import execute
+from tests.running import a_worker, run_burst
+from tests.sessions import execute, until
 
 pytestmark = [COMMITTED]
 
@@ -32,6 +34,22 @@ def test_a_server_error_reschedules_the_job_and_the_others_run(code, monkeypatch
     run_burst()
     assert operations.find(refused).attempts == 0
     assert (state(behind), state(beside)) == ("succeeded", "succeeded")
+
+
+@pytest.mark.ci
+def test_a_server_error_that_lasts_is_reported_and_finally_uses_an_attempt(monkeypatch):
+    refused = enqueue(one, "a")
+    refuse(monkeypatch, refused, "57014")
+    monkeypatch.setattr(shortages, "delay_after", lambda excuses: 0.0)
+    monkeypatch.setattr(shortages, "MAX_EXCUSES", 2)
+
+    def has_used_an_attempt():
+        job = operations.find(refused)
+        return job.state != "running" and job.attempts > 0
+
+    with a_worker(beat=0.1):
+        until(lambda: "unapplied_rules" in {problem.code for problem in health_report().problems})
+        until(has_used_an_attempt)
 
 
 @pytest.mark.parametrize("code", ["22003", "54000", "XX000", "XX001"])
