@@ -115,6 +115,7 @@ def test_sentry_gets_one_event_for_a_final_failure(fail, log_events):
         fail()
         (event,) = sent("event")
     finally:
+        sentry_sdk.get_client().close()  # Its threads would outlive the test.
         sentry_sdk.init(default_integrations=False, auto_enabling_integrations=False)
     error = event["exception"]["values"][-1]
     assert (error["type"], error["stacktrace"]["frames"][-1]["function"]) == ("ValueError", FAILURES[fail][0])

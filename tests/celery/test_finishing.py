@@ -385,6 +385,7 @@ def test_the_worker_sends_sentry_nothing_that_celery_has_reported_or_expects(dur
         run_all()
         assert [event["logger"] for event in sent("event")] == ["celery.app.trace"] * len(integrations)
     finally:
+        sentry_sdk.get_client().close()  # Its threads would outlive the test.
         sentry_sdk.init(**off)
 
 

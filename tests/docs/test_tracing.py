@@ -107,6 +107,7 @@ def sentry() -> Iterator[None]:
     dsn = "https://key@sentry.invalid/1"
     sentry_sdk.init(dsn=dsn, transport=Kept, traces_sample_rate=1.0, integrations=integrations, **only)
     yield
+    sentry_sdk.get_client().close()  # Its threads would outlive the test.
     sentry_sdk.init(default_integrations=False, auto_enabling_integrations=False)
 
 
