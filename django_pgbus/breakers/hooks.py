@@ -28,7 +28,7 @@ from django_pgbus.postgres.timeouts import all_or_each
 from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import report_error, send_safely
 from django_pgbus.tasks.lookup import task_at
-from django_pgbus.tasks.results import history
+from django_pgbus.tasks.results import history, used_attempt
 
 T = TypeVar("T")
 
@@ -224,7 +224,7 @@ def _record_of(delivery: Delivery) -> dict[str, Any]:
     attempts = 0 if delivery.workflow and delivery.workflow.has_finished_step else delivery.attempts
     for entry in reversed(history(delivery.errors).entries):
         # A lower count than this run left behind means that a redrive or a finished step has restarted it.
-        if attempts < (number := entry.get("attempt", 0)) + (not (entry.get("excused") or entry.get("shortages"))):
+        if attempts < (number := entry.get("attempt", 0)) + used_attempt(entry):
             break
         if "breaker" in entry:
             return dict(entry["breaker"])

@@ -213,10 +213,19 @@ class History:
             for e in self.entries
         ]
 
+    def of_attempts(self) -> History:
+        """Return the history without the runs that used no attempt."""
+        return History([entry for entry in self.entries if used_attempt(entry)])
+
     def workers(self, attempts: int) -> list[str]:
         """Return one worker id per attempt, with an empty string for attempts that are no longer stored."""
         known = [str(entry.get("worker") or "") for entry in self.entries][-attempts:] if attempts > 0 else []
         return [""] * (attempts - len(known)) + known
+
+
+def used_attempt(entry: dict[str, Any]) -> bool:
+    """Return whether the run of a stored error was counted, which it is unless a breaker or a shortage has excused it."""
+    return not (entry.get("excused") or entry.get("shortages"))
 
 
 def history(errors: str | None) -> History:

@@ -12,7 +12,7 @@ from django_pgbus import Batch, current_job, ensures_uniqueness, limits_concurre
 from django_pgbus.compat import InvalidTask
 from django_pgbus.exceptions import JobNotUnique, TaskTimeout
 from django_pgbus.jobs import operations
-from django_pgbus.models import Archived
+from django_pgbus.models import Archived, Message
 from django_pgbus.tasks import redriving
 from tests.celery import run_tasks as tasks
 from tests.celery.app import app
@@ -113,8 +113,11 @@ def test_a_revoked_link_does_not_run():
     assert (tasks.seen, job_of(result).state) == ([], "discarded")
 
 
-def test_the_job_expires():
+@pytest.mark.parametrize("errors", [None, [{"shortages": 1}], [{"excused": True}]], ids=["new", "shortage", "excused"])
+def test_the_job_expires(errors):
     result = signature(perishable).delay()
+    if errors:
+        Message.objects.update(errors=errors)
     execute("UPDATE pgbus_messages SET enqueued_at = enqueued_at - interval '1 hour'")
     run_all()
     assert (tasks.seen, result.state) == ([], "REVOKED")

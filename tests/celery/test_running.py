@@ -16,6 +16,7 @@ from django_pgbus import cancel, current_job
 from django_pgbus.formats.document import options_in
 from django_pgbus.jobs import constraints, operations
 from django_pgbus.middleware import Middleware
+from django_pgbus.models import Message
 from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_enqueued
 from tests.celery import run_tasks as tasks
@@ -339,3 +340,13 @@ def test_the_migration_is_not_reversed_while_a_job_can_still_run(state):
     run_all()
     call_command("migrate", "pgbus_celery", "zero", verbosity=0, skip_checks=True)
     assert value("SELECT to_regclass('pgbus_celery_ids')") is None
+
+
+@pytest.mark.parametrize(
+    "later", [[], [{"exception": "psycopg.errors.DiskFull", "shortages": 1}]], ids=["last", "shortage"]
+)
+def test_a_task_that_was_killed_at_its_hard_limit_does_not_run_again(later):
+    result = add.apply_async((1, 2), time_limit=600)
+    Message.objects.update(attempts=1, errors=[{"exception": "django_pgbus.exceptions.TaskTimeout"}, *later])
+    run_all()
+    assert (job_of(result).state, result.state) == ("dead", "FAILURE")

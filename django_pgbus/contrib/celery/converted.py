@@ -47,7 +47,7 @@ class RunnableConvertedTask(RunnableTask):
         if limits := [limit for limit in (*(sent.headers.get("timelimit") or ()), self.policy.timeout) if limit]:
             call.runnable = copy.copy(self)
             call.runnable.policy = replace(self.policy, timeout=min(limits))
-        is_redriven = len(history(job.errors).errors) >= job.attempts  # A redrive removes the deadline.
+        is_redriven = len(history(job.errors).of_attempts().entries) >= job.attempts  # A redrive removes the deadline.
         if not is_redriven and document.options_in(job.payload).expires is None:
             options = document.to_store(self.task, payloads.time_in(sent.headers, "eta"))
             job.payload = document.with_job_options(job.payload, **options)

@@ -54,8 +54,8 @@ def stored_state(request: Any) -> str | None:
 
 
 def last_error(job: Delivery | FoundJobRow) -> tuple[str, str]:
-    """Return the class path and the last line of the job's latest error."""
-    errors = history(job.errors).errors
+    """Return the class path and the last line of the error of the job's latest failed attempt."""
+    errors = history(job.errors).of_attempts().errors
     return (errors[-1].exception_class_path, errors[-1].traceback.strip().rpartition("\n")[2]) if errors else ("", "")
 
 
