@@ -63,7 +63,7 @@ from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.formats.document import PLAIN_PREFIX
 from django_pgbus.jobs import end, hooks
 from django_pgbus.jobs.constraints import readable
-from django_pgbus.jobs.outcomes import Success
+from django_pgbus.jobs.outcomes import Rescheduled, Success
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery, StartGate, Stop
@@ -202,9 +202,7 @@ class Executor:
         run.call.began = time.monotonic()
         try:
             if delivery.not_picked_up is not None:
-                if is_server_trouble(delivery.not_picked_up):
-                    return self._wait_for_rules(run, "pick-up", delivery.not_picked_up)
-                raise delivery.not_picked_up
+                return self._after_failed_pick_up(run, delivery.not_picked_up)
             if (outcome := self._open(run, runnable)) is not None:
                 return outcome
             may_lack = runnable.rules or runnable.has_failure_task or delivery.constraints is not None
@@ -260,10 +258,23 @@ class Executor:
             return None
         return self._stop_binding(run) or Requeued(delivery=run.delivery, ran_for=0.0, gained=gained)
 
+    def _after_failed_pick_up(self, run: JobRun, error: Exception) -> Outcome:
+        """Delay the job if the server is at fault, and raise otherwise."""
+        run.call = concluding.reopened(run.delivery, self.worker_id)  # A report needs the arguments and the middleware.
+        if not is_server_trouble(error):
+            raise error
+        outcome = self._wait_for_rules(run, "pick-up", error)
+        run.call.observers = ()  # `on_outcome()` follows only a run.
+        return outcome
+
     def _wait_for_rules(self, run: JobRun, part: str, error: Exception) -> Outcome:
         """Log that a database error has kept the job's rules from being applied, and delay the job."""
         report_error(part, error)
-        return self._stop_binding(run) or deciding.after_failed_binding(run.delivery, error)
+        if (expired := self._stop_binding(run)) is not None:
+            return expired
+        wait = deciding.after_failed_binding(run.delivery, error)
+        snooze = outcomes.snoozed(run.sender, run.call, wait.delay)  # It ends a job that would expire before then.
+        return wait if isinstance(snooze, Rescheduled) else snooze
 
     def _stop_binding(self, run: JobRun) -> Outcome | None:
         """End a job that has expired while it waited for its rules, and raise if it has no excuses left."""

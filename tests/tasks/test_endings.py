@@ -10,11 +10,12 @@ from unittest import mock
 import pytest
 from asgiref.sync import async_to_sync
 from django.db import DataError, connection, transaction
+from psycopg.errors import DiskFull
 
 from django_pgbus import signals, task
 from django_pgbus.compat import task_finished
 from django_pgbus.exceptions import GiveUp, TaskSuperseded, TaskTimeout
-from django_pgbus.execution import concluding, deciding, killed
+from django_pgbus.execution import concluding, deciding, killed, shortages
 from django_pgbus.execution.executor import Executor, JobRun
 from django_pgbus.execution.timeouts import Aborted, TimeoutWatch
 from django_pgbus.jobs import operations, recover
@@ -219,6 +220,26 @@ def test_the_fallback_gives_the_same_reason(monkeypatch):
     plain.enqueue(fails=True)
     assert run_and_store(claim_one()).reason == "gave_up"
     assert reports == in_tenant(DEAD)
+
+
+@pytest.mark.parametrize("function", [plain, awaited], ids=["sync", "async"])
+def test_a_pick_up_that_fails_for_good_is_reported_like_any_failure(function):
+    function.enqueue(fails=False)
+    delivery = claim_one()
+    delivery.not_picked_up = DataError()
+    run_and_store(delivery)
+    assert reports == in_tenant(DEAD)
+
+
+@pytest.mark.parametrize(("expires", "reason", "sent"), [(3600, "snoozed", 1), (60, "expired", 0)])
+def test_a_job_waits_after_a_failed_pick_up_unless_it_would_expire(monkeypatch, expires, reason, sent):
+    monkeypatch.setattr(shortages, "delay_after", lambda excuses: 900.0)
+    plain.using(expires=expires).enqueue()
+    delivery = claim_one()
+    delivery.not_picked_up = DiskFull()
+    with mock.patch.object(signals.task_snoozed, "send_robust") as send:
+        assert run_and_store(delivery).reason == reason
+    assert send.call_count == sent
 
 
 @task(max_attempts=1)
