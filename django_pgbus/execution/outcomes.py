@@ -161,10 +161,8 @@ def seconds_left(call: Call) -> float | None:
         return None
     if delivery.too_late:
         return 0.0
-    # `claimed_at` comes from the database's clock. This machine's clock only measures the time since the claim. The
-    # heartbeat writes `claim_sent_at` before `confirmed_at` when it renews the lease, so read them in the opposite
-    # order.
-    elapsed = time.monotonic() - min(call.began, delivery.confirmed_at, delivery.claim_sent_at)
+    # `claimed_at` comes from the database's clock. This machine's clock only measures the time since the claim.
+    elapsed = time.monotonic() - min(call.began, delivery.held_since)
     return deadline - (delivery.claimed_at / 1e6 + elapsed)
 
 

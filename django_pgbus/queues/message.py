@@ -185,6 +185,12 @@ class Delivery:
         return self.level.priority
 
     @property
+    def held_since(self) -> float:
+        """Return the monotonic time at which the job's claim was sent."""
+        # The heartbeat writes `claim_sent_at` before `confirmed_at`, so read them in the opposite order.
+        return min(self.confirmed_at, self.claim_sent_at)
+
+    @property
     def token(self) -> Token:
         """Return the values that the job's row must still have for this worker to renew the lease or store an outcome."""
         return self.id, self.delivery, self.claimed_at

@@ -32,7 +32,7 @@ def is_checked(job: Delivery) -> bool:
 
 def is_freshly_checked(job: Delivery) -> bool:
     """Return whether the run may rely on that check. The notification of a later change can be slow or lost."""
-    return is_checked(job) and time.monotonic() - min(job.confirmed_at, job.claim_sent_at) < FRESH_SECONDS
+    return is_checked(job) and time.monotonic() - job.held_since < FRESH_SECONDS
 
 
 def is_marked(job: Delivery) -> bool:

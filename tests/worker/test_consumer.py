@@ -11,11 +11,11 @@ import pytest
 from django.db import OperationalError, connections
 from psycopg.errors import LockNotAvailable
 
-from django_pgbus import enqueue_many, limits_rate, task
+from django_pgbus import cancel, enqueue_many, limits_rate, task
 from django_pgbus.jobs import operations, recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.models import Message
-from django_pgbus.queues import queue, wake
+from django_pgbus.queues import leases, queue, wake
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Level
@@ -411,6 +411,20 @@ def test_a_job_that_another_thread_buffers_during_the_drain_is_requeued(worker):
     w.shelf.put(on_its_way)
     w.step()
     assert (state(id), len(w.held)) == ("ready", 0)
+
+
+def test_frequent_heartbeats_do_not_hide_a_forced_cancellation(monkeypatch):
+    monkeypatch.setattr(cancellations, "MIN_AGE_SECONDS", 600)
+    (id,) = put()
+    (job,) = claim()
+    held = HeldDeliveries()
+    held.add([job])
+    job.confirmed_at -= 601
+    leases.renew(held, 30)
+    cancel(str(id), force=True)
+    forced = []
+    cancellations.Cancellations(held, lambda job: None, forced.append).check_if_due()
+    assert forced == [job]
 
 
 def suspects(*queues):

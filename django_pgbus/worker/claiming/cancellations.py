@@ -13,8 +13,7 @@ from django_pgbus.queues.message import Delivery
 # The interval for polling the database for cancel requests. Notifications alone are not enough, because they can be lost
 # and do not pass through a transaction pooler. A request goes unnoticed for at most POLL_SECONDS + MIN_AGE_SECONDS.
 POLL_SECONDS: Final = 0.6
-# Do not poll for cancel requests for a job that was claimed, or had its lease renewed, less than this long ago. Short
-# jobs then cost no extra query.
+# Do not poll for cancel requests for a job that was claimed less than this long ago. Short jobs then cost no extra query.
 MIN_AGE_SECONDS: Final = 0.2
 
 
@@ -39,12 +38,12 @@ class Cancellations:
         now = time.monotonic()
         if not self.notified and now < self._next_poll:
             return
-        confirmed_before = float("inf") if self.notified else now - MIN_AGE_SECONDS
+        claimed_before = float("inf") if self.notified else now - MIN_AGE_SECONDS
         self.notified, self._next_poll = False, now + POLL_SECONDS
         jobs = {
             job.token: job
             for job in self._held.all()
-            if job.confirmed_at < confirmed_before and not (job.ended or job.interrupt)
+            if job.held_since < claimed_before and not (job.ended or job.interrupt)
         }
         if not jobs:
             return
