@@ -281,7 +281,8 @@ def test_a_receiver_that_ends_the_transaction_cannot_fail_a_finished_task(seen, 
     def receiver(**kwargs):
         calls.append(act())
 
-    signals.after_task_publish.connect(receiver)
+    # Once a weak receiver has been garbage collected, Celery 5.3 overlooks the receivers that are connected later.
+    signals.after_task_publish.connect(receiver, weak=False)
     try:
         run_all()
     finally:

@@ -73,7 +73,7 @@ def test_a_keyword_that_receivers_add_and_remove_does_not_wait(deploy, request):
         del kwargs["request_id"]
 
     for signal, receiver in ((signals.before_task_publish, add), (signals.task_prerun, remove)):
-        signal.connect(receiver)
+        signal.connect(receiver, weak=False)
         request.addfinalizer(partial(signal.disconnect, receiver))
     Release.objects.all().delete()
     deploy(old)
