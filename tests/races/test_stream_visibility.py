@@ -271,13 +271,14 @@ def test_no_entry_is_skipped_if_a_model_insert_pauses_between_position_and_row(w
 
 @pytest.mark.parametrize("how", ["INSERT", "COPY"])
 @fails_if(no_trigger_on_partitions)
-def test_no_entry_is_skipped_if_a_partition_insert_pauses_between_position_and_row(how):
+def test_no_entry_is_skipped_if_a_partition_insert_pauses_between_position_and_row(how, request):
     stream = a_log_in_use()
     leaf = partitions.partition(stream.id(), 0)
     execute(
         "CREATE OR REPLACE FUNCTION pgbus_test_wait() RETURNS trigger LANGUAGE plpgsql AS"
         " 'BEGIN PERFORM pg_advisory_xact_lock(4711); RETURN NEW; END'"
     )
+    request.addfinalizer(lambda: execute("DROP FUNCTION pgbus_test_wait CASCADE"))
     execute(f"CREATE TRIGGER waits BEFORE INSERT ON {leaf} FOR EACH ROW EXECUTE FUNCTION pgbus_test_wait()")
     claimer = Claimer()
     assert claimer.poll() == [1]
