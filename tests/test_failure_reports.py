@@ -8,7 +8,6 @@ import logging
 import sys
 
 import pytest
-import sentry_sdk
 from django.db import connection
 from django.utils.log import RequireDebugTrue
 from sentry_sdk.integrations.logging import LoggingIntegration
@@ -18,7 +17,7 @@ from django_pgbus.compat import task_signals
 from django_pgbus.testing import deliver_published, run_enqueued
 from django_pgbus.worker.config import make_plan
 from django_pgbus.worker.console import announce_start, log_to_stderr
-from tests.docs.test_tracing import Kept, sent
+from tests.docs.test_tracing import recording_sentry, sent
 from tests.observability import secretive
 from tests.observability.secretive import CORE, SECRET
 from tests.queueing import COMMITTED
@@ -103,20 +102,9 @@ def test_each_failed_attempt_is_written_once(fail, how, monkeypatch, settings):
 @pytest.mark.parametrize("log_events", [False, True])
 @pytest.mark.parametrize("fail", KINDS)
 def test_sentry_gets_one_event_for_a_final_failure(fail, log_events):
-    Kept.items = []
-    sentry_sdk.init(
-        dsn="https://key@sentry.invalid/1",
-        transport=Kept,
-        integrations=[LoggingIntegration(event_level=logging.ERROR)] if log_events else [],
-        default_integrations=False,  # They would patch Django and threading for the remaining tests.
-        auto_enabling_integrations=False,
-    )
-    try:
+    with recording_sentry(integrations=[LoggingIntegration(event_level=logging.ERROR)] if log_events else []):
         fail()
         (event,) = sent("event")
-    finally:
-        sentry_sdk.get_client().close()  # Its threads would outlive the test.
-        sentry_sdk.init(default_integrations=False, auto_enabling_integrations=False)
     error = event["exception"]["values"][-1]
     assert (error["type"], error["stacktrace"]["frames"][-1]["function"]) == ("ValueError", FAILURES[fail][0])
     assert CORE not in json.dumps(event)

@@ -12,7 +12,6 @@ from contextlib import nullcontext, suppress
 
 import psycopg
 import pytest
-import sentry_sdk
 from celery import chord, group, signals
 from celery.backends.redis import RedisBackend
 from django.db import DatabaseError, close_old_connections, connection, transaction
@@ -39,7 +38,7 @@ from tests.processes.harness import count, execute, runs, until, value
 from tests.redis_server import redis_server
 from tests.running import a_worker
 from tests.settings import CELERY_APPS, WORKER_APPS
-from tests.test_failure_reports import Kept, sent
+from tests.test_failure_reports import recording_sentry, sent
 
 pytestmark = pytest.mark.django_db
 committing = pytest.mark.django_db(transaction=True)
@@ -380,14 +379,9 @@ def test_a_failure_is_reported_once_unless_it_is_expected(during, caplog, how, a
 def test_the_worker_sends_sentry_nothing_that_celery_has_reported_or_expects(during, integrations):
     during += [lambda task: {}[1], fail]
     own.acts.delay(), own.acts.delay()
-    Kept.items, off = [], {"default_integrations": False, "auto_enabling_integrations": False}
-    sentry_sdk.init(dsn="https://key@sentry.invalid/1", transport=Kept, integrations=integrations, **off)
-    try:
+    with recording_sentry(integrations=integrations):
         run_all()
         assert [event["logger"] for event in sent("event")] == ["celery.app.trace"] * len(integrations)
-    finally:
-        sentry_sdk.get_client().close()  # Its threads would outlive the test.
-        sentry_sdk.init(**off)
 
 
 @committing

@@ -9,6 +9,7 @@ import logging.config
 import re
 import sys
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import fields
 from types import ModuleType
 from typing import Any
@@ -97,18 +98,25 @@ class Kept(Transport):
         self.items += [(item.type, item.payload.json) for item in envelope.items]
 
 
+@contextmanager
+def recording_sentry(**options) -> Iterator[None]:
+    """Run a Sentry client whose items `sent()` returns."""
+    Kept.items = []
+    # The other integrations would patch Django and threading for the remaining tests.
+    only = {"default_integrations": False, "auto_enabling_integrations": False}
+    sentry_sdk.init(dsn="https://key@sentry.invalid/1", transport=Kept, **options, **only)
+    try:
+        yield
+    finally:
+        sentry_sdk.get_client().close()  # Its threads would outlive the test.
+        sentry_sdk.init(**only)
+
+
 @pytest.fixture
 def sentry() -> Iterator[None]:
-    Kept.items = []
     written("mysite/sentry.py")
-    # Others change Django for the rest of the tests.
-    only = {"default_integrations": False, "auto_enabling_integrations": False}
-    integrations = [LoggingIntegration(event_level=logging.ERROR)]
-    dsn = "https://key@sentry.invalid/1"
-    sentry_sdk.init(dsn=dsn, transport=Kept, traces_sample_rate=1.0, integrations=integrations, **only)
-    yield
-    sentry_sdk.get_client().close()  # Its threads would outlive the test.
-    sentry_sdk.init(default_integrations=False, auto_enabling_integrations=False)
+    with recording_sentry(traces_sample_rate=1.0, integrations=[LoggingIntegration(event_level=logging.ERROR)]):
+        yield
 
 
 def sent(kind: str) -> list[Any]:
