@@ -129,7 +129,7 @@ def test_a_worker_of_the_previous_release_runs_through_the_upgrade_and_shares_wo
 
 @pytest.mark.release
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("released", ["0.2.0", "0.3.0", PREVIOUS], indirect=True)
+@pytest.mark.parametrize("released", ["0.2.0", "0.3.0", "0.4.0", PREVIOUS], indirect=True)
 def test_parked_jobs_run_and_limits_hold_while_old_and_new_workers_run_together(database, released):
     def enqueue(source, queues):
         return run_program("enqueue_constrained", database, SETTINGS_OF, *queues, source=source)
