@@ -76,6 +76,8 @@ PATCHES: Final = (
           "A timeout or cancellation ends the job's processes.", True),
     Patch(When.WORKER, "concurrent.futures:ProcessPoolExecutor", "__init__", f"{_SCOPE}:create_process_pool",
           "Only the job that created a process pool may end its processes."),
+    Patch(When.WORKER, "logging:Logger", "handle", "interrupts:shielded",
+          "An interrupt is raised after a log call, so that no handler swallows it or stays locked.", True),
     Patch(When.WORKER, "psycopg:Connection", "wait", f"{_SCOPE}:wait",
           "A timeout or cancellation cancels the job's running statement. A full or read-only database is noticed.", True),
     Patch(When.WORKER, "psycopg:Cursor", "execute executemany stream", f"{_SCOPE}:execute",
@@ -158,6 +160,12 @@ HOOKS: Final = (
         "Takes over `celery migrate` when it opens a pgbus channel, moves the messages and exits. Celery's own "
         "loop can lose a message.",
         "If one of the command's options is missing, the command fails before it moves a message.",
+    ),
+    Hook(
+        "interrupts",
+        "Reads `logging._lock`, `logging._handlerList` and each handler's `lock`, to release the locks that an "
+        "interrupt has left with a job's thread.",
+        "A lock that is missing, or is not an `RLock`, is not released. Other threads that need it would then wait.",
     ),
     Hook(
         "joblogs.redaction",

@@ -37,6 +37,7 @@ from typing import Any, Final
 from asgiref.sync import async_to_sync, sync_to_async
 from django import dispatch
 
+from django_pgbus.interrupts import shielded
 from django_pgbus.reprs import for_log
 
 RECEIVER: Final = "receiver of a signal"  # the `part` argument of `loop_failed` when a receiver raises SystemExit
@@ -130,6 +131,7 @@ def _masked(error: BaseException, named: dict[str, Any]) -> BaseException:
     return error
 
 
+@shielded  # Log lines are written by receivers, and an interrupt must not be taken for a receiver's error.
 def _call_each(receivers: list[Any], named: dict[str, Any]) -> Responses:
     responses, handled = [], sys.exception()
     for receiver in receivers:

@@ -372,9 +372,9 @@ class Executor:
         positional, timeout = runnable.positional(call), runnable.policy.timeout
         delivery = run.delivery
         armed = timeout is not None or delivery.constraints is not None
-        if armed:
-            self._watch.arm(delivery, timeout and timeout - call.entered_in, runnable.policy)
         try:
+            if armed:
+                self._watch.arm(delivery, timeout and timeout - call.entered_in, runnable.policy)
             delivery.thread = threading.get_ident()
             if timeout is not None or runnable.policy.soft_timeout is not None or delivery.superseded:
                 self._on_armed()
@@ -396,7 +396,7 @@ class Executor:
                 except BaseException:
                     # The timeout or cancellation was raised just as the function ended, and may have cut the disarm()
                     # call short.
-                    self._watch.disarm()  # A run is interrupted at most once, so this second call completes.
+                    self._watch.disarm()  # Another interrupt is seconds away, so this second call completes.
                     raise
 
     async def _acall(self, run: JobRun) -> Any:

@@ -8,6 +8,9 @@ also published to the supervisor, because a C call that holds the GIL blocks the
 A timeout is a failed attempt, recorded as `TaskTimeout`. As after any other failure, the job is retried after its
 backoff, or becomes a dead letter if it has no attempts left. If the process had to be ended, the supervisor records the
 failure (`killed.py`).
+
+A run that has lost its lease has no hard limit for that reason, because ending the process would hit other jobs. If it
+catches `TaskSuperseded` and goes on, it gets `Aborted` every `HARD_MARGIN_SECONDS`.
 """
 
 from __future__ import annotations
@@ -23,6 +26,7 @@ from dataclasses import dataclass, field
 from types import FrameType
 from typing import Final, Protocol
 
+from django_pgbus import interrupts
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
 from django_pgbus.execution import scope
 from django_pgbus.locking import InterruptSafeLock
@@ -37,7 +41,11 @@ _watch: Final[ContextVar[TimeoutWatch | None]] = ContextVar("pgbus_timeout_watch
 
 
 class Aborted(BaseException):
-    """Raised instead of any of `INTERRUPTS` in a job whose policy has `aborts`. `except Exception` does not catch it."""
+    """
+    The interrupt that `except Exception` does not catch.
+
+    It follows a `TaskSuperseded` that has not ended the run, and replaces all `INTERRUPTS` if the policy has `aborts`.
+    """
 
     def reason(self, job: Delivery) -> BaseException:
         """Return the interrupt that this stands for, with the same traceback."""
@@ -84,6 +92,13 @@ class _Armed(_Timed):
     aborts: bool = False
     soft_deadline: float = float("inf")
     soft_exception: type[Exception] | None = None
+    abort_at: float = float("inf")  # set once the run was interrupted for a lost lease
+
+    @property
+    def next_deadline(self) -> float:
+        if self.raised:
+            return min(self.hard_limit, self.abort_at)
+        return min(self.deadline, self.soft_deadline)
 
     @property
     def is_lost(self) -> bool:
@@ -94,7 +109,7 @@ class _Armed(_Timed):
         # Kill subprocesses only after interrupting the thread. Otherwise the job could see one exit and carry on as if it
         # had finished normally.
         if self.started is not None:
-            self.started.stop(again=self.soft_exception is not None)
+            self.started.stop(again=self.soft_exception is not None or self.abort_at < float("inf"))
 
 
 class TimeoutWatch:
@@ -157,6 +172,7 @@ class TimeoutWatch:
             except BaseException as error:  # A soft timeout can have any class.
                 pending = error
         self._raise_in(thread_id, None)
+        interrupts.end_run(thread_id)
         scope.finish()
         if pending is not None:
             raise pending
@@ -235,6 +251,7 @@ class TimeoutWatch:
         Return the jobs that are past their hard limit, which only ending the process can stop.
         """
         with self._lock:
+            interrupts.break_off_overdue(now)
             stuck = []
             for key, run in self._timed():
                 if run.hard_limit <= now:
@@ -243,17 +260,25 @@ class TimeoutWatch:
                         run.stuck = True
                         self._postpone(key, now + EXIT_SECONDS)
             for thread, armed in self._armed.items():
-                if armed.stuck or armed.raised:
-                    continue
-                if armed.deadline <= now:
-                    self._stop(thread, armed, TaskTimeout)
-                elif armed.is_lost:
-                    self._stop(thread, armed, TaskSuperseded)
-                elif armed.soft_deadline <= now:
-                    armed.soft_deadline = float("inf")
-                    self._raise_in(thread, armed.soft_exception)
-                    armed.stop_started()
+                self._interrupt_if_due(thread, armed, now)
         return stuck
+
+    def _interrupt_if_due(self, thread: int, armed: _Armed, now: float) -> None:
+        if armed.abort_at <= now:
+            # Repeat it, because failing cleanup code can replace it with an error that the job catches.
+            armed.abort_at = now + HARD_MARGIN_SECONDS
+            self._stop(thread, armed, Aborted)
+        elif armed.stuck or armed.raised:
+            return
+        elif armed.deadline <= now:
+            self._stop(thread, armed, TaskTimeout)
+        elif armed.is_lost:
+            armed.abort_at = now + HARD_MARGIN_SECONDS
+            self._stop(thread, armed, TaskSuperseded)
+        elif armed.soft_exception is not None and armed.soft_deadline <= now:
+            armed.soft_deadline = float("inf")
+            interrupts.send(thread, armed.soft_exception, self._raise_in)
+            armed.stop_started()
 
     def stuck(self) -> dict[LeasedWork, float]:
         """Return the running jobs that `interrupt` has found past their hard limit, each with that limit."""
@@ -270,12 +295,15 @@ class TimeoutWatch:
     def next_deadline(self) -> float:
         """Return the monotonic time at which `interrupt` must next be called."""
         with self._lock:
-            soft = (a.hard_limit if a.raised else min(a.deadline, a.soft_deadline) for a in self._armed.values())
-            return min([*soft, *(run.hard_limit for run in self._awaited.values())], default=float("inf"))
+            of_threads = [armed.next_deadline for armed in self._armed.values()]
+            of_coroutines = [run.hard_limit for run in self._awaited.values()]
+            return min([interrupts.next_break_off(), *of_threads, *of_coroutines])
 
-    def _stop(self, thread: int, armed: _Armed, interrupt: type[Exception]) -> None:
-        self.has_stopped_a_run, armed.raised, armed.soft_deadline = True, True, float("inf")
-        self._raise_in(thread, Aborted if armed.aborts else interrupt)
+    def _stop(self, thread: int, armed: _Armed, interrupt: type[BaseException]) -> None:
+        self.has_stopped_a_run = True
+        armed.raised = True
+        armed.soft_deadline = float("inf")
+        interrupts.send(thread, Aborted if armed.aborts else interrupt, self._raise_in)
         armed.stop_started()
 
     def _raise_in(self, thread: int, exception: type[BaseException] | None) -> None:

@@ -33,7 +33,7 @@ from django_pgbus.execution.failures import describe
 from django_pgbus.execution.outcomes import Committed, Outcome
 from django_pgbus.execution.reporting import masked
 from django_pgbus.execution.runnable import Call, Runnable, has_middleware, kind_of
-from django_pgbus.execution.timeouts import INTERRUPTS, TimeoutWatch
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.formats.document import context_in
 from django_pgbus.jobs.outcomes import EXPIRED, Cancelled, DeadLettered, Rescheduled, Success
 from django_pgbus.postgres.cleanup import depth
@@ -179,14 +179,14 @@ def _within(
     call: Call, timeout: float, enter: Callable[[], None], watch: TimeoutWatch, on_armed: Callable[[], None]
 ) -> None:
     """Enter the middleware by calling `enter` under the job's timeout, and record how much of the timeout that used."""
-    watch.arm(call.delivery, timeout)
     try:
+        watch.arm(call.delivery, timeout)
         on_armed()
         enter()
     finally:
         try:
             watch.disarm()
-        except INTERRUPTS:
+        except BaseException:
             watch.disarm()  # The timeout or cancellation exception may have cut the first disarm() call short.
             raise
     call.entered_in = time.monotonic() - call.began

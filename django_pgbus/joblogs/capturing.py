@@ -22,6 +22,7 @@ from django_pgbus.conf import get_settings
 from django_pgbus.execution import threads
 from django_pgbus.execution.outcomes import Committed, Outcome
 from django_pgbus.execution.runnable import known, without_secrets
+from django_pgbus.interrupts import shielded
 from django_pgbus.joblogs import redaction
 from django_pgbus.joblogs.buffer import MAX_HEAD, MAX_TAIL, Buffer, Excerpt, Pending, text_of
 from django_pgbus.jobs.outcomes import Rescheduled, Success
@@ -83,6 +84,7 @@ def install() -> None:
     if (create := logging.getLogRecordFactory()) is _Process.factory:
         return
 
+    @shielded  # `LogRecord()` catches `Exception` in places.
     def factory(*args: Any, **kwargs: Any) -> logging.LogRecord:
         record = create(*args, **kwargs)
         # makeLogRecord() creates a record without a name. An earlier factory of ours may be inside `create`.

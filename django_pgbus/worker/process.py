@@ -59,6 +59,7 @@ from django_pgbus.worker.loops.dispatcher import Dispatcher
 from django_pgbus.worker.loops.handover import Handover
 from django_pgbus.worker.loops.heartbeat import HeartbeatLoop
 from django_pgbus.worker.loops.listener import ListenLoop
+from django_pgbus.worker.lost_runs import LostRuns
 from django_pgbus.worker.pools.child_group import ChildGroup
 from django_pgbus.worker.pools.processes import EXIT_SECONDS
 from django_pgbus.worker.pools.queue_group import QueueGroup
@@ -230,6 +231,7 @@ class WorkerProcess:
             children=sum(group.spec.threads for group in self._child_groups),
         )
         self._deadlines = DeadlineLoop(self._watch, shutdown.poke, self._heartbeat.check)
+        self._lost_runs = LostRuns(self._cancel_coroutine)
         self._dispatcher = Dispatcher(lambda: self._heartbeat.is_dispatcher and self._heartbeat.alive)
         self._has_beaten = threading.Event()
         self._worker = worker
@@ -293,6 +295,7 @@ class WorkerProcess:
             is_spent = self._budget is not None and not self._budget.left
             level = self._shutdown.wait(BURST_CHECK_SECONDS if self._plan.burst or is_spent else RECYCLE_CHECK_SECONDS)
             kept_sessions.close_expired()
+            self._lost_runs.check(time.monotonic())
             if level > ShutdownStage.RUN:
                 return DONE
             if self._plan.burst and not self._lacks_pool_for and self._nothing_left():
@@ -398,6 +401,7 @@ class WorkerProcess:
             if level > ShutdownStage.RUN or not is_recycled:
                 grace_ends = min(grace_ends, now + self._plan.grace)
             self._watch.delay_kill(now)
+            self._lost_runs.check(now)
             # Also wait until the loops have stopped claiming: the jobs of a claim in progress are not in `_held` yet.
             drained = self._consumer.drained and (self._stream_loop.drained or self._stream_loop.busy)
             claiming = not (drained and self._inbox_loop.drained) and now < drained_by
@@ -545,9 +549,13 @@ class WorkerProcess:
 
     def _stop_run(self, delivery: Delivery) -> None:
         """Interrupt a job that was discarded or whose lease was lost, if it can be interrupted."""
+        self._cancel_coroutine(delivery)
+        self._lost_runs.add(delivery, time.monotonic())
+        self._deadlines.wake()
+
+    def _cancel_coroutine(self, delivery: Delivery) -> None:
         for group in self._groups:
             group.coroutines.cancel(delivery)
-        self._deadlines.wake()
 
     def _force_stop(self, delivery: Delivery) -> None:
         self._watch.force(delivery)

@@ -34,7 +34,7 @@ from django_pgbus.execution.awaiting import main_task
 from django_pgbus.execution.backoff import snooze_seconds
 from django_pgbus.execution.outcomes import StepPending, Suspension, WorkerStopping
 from django_pgbus.execution.runnable import load
-from django_pgbus.execution.timeouts import INTERRUPTS
+from django_pgbus.execution.timeouts import INTERRUPTS, Aborted
 from django_pgbus.formats import payload
 from django_pgbus.jobs.outcomes import AwaitedStep, ChildJobs
 from django_pgbus.locking import InterruptSafeLock
@@ -491,7 +491,7 @@ class WorkflowRun:
     def finish(self, error: BaseException | None) -> None:
         """Wait for the steps in other threads. The executor calls this when the function returns, or raises `error`."""
         self.has_ended = True
-        while self.in_flight and not (self.is_stopped and isinstance(error, INTERRUPTS)):
+        while self.in_flight and not (self.is_stopped and isinstance(error, (*INTERRUPTS, Aborted))):
             time.sleep(SIBLING_POLL_SECONDS)
         if self.delivery.halt is not None or self.postponed is not None or self.is_stopped:
             return

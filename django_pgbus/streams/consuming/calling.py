@@ -16,6 +16,7 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
 from django_pgbus.execution import scope, shortages
 from django_pgbus.execution.failures import FailureDescription, Scrub, describe
+from django_pgbus.execution.timeouts import Aborted
 from django_pgbus.formats import payload
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.cleanup import restore_connections
@@ -70,8 +71,11 @@ def call(consumer: Consumer, entries: Sequence[Entry], held: Range | RetryEntry,
             with control.awaited(held, consumer.timeout):
                 context.run(async_to_sync(_await_handler), consumer, lambda: consumer.func(argument), held)
             return
-        with control.limited(held, consumer.timeout):
-            returned = context.run(consumer.func, argument)
+        try:
+            with control.limited(held, consumer.timeout):
+                returned = context.run(consumer.func, argument)
+        except Aborted as error:
+            raise TaskSuperseded("The handler was aborted because its lease was lost.") from error
         if returned is not None:
             _await_result(consumer, returned, held, control, context)
 

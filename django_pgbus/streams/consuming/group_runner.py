@@ -389,7 +389,7 @@ class GroupRunner:
             try:
                 self._watch.disarm()
             except BaseException:
-                self._watch.disarm()  # The interrupt may have cut the first call short. There is no second interrupt.
+                self._watch.disarm()  # The interrupt may have cut the first call short.
                 raise
             finally:
                 reset_between_calls()
@@ -413,7 +413,10 @@ class GroupRunner:
             handled: RangeOutcome | RetryOutcome | None = None
             try:
                 reset_thread(idle=False)
-                handled = self._handle_or_back_off(item)
+                try:
+                    handled = self._handle_or_back_off(item)
+                finally:
+                    self._watch.disarm()  # An interrupt inside `contextlib` skips the cleanup of `limited()`.
                 if isinstance(handled, RangeOutcome) and handled.backoff is not None:
                     self.recall()
             # Catch everything, because this thread must go on to handle the next entries.

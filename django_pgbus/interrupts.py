@@ -1,0 +1,161 @@
+"""
+Deliver an interrupt to a job's thread without harming `logging`, which all threads of the process share.
+
+An interrupt is an exception that can arrive at any bytecode. In a log call, it can leave a lock taken or a file half
+rotated, and a handler's `except Exception` would swallow it. So log calls are *shielded*:
+
+    Where the thread is                       What happens
+    outside a shielded call                   the interrupt is raised at once
+    in a shielded call                        the interrupt is deferred, and raised when the call ends
+    still in it after `MAX_DELAY_SECONDS`     `BrokenOff` ends the call, and then the interrupt is raised
+
+`BrokenOff` can leave a lock of `logging` with the thread, and so can an interrupt in a call such as `getLogger()`. The
+thread releases such locks when a shielded call begins or is broken off, and when its run ends.
+
+`execution/timeouts.py` decides which job to interrupt, and when.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import wraps
+from typing import Final, ParamSpec, TypeVar
+
+from django_pgbus.locking import InterruptSafeLock
+
+P = ParamSpec("P")
+T = TypeVar("T")
+# Raises an exception in the thread with this id, soon. None withdraws one that has not been raised yet.
+RaiseIn = Callable[[int, type[BaseException] | None], None]
+
+MAX_DELAY_SECONDS: Final = 0.5
+_RLOCK: Final = type(threading.RLock())
+
+
+class BrokenOff(BaseException):
+    """Ends a shielded call that has delayed an interrupt for too long. A log handler does not catch it."""
+
+
+@dataclass(slots=True)
+class _Deferred:
+    exception: type[BaseException]
+    raise_in: RaiseIn
+    break_off_at: float
+
+
+class _Sending:
+    lock = InterruptSafeLock()
+
+
+# These hold thread ids. A sender writes `_deferred` before it reads `_shielded`, and a job's thread does the opposite. So
+# at least one of them sees the other's write, and a log call needs no lock unless it meets an interrupt.
+_shielded: Final[set[int]] = set()
+_deferred: Final[dict[int, _Deferred]] = {}
+_may_hold_log_locks: Final[set[int]] = set()
+
+
+def send(thread: int, exception: type[BaseException], raise_in: RaiseIn) -> None:
+    """Raise `exception` in a thread as soon as it is outside a shielded call. This replaces a deferred interrupt."""
+    with _Sending.lock:
+        _deferred[thread] = _Deferred(exception, raise_in, time.monotonic() + MAX_DELAY_SECONDS)
+        if thread not in _shielded:
+            try:
+                _may_hold_log_locks.add(thread)
+                raise_in(thread, exception)
+            finally:
+                del _deferred[thread]
+
+
+def break_off_overdue(now: float) -> None:
+    """End the shielded calls that have delayed an interrupt for `MAX_DELAY_SECONDS`."""
+    with _Sending.lock:
+        for thread, deferred in _deferred.items():
+            if deferred.break_off_at <= now and thread in _shielded:
+                deferred.break_off_at = now + MAX_DELAY_SECONDS
+                _may_hold_log_locks.add(thread)
+                deferred.raise_in(thread, BrokenOff)
+
+
+def next_break_off() -> float:
+    """Return the monotonic time at which `break_off_overdue()` must next be called."""
+    return min((deferred.break_off_at for deferred in _deferred.copy().values()), default=float("inf"))
+
+
+def end_run(thread: int) -> None:
+    """Clean up after the interrupts of the calling thread's run, which can get no more of them."""
+    if thread in _deferred:
+        with _Sending.lock:
+            _deferred.pop(thread, None)
+    _release_log_locks(thread)
+
+
+def shielded(function: Callable[P, T]) -> Callable[P, T]:
+    """Decorate a function, so that an interrupt is raised after its call instead of inside it."""
+
+    @wraps(function)
+    def wrapper(*args: P.args, **kwargs: P.kwargs) -> T:
+        thread = threading.get_ident()
+        if thread in _shielded:
+            return function(*args, **kwargs)
+        try:
+            try:
+                _shielded.add(thread)
+                _wait_for_sender(thread)
+                _release_log_locks(thread)
+                return function(*args, **kwargs)
+            finally:
+                _shielded.discard(thread)
+                _wait_for_sender(thread)
+        finally:  # `BrokenOff` can cut the inner block short, but cannot arrive after it.
+            if thread in _deferred:
+                _raise_deferred(thread)
+
+    return wrapper
+
+
+def _wait_for_sender(thread: int) -> None:
+    """Receive the exception, if any, from a sender that has read `_shielded` before this thread changed it."""
+    if thread in _deferred:
+        with _Sending.lock:
+            pass
+
+
+def _raise_deferred(thread: int) -> None:
+    with _Sending.lock:
+        deferred = _deferred.pop(thread, None)
+        if deferred is None:  # The sender has raised it.
+            return
+        deferred.raise_in(thread, None)
+    _release_log_locks(thread)
+    raise deferred.exception
+
+
+def _release_log_locks(thread: int) -> None:
+    """Release the locks of `logging` that an interrupt has left with the calling thread."""
+    if thread not in _may_hold_log_locks:
+        return
+    handlers = [reference() for reference in getattr(logging, "_handlerList", []).copy()]
+    locks = [getattr(handler, "lock", None) for handler in handlers]
+    for lock in (getattr(logging, "_lock", None), *locks):
+        if isinstance(lock, _RLOCK):  # Any other lock would let this thread release it for its real owner.
+            with contextlib.suppress(RuntimeError):  # This thread does not hold it, or no longer does.
+                while True:
+                    lock.release()
+    _may_hold_log_locks.discard(thread)
+
+
+def _forget_threads() -> None:
+    _Sending.lock = InterruptSafeLock()
+    _shielded.clear()
+    _deferred.clear()
+    _may_hold_log_locks.clear()
+
+
+if hasattr(os, "register_at_fork"):  # Windows has no fork.
+    os.register_at_fork(after_in_child=_forget_threads)

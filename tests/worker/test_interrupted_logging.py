@@ -1,0 +1,234 @@
+"""`logging` swallows no interrupt, and works for other threads afterwards."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import logging
+import sys
+import threading
+import time
+from traceback import walk_stack
+from types import SimpleNamespace
+
+import pytest
+
+from django_pgbus import interrupts
+from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
+from django_pgbus.execution.timeouts import Aborted, TimeoutWatch
+from django_pgbus.isolation import interception
+from django_pgbus.joblogs import capturing
+from django_pgbus.signals import Signal
+from django_pgbus.tasks.policy import Policy
+from tests.waiting import poll
+
+LIMIT = 1000
+
+
+class SoftLimit(Exception):
+    pass
+
+
+each_kind = pytest.mark.parametrize("kind", [TaskTimeout, SoftLimit, JobCancelled, TaskSuperseded, Aborted])
+
+
+def until(condition):
+    return poll(condition, seconds=30, pause=0.001)
+
+
+class Gate:
+    """Runs Python code until it is opened."""
+
+    is_reached = False
+    is_open = False
+
+    def wait(self, *args, **kwargs):
+        self.is_reached = True
+        until(lambda: self.is_open)
+        return "passed"
+
+    __str__ = wait
+
+
+class Job(threading.Thread):
+    """Calls `work`, catches its interrupt, and goes on until the `with` block ends."""
+
+    def __init__(self, kind, work):
+        super().__init__(daemon=True)
+        self.kind = kind
+        self.work = work
+        self.watch = TimeoutWatch()
+        self.held = SimpleNamespace(superseded=False)
+        self.caught = []
+        self.afterwards = Gate()
+
+    def run(self):
+        self.held.thread = threading.get_ident()
+        soft = (LIMIT, SoftLimit) if self.kind is SoftLimit else None
+        policy = Policy(max_attempts=1, soft_timeout=soft, aborts=self.kind is Aborted)
+        self.watch.arm(self.held, LIMIT if self.kind in (TaskTimeout, Aborted) else None, policy)
+        for step in (self.work, self.afterwards.wait, self.watch.disarm):
+            try:
+                step()
+            except BaseException as error:
+                self.caught.append(type(error))
+
+    def interrupt(self):
+        if self.kind is JobCancelled:
+            self.watch.force(self.held)
+        else:
+            self.held.superseded = self.kind is TaskSuperseded
+            self.watch.interrupt(time.monotonic() + LIMIT)
+
+    def break_off(self):
+        assert self.watch.next_deadline() <= time.monotonic() + interrupts.MAX_DELAY_SECONDS
+        self.watch.interrupt(self.watch.next_deadline())
+
+    def is_in(self, function):
+        return any(frame.f_code is function.__code__ for frame, _ in walk_stack(sys._current_frames()[self.ident]))
+
+    def __enter__(self):
+        self.start()
+        return self
+
+    def __exit__(self, *raised):
+        self.afterwards.is_open = True
+        self.join(60)
+
+
+def is_free(lock):
+    if is_acquired := lock.acquire(blocking=False):
+        lock.release()
+    return is_acquired
+
+
+@pytest.fixture
+def handler():
+    return logging.StreamHandler(io.StringIO())
+
+
+@pytest.fixture
+def logger(handler):
+    interception.install()
+    logger = logging.Logger("interrupted")  # noqa: LOG001
+    logger.addHandler(handler)
+    return logger
+
+
+@each_kind
+def test_a_record_is_written_whole_and_then_the_interrupt_is_raised_once(kind, logger, handler):
+    gate = Gate()
+    with Job(kind, lambda: logger.info("It has %s.", gate)) as job:
+        until(lambda: gate.is_reached)
+        job.interrupt()
+        gate.is_open = True
+    assert job.caught == [kind]
+    assert handler.stream.getvalue() == "It has passed.\n"
+
+
+@each_kind
+@pytest.mark.parametrize("swallowed", [Exception, BaseException])
+def test_a_handler_that_hangs_and_swallows_errors_is_broken_off(kind, swallowed, logger, handler):
+    gate = Gate()
+
+    def emit(record):
+        with contextlib.suppress(swallowed):
+            gate.wait()
+
+    handler.emit = emit
+    with Job(kind, lambda: logger.info("A row.")) as job:
+        until(lambda: gate.is_reached)
+        job.interrupt()
+        job.break_off()
+        until(lambda: job.caught)
+        assert is_free(handler.lock)
+    assert job.caught == [kind]
+
+
+@each_kind
+@pytest.mark.parametrize("is_overdue", [False, True])
+def test_a_job_that_waited_for_the_handlers_lock_does_not_keep_it(kind, is_overdue, logger, handler):
+    handler.acquire()
+    with Job(kind, lambda: logger.info("A row.")) as job:
+        until(lambda: job.is_in(logging.Handler.handle))
+        job.interrupt()
+        if is_overdue:
+            job.break_off()
+        handler.release()
+        until(lambda: job.caught)
+        assert is_free(handler.lock)
+    assert job.caught == [kind]
+
+
+@each_kind
+def test_an_interrupt_in_get_logger_leaves_the_modules_lock_free(kind):
+    logging._lock.acquire()
+    with Job(kind, lambda: logging.getLogger("interrupted")) as job:
+        until(lambda: job.is_in(logging.Manager.getLogger))
+        job.interrupt()
+        logging._lock.release()
+    assert job.caught == [kind]
+    assert until(lambda: is_free(logging._lock))
+
+
+def test_a_job_that_survives_its_interrupt_releases_a_lock_at_its_next_log_call(logger, handler):
+    def work():
+        with contextlib.suppress(SoftLimit):
+            handler.flush()
+        logger.info("Cleaning up.")
+
+    handler.acquire()
+    with Job(SoftLimit, work) as job:
+        until(lambda: job.is_in(logging.StreamHandler.flush))
+        job.interrupt()
+        handler.release()
+        until(lambda: job.afterwards.is_reached)
+        assert is_free(handler.lock)
+
+
+@pytest.mark.parametrize("make_lock", [threading.RLock, threading.Lock])
+def test_the_lock_of_another_thread_is_not_released(make_lock, handler):
+    gate = Gate()
+    handler.lock = make_lock()
+    with handler.lock, Job(TaskTimeout, gate.wait) as job:  # Leaving would raise if the lock had been released.
+        until(lambda: gate.is_reached)
+        job.interrupt()
+    handler.createLock()
+    assert job.caught == [TaskTimeout]
+
+
+def test_creating_a_record_swallows_no_interrupt(logger, request):
+    gate = Gate()
+    original = logging.getLogRecordFactory()
+
+    def create(*args, **kwargs):
+        with contextlib.suppress(Exception):
+            gate.wait()
+        return logging.LogRecord(*args, **kwargs)
+
+    request.addfinalizer(lambda: logging.setLogRecordFactory(original))
+    logging.setLogRecordFactory(create)
+    capturing.install()
+    with Job(TaskTimeout, lambda: logger.info("A row.")) as job:
+        until(lambda: gate.is_reached)
+        job.interrupt()
+        gate.is_open = True
+    assert job.caught == [TaskTimeout]
+
+
+@each_kind
+def test_a_receiver_that_logs_swallows_no_interrupt(kind, logger):
+    gate = Gate()
+    signal = Signal()
+    signal.connect(lambda **named: logger.info("It has %s.", gate), weak=False)
+    with Job(kind, lambda: signal.send_robust(None)) as job:
+        until(lambda: gate.is_reached)
+        job.interrupt()
+        gate.is_open = True
+    assert job.caught == [kind]
+
+
+def test_a_record_still_names_its_caller(logger, handler):
+    handler.setFormatter(logging.Formatter("%(funcName)s"))
+    logger.info("A row.")
+    assert handler.stream.getvalue() == "test_a_record_still_names_its_caller\n"
