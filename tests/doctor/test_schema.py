@@ -239,6 +239,7 @@ def test_a_sequence_that_is_missing_is_named(healthy):
 
 
 def test_a_sequence_behind_the_job_ids_is_detected(healthy):
+    execute("SELECT nextval('pgbus_task_id')")  # A sequence cannot be set back from 1.
     id = NoopMessageFactory().id
     execute("SELECT setval('pgbus_task_id', %s)", [id - 1])
 
@@ -249,6 +250,7 @@ def test_a_sequence_behind_the_job_ids_is_detected(healthy):
 
 
 def test_a_sequence_behind_the_queue_positions_is_detected(healthy):
+    execute("SELECT nextval('pgbus_position')")  # A sequence cannot be set back from 1.
     position = NoopMessageFactory().position
     execute("INSERT INTO pgbus_levels (queue, priority, suspect) VALUES ('default', 0, false) ON CONFLICT DO NOTHING")
     execute("SELECT setval('pgbus_position', %s)", [position - 1])

@@ -182,22 +182,12 @@ def test_no_gap_is_passed_while_a_partition_is_attached():
     assert claimer.poll() == [2]
 
 
-@pytest.mark.parametrize(
-    "is_broken",
-    [False, pytest.param(True, marks=pytest.mark.needs_session("only a plan for all parameters decides so late"))],
-)
-def test_a_claim_that_has_waited_reads_all_partitions(is_broken, monkeypatch):
+def test_a_claim_that_has_waited_reads_all_partitions():
     """
-    PostgreSQL 18 takes a partition for one that can be left out, if a row that the statement waited for was changed.
+    PostgreSQL 18.6 can prune a needed partition at run time, if a row that the statement waited for was changed.
 
-    Only where it decides so while the statement runs; then the entries that are there were passed as holes.
+    The claim would then skip that partition's entries. There is no `@fails_if`, because it would need a server with the bug.
     """
-    if is_broken:
-        if connection.pg_version < 180000:
-            pytest.skip("only PostgreSQL 18 prunes what it needs")
-        without(
-            "streams.CLAIM", ("position - (SELECT claimed FROM proof) > 0", "position > (SELECT claimed FROM proof)")
-        )(monkeypatch)
     stream = a_stream(partition_size=10)
     a_group()
     append(stream, 25)
@@ -213,7 +203,7 @@ def test_a_claim_that_has_waited_reads_all_partitions(is_broken, monkeypatch):
         other.commit()
         found = positions(waiting.result(TIMEOUT_SECONDS).range)
         worker.do(lambda: connections["default"].close())
-    assert (found == [24, 25]) is not is_broken
+    assert found == [24, 25]
 
 
 def _as_a_worker():
