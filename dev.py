@@ -42,7 +42,7 @@ VENV = os.path.abspath(os.environ.get("PGBUS_VENV") or os.path.join(ROOT, ".venv
 PYTHON = os.path.join(VENV, "bin", "python")
 CONSTRAINTS = os.environ.get("PGBUS_CONSTRAINTS")
 OLDEST = (3, 11)
-NEWER = ("python3.14", "python3.13", "python3.12", "python3.11")
+NEWER = ("python3.15", "python3.14", "python3.13", "python3.12", "python3.11")
 PIP = "pip>=25.1"  # the first version that supports dependency groups
 CONDAS = ("micromamba", "mamba", "conda")
 POSTGRES = "postgresql=18"
@@ -96,6 +96,9 @@ def main(arguments):
     if not arguments or arguments[0] not in COMMANDS:
         print(__doc__.strip())
         return 0 if arguments[:1] in (["-h"], ["--help"]) else 2
+    if not hasattr(os, "fork"):
+        print("Workers need Linux or macOS, so on Windows run this command in WSL or a container.", file=sys.stderr)
+        return 1
     extras, group, steps, environment = COMMANDS[arguments[0]]
     python = PYTHON
     with install_lock():

@@ -2,7 +2,15 @@
 
 from __future__ import annotations
 
+import os
+import runpy
+import sys
+from pathlib import Path
+
 import pytest
+from django.core.management import CommandError, call_command
+
+from django_pgbus.management.commands import runworker
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True)]
 
@@ -109,3 +117,16 @@ def test_everything_but_the_worker_works(project):
     project.write("app/tasks.py", TASKS)
     project.write("use.py", USE)
     project.manage("shell", "-c", "import use")
+
+
+def test_dev_py_refuses_with_the_message_of_runworker(monkeypatch, capsys):
+    with monkeypatch.context() as windows:
+        windows.delattr(os, "fork")
+        windows.setitem(sys.modules, "fcntl", None)
+        windows.setattr(runworker, "IS_POSIX", False)
+        with pytest.raises(CommandError) as refusal:
+            call_command("runworker")
+        main = runpy.run_path(str(Path(__file__).parents[2] / "dev.py"))["main"]
+        assert main(["demo"]) == 1
+        assert capsys.readouterr().err == f"{refusal.value}\n"
+        assert main(["--help"]) == 0
