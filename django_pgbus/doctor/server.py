@@ -19,7 +19,7 @@ from django_pgbus.schedules import stats as schedule_stats
 from django_pgbus.schedules.registry import registry
 
 # The newest PostgreSQL version that pgbus is tested with. A system check enforces the oldest.
-NEWEST_POSTGRES: Final = 18
+NEWEST_POSTGRES: Final = 19
 MAX_CLOCK_SKEW_SECONDS: Final = 2.0
 # Connections that a worker process needs in addition to one per job thread: heartbeat, claiming, writing results,
 # LISTEN, periodic maintenance and its supervisor's. Few processes have the last two, so the total is an estimate.
