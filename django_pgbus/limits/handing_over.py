@@ -4,6 +4,8 @@ Pass the concurrency slot of a job that has succeeded to the next parked job, in
 The slot's row changes its holder, so the number of slots stays the same and the semaphore needs no lock. This covers the
 common case of a full key whose next jobs have the same task and rules. In any other case the statement frees the slot, and
 `promoting.py` assigns it after the commit.
+
+A job may also have an `until_executed` key, because it has held that key since its enqueue and needs only the slot to start.
 """
 
 from __future__ import annotations
@@ -21,6 +23,8 @@ from django_pgbus.limits import sql
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.promoting import promote_parked_after_commit
+from django_pgbus.limits.uniqueness import keys as unique_keys
+from django_pgbus.limits.uniqueness.policy import until_executed
 from django_pgbus.postgres import atomically, retrying
 from django_pgbus.postgres.values import from_microseconds, numbers, seconds, texts
 from django_pgbus.queues.message import Delivery, Level, Token
@@ -54,7 +58,13 @@ def limit_to_hand_over(run: Delivery) -> BoundLimit | None:
         return None
     bound = constraints.readable(run.constraints)
     limit = bound.get(BoundLimit)
-    return limit if limit and len(bound.rules) == 1 and bound.requires <= limit.requires else None
+    needs_only_slot = all(rule is limit or rule.is_held_from_enqueue for rule in bound.rules)
+    return limit if limit and needs_only_slot and bound.requires <= limit.requires else None
+
+
+def is_unique(run: Delivery) -> bool:
+    """Return whether the job also holds a uniqueness key, which `complete()` frees."""
+    return until_executed(constraints.readable(run.constraints)) is not None
 
 
 def complete(outcomes: Sequence[Success], now: float, offer: Offer) -> Completed:
@@ -64,20 +74,24 @@ def complete(outcomes: Sequence[Success], now: float, offer: Offer) -> Completed
     Those jobs are leased to the worker if it has room and no job is ready in its queues. Otherwise they join their queues.
     Each outcome must have a `limit_to_hand_over()`.
 
-    Locks: messages, semaphore_slots, blocked_executions (skipping).
+    Locks: messages, semaphore_slots, blocked_executions (skipping), uniqueness_keys.
     """
     began = time.monotonic()
     ordered = sorted(outcomes, key=lambda outcome: outcome.delivery.id)
     members = [one for one in ordered if one.delivery.batch is not None]
+    unique = {one.delivery.id for one in ordered if is_unique(one.delivery)}
     params = end.success_arrays(ordered, now) | _key_arrays(ordered) | _offer_arrays(offer)
 
     def transition() -> tuple[list[Any], set[int], list[Callable[[], None]]]:
         rows = sql.HAND_OVER.rows(**params)
         written = {row.id for row in rows if row.kind == "archived"}
+        # This needs its own snapshot: HAND_OVER may have waited for an enqueue that gave a job its stopping key.
+        if freed_keys := unique_keys.free(sorted(unique & written)):
+            promote_parked_after_commit((), freed_keys)
         ended = (EndedJob.from_outcome(one, "succeeded") for one in members if one.delivery.id in written)
         return rows, written, end.end(replace(job, constrained=False) for job in ended)
 
-    rows, written, afterwards = atomically(transition) if members else retrying(transition)
+    rows, written, afterwards = atomically(transition) if members or unique else retrying(transition)
     if leased := [_delivery(row, began, offer.lease) for row in rows if row.kind == "leased"]:
         offer.start(sorted(leased, key=lambda delivery: delivery.position))
     if ready := [row for row in rows if row.kind == "ready"]:

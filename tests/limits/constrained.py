@@ -86,6 +86,12 @@ def unique_or_error(key: str, *args: Any) -> None: ...
 def unique_within(key: str, limit: str) -> None: ...
 
 
+@ensures_uniqueness(key=_key)
+@limits_concurrency(to=1, key=lambda key: "shared")
+@task
+def unique_in_line(key: str) -> None: ...
+
+
 @ensures_uniqueness(key=_key, strategy="while_executing")
 @limits_concurrency(to=1, key=lambda key, limit, *args: limit)
 @task

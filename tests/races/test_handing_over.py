@@ -17,14 +17,17 @@ from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
 from django_pgbus.queues import leases, queue
 from django_pgbus.queues.message import Level
 from tests.limits.constrained import (
+    alone,
     as_first_worker_without,
     claim_and_pick_up,
     enqueue,
+    keys,
     one,
     one_or_error,
     parked,
     slots,
     two,
+    unique_in_line,
 )
 from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED, LEASE, SAME_OUTCOME, complete, expire_leases, holding, put, release, state
@@ -102,6 +105,46 @@ def test_the_next_job_joins_its_queue_if_the_worker_must_not_take_it(reason):
     assert (row.id, row.leased_until, row.worker, row.delivery, row.attempts) == (second, None, None, 0, 0)
     assert row.suspect == (reason == "suspect")
     assert (slots(), Slot.objects.get().leased_until) == ({second: 1}, None)
+
+
+def test_a_unique_job_passes_its_slot_and_frees_its_key():
+    first, second = started(unique_in_line, "a"), enqueue(unique_in_line, 'b", "strategy": "é')
+    waiter = enqueue(alone, "a")
+    assert ids(claim_and_pick_up().parked) == [waiter]
+    assert handing_over.limit_to_hand_over(first)
+    assert ids(hand_over(first)) == [second]
+    assert (state(waiter), set(keys().values()), slots()) == ("ready", {waiter, second}, {second: 1})
+
+
+@pytest.mark.parametrize("stored", ["1", "[]", '{"unique": []}', r'"\u0000 \ud800 \\u"', None])
+def test_damaged_rules_of_the_next_job_do_not_fail_the_hand_over(stored):
+    first = started(unique_in_line, "a")
+    second = enqueue(unique_in_line, "b")
+    execute("UPDATE pgbus_blocked_executions SET constraints = %s::json", [stored])
+    assert hand_over(first) == []
+    assert (state(first.id), state(second)) == ("succeeded", "ready")
+
+
+def test_a_unique_job_with_a_further_rule_is_not_leased():
+    first = started(unique_in_line, "a")
+    enqueue(unique_in_line, "b")
+    execute("""UPDATE pgbus_blocked_executions SET constraints = (constraints::jsonb || '{"rate": {}}')::json""")
+    assert hand_over(first) == []
+
+
+def test_a_superseded_unique_job_keeps_its_key():
+    old, second = started(unique_in_line, "a"), enqueue(unique_in_line, "b")
+    Message.objects.update(delivery=old.delivery + 1)
+    assert (hand_over(old), keys(), parked()) == ([], {"a": old.id, "b": second}, [second])
+
+
+def test_a_job_that_has_yet_to_take_its_key_is_not_leased():
+    first, second = started(unique_in_line, "a"), enqueue(unique_in_line, "b")
+    execute(
+        "UPDATE pgbus_blocked_executions "
+        "SET constraints = replace(constraints::text, 'until_executed', 'while_executing')::json"
+    )
+    assert (hand_over(first), state(second)) == ([], "ready")
 
 
 def test_a_job_with_other_rules_is_promoted_and_not_overtaken():
