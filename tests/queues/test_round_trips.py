@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import tempfile
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from itertools import count
 from types import SimpleNamespace
 
@@ -27,7 +27,7 @@ from django_pgbus.queues import wake
 from tests.celery.conftest import celery_app  # noqa: F401
 from tests.celery.send_tasks import record
 from tests.factories import RateLimitFactory
-from tests.limits.constrained import alone, one, one_or_error, unique
+from tests.limits.constrained import alone, one, one_or_error, unique, unique_and_one
 from tests.mutations import fails_if, without, without_code
 from tests.queueing import long_server_uptime  # noqa: F401
 from tests.sessions import POOLED, TIMEOUT_SECONDS, execute, sessions
@@ -50,6 +50,7 @@ def rated(key): ...
 
 
 SENDS = {
+    "unique and limited": unique_and_one.enqueue,
     "plain": plain.enqueue,
     "unique": unique.enqueue,
     "alone": alone.enqueue,
@@ -149,7 +150,7 @@ def test_an_enqueue_takes_one_round_trip():
 def test_round_trips_in_a_transaction():
     with notifying_once_per_job():
         own = {kind: number - 2 for kind, number in trips_of_each(transaction.atomic).items()}  # BEGIN and COMMIT
-    assert own == dict.fromkeys(SENDS, 2) | {"limited": 4}
+    assert own == dict.fromkeys(SENDS, 2) | {"limited": 4, "unique and limited": 4}
 
 
 def test_a_busy_producer_skips_notifications_but_adds_no_trip(monkeypatch):
@@ -166,7 +167,7 @@ def test_a_busy_producer_skips_notifications_but_adds_no_trip(monkeypatch):
 def test_a_job_that_is_rejected_or_parked_notifies_nobody():
     with notifying_once_per_job():
         unique.enqueue("a")
-        assert trips(pytest.raises, JobNotUnique, unique.enqueue, "a") == 2
+        assert trips(pytest.raises, JobNotUnique, unique.enqueue, "a") == 1
         one.enqueue("a")
         with pytest.raises(ConcurrencyLimitExceeded):
             one_or_error.enqueue("a")
@@ -273,7 +274,7 @@ def test_a_transaction_that_django_does_not_know_of_is_not_committed():
 
 def test_server_side_binding_gets_separate_statements():
     with notifying_once_per_job(), connected(OPTIONS={"server_side_binding": True}):
-        assert trips_of_each() == dict.fromkeys(SENDS, 2) | {"limited": 3}
+        assert trips_of_each() == dict.fromkeys(SENDS, 2) | {"limited": 3, "unique and limited": 3}
 
 
 class PooledWrapper(DatabaseWrapper):
@@ -380,3 +381,18 @@ def test_a_driver_that_fails_after_the_check_does_not_repeat_the_insert(monkeypa
     with pytest.raises(AttributeError):
         plain.enqueue("a")
     assert len(stored()) == 2
+
+
+@pytest.mark.parametrize("around", [nullcontext, transaction.atomic])
+@pytest.mark.parametrize("kind", ["unique", "unique and limited"])
+def test_a_duplicate_is_refused_and_told_its_holder_in_one_trip(kind, around):
+    def refuse():
+        with pytest.raises(JobNotUnique) as caught:
+            SENDS[kind]("a")
+        assert caught.value.holder == holder.id
+
+    holder = SENDS[kind]("a")
+    with around():
+        execute("SELECT 1")  # This sends BEGIN.
+        assert trips(refuse) == 1
+    assert stored() == [int(holder.id)]

@@ -345,15 +345,19 @@ def test_a_process_that_dies_while_it_settles_has_settled_nothing(step, end, mon
 @pytest.mark.parametrize("task", [unique_and_one, unique_or_error], ids=["block", "raise"])
 def test_an_enqueue_with_a_lost_commit_reply_keeps_its_job_and_locks(task, monkeypatch):
     """The caller sees an error and the job is there: key and slot are kept beside it, and it runs."""
-    real = admission_sql.ADMIT
+    name = "SEND_UNIQUE_WITH_SLOT" if task is unique_and_one else "ADMIT"
+    real = getattr(admission_sql, name)
 
     class LosesItsReply:
         def rows(self, **params):
             real.rows(**params)
             raise OperationalError("server closed the connection unexpectedly")
 
+        row = rows
+        sent = real.sent
+
     with monkeypatch.context() as patch:
-        patch.setattr(admission_sql, "ADMIT", LosesItsReply())
+        patch.setattr(admission_sql, name, LosesItsReply())
         if task is unique_and_one:  # in autocommit the statement has taken effect
             with pytest.raises(OperationalError):
                 task.enqueue("a")

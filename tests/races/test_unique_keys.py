@@ -10,7 +10,7 @@ import threading
 from concurrent.futures import as_completed
 
 import pytest
-from django.db import OperationalError, connection
+from django.db import OperationalError, connection, transaction
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, enqueue_many
@@ -33,6 +33,7 @@ from tests.limits.constrained import (
     slots,
     unique,
     unique_and_one,
+    unique_in_line,
     unique_or_none,
     unique_within,
 )
@@ -40,7 +41,7 @@ from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED, complete, dead_letter, requeue, state
 from tests.races.guards import outcome_of, run_without_blocking, started, waits
 from tests.races.test_lost_replies import completer, death, retry, success, superseded  # noqa: F401  (fixtures)
-from tests.sessions import TIMEOUT_SECONDS, sessions
+from tests.sessions import TIMEOUT_SECONDS, execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -112,11 +113,46 @@ def tried_once(monkeypatch):
     monkeypatch.setattr(admission, "MAX_KEY_TRIES", 1)
 
 
+def force_second_look():
+    """Mark the keys' rows as a concurrent transaction does, so that the refusing statement cannot name the holder."""
+    execute("SELECT FROM pgbus_uniqueness_keys FOR UPDATE")
+
+
+@pytest.mark.parametrize("atomic", [False, True], ids=["autocommit", "atomic"])
+@pytest.mark.parametrize("task", [unique, unique_in_line], ids=["unique", "also limited"])
+def test_a_key_that_changes_hands_during_the_enqueue_names_its_new_holder(task, atomic):
+    old = enqueue(task, "a")
+    with sessions(2) as (ann, bob):
+        ann.open()
+        ann.do(lifecycle.discard, [old])
+        new = ann.do(enqueue, task, "a")
+        refused = bob.begin(transaction.atomic(enqueue) if atomic else enqueue, task, "a")
+        bob.wait_until_blocked()
+        ann.commit()
+        assert refused.exception(TIMEOUT_SECONDS).holder == str(new)
+    assert keys() == {"a": new}
+
+
+def test_an_enqueue_that_waits_for_its_key_keeps_no_other_job_from_the_slot():
+    with sessions(2) as (ann, bob):
+        ann.open()
+        ann.do(enqueue, unique_in_line, "a")
+        waiting = bob.begin(enqueue, unique_in_line, "a")
+        bob.wait_until_blocked()
+        other = enqueue(unique_in_line, "b")
+        assert slots() == {other: 1}
+        ann.roll_back()
+        late = waiting.result(TIMEOUT_SECONDS)
+    assert slots() == {other: 1}
+    assert parked() == [late]
+
+
 @pytest.mark.parametrize("vanish", ["succeeds", "is discarded", "loses its lock"])
 @fails_if(tried_once)
 def test_a_holder_that_vanishes_before_it_is_named_leaves_the_key_to_the_enqueue(vanish):
     delivery = started(unique, "a")
     requeue(delivery)
+    force_second_look()
     with sessions() as other, pytest.MonkeyPatch.context() as patch:
         real = unique_keys.holders
         ways = {
@@ -141,6 +177,7 @@ def test_a_holder_that_vanishes_before_it_is_named_leaves_the_key_to_the_enqueue
 def test_after_three_vanishing_holders_the_enqueue_is_refused_without_naming_one(monkeypatch):
     """Somebody else is always faster: the caller hears so, instead of trying for ever."""
     enqueue(unique, "a")
+    force_second_look()
     asked = []
 
     def gone_again(wanted):

@@ -52,10 +52,12 @@ HOLD = Statement(
     """
 )
 
+# Whether the job that holds the key `held` was cancelled, but is still running. It may be NULL instead of false.
+HOLDER_IS_CANCELLED = "(SELECT discard_requested FROM pgbus_messages WHERE id = held.message_id)"
+
 HOLDERS = Statement(
-    sql="""
-    SELECT held.key, held.message_id,
-           (SELECT discard_requested FROM pgbus_messages WHERE id = held.message_id) AS is_cancelled
+    sql=f"""
+    SELECT held.key, held.message_id, {HOLDER_IS_CANCELLED} AS is_cancelled
     FROM pgbus_uniqueness_keys AS held
     WHERE held.key = ANY (%(keys)s::text[])
     """
