@@ -179,7 +179,8 @@ def _decodings(word: str) -> Iterator[bytes]:
     digits = word.rstrip("=")
     for skipped in range(4):
         rest = digits[skipped:]
-        yield base64.urlsafe_b64decode(rest + "A" * (-len(rest) % 4))  # This decodes standard Base64 too.
+        standard = rest.replace("-", "+").replace("_", "/")  # The text may be URL-safe Base64.
+        yield base64.b64decode(standard + "A" * (-len(standard) % 4))
     for run in _HEX.findall(digits):
         for rest in (run, run[1:]):
             yield bytes.fromhex(rest[: len(rest) // 2 * 2])
