@@ -123,6 +123,33 @@ def test_bench_options_compares_each_option_with_a_plain_drain(postgres_programs
 
 
 @pytest.mark.release
+@pytest.mark.processes
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize(
+    ("arguments", "figures"),
+    [
+        (["drain"], {"bare", "pgbus"}),
+        (["keys", "--parts=duplicate,unique_limit_4"], {"pgbus_duplicate", "pgbus_unique_limit_4"}),
+    ],
+    ids=["drain", "keys"],
+)
+def test_bench_measures_a_backlog_in_every_run(postgres_programs, arguments, figures):
+    options = ["--runs=2", "--jobs=20", "--seconds=0.2", "--json"]
+    result = json.loads(dev("bench", *arguments, *options, BENCH_PEERS="").splitlines()[-1])
+    assert result["checks"] == {"doubled": 0, "over_limit": 0}
+    assert [set(run) for run in result["runs"]] == [figures, figures]
+
+
+@pytest.mark.release
+@pytest.mark.processes
+@pytest.mark.timeout(300)
+def test_bench_heldkey_counts_the_buffers_of_each_round(postgres_programs):
+    median = dev_json("bench", "heldkey", "--runs=1", "--jobs=10", "--parts=limited_held")["median"]
+    assert list(median) == [f"limited_held_{name}" for name in (1, 2, 3, 4, "after")]
+    assert min(median.values()) > 0
+
+
+@pytest.mark.release
 @pytest.mark.timeout(300)
 @pytest.mark.skipif(sys.version_info < (3, 12), reason="needs sys.monitoring")
 def test_bench_shop_splits_the_cpu_time_of_the_sample_orders(postgres_programs):

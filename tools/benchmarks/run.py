@@ -35,6 +35,8 @@ from tools.benchmarks.server import Server
 # The benchmarks in the order of `all`, and the most runs that `all` gives each.
 MAX_RUNS: Final = {
     "everyday": SOME,
+    "drain": SOME,
+    "keys": SOME,
     "network": SOME,
     "pool": SOME,
     "jobs": None,
@@ -42,6 +44,7 @@ MAX_RUNS: Final = {
     "latency": None,
     "depth": None,
     "snapshot": None,
+    "heldkey": 1,
     "idle": None,
     "growth": 1,
     "trips": 1,
@@ -63,7 +66,8 @@ MAX_RUNS: Final = {
 }
 BENCHES: Final = tuple(MAX_RUNS)
 BUSY: Final = 1.0
-OWN_PEERS: Final = ("everyday", "network", "pool", "shop", "workflows")  # These ignore --peers, and default to 3 runs.
+# These ignore --peers, and default to 3 runs.
+OWN_PEERS: Final = ("everyday", "drain", "keys", "heldkey", "network", "pool", "shop", "workflows")
 
 
 def main(arguments: list[str] | None = None) -> int:

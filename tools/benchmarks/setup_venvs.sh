@@ -34,6 +34,7 @@ make oban oban uvloop 'psycopg[binary,pool]'
 make djtasksdb django-tasks-db 'django>=6.0' 'psycopg[binary]'
 make celery 'celery[redis]'
 make dbos dbos 'psycopg[binary]'
-make everyday 'django>=6.1' 'psycopg[binary,pool]' django-ox dj-queue django-tasks-db procrastinate 'celery[redis]' cronsim
+make everyday 'django>=6.1' 'psycopg[binary,pool]' django-ox dj-queue django-tasks-db procrastinate 'celery[redis]' cronsim \
+    'pgqueuer[asyncpg]' uvloop
 make chart matplotlib # for publish.py
 exit $failed

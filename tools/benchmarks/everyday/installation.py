@@ -20,9 +20,9 @@ import time
 import timeit
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import psycopg
 
@@ -81,7 +81,8 @@ class Installation:
         self._cleanup.callback(postgres.stop, "immediate")
         self._admin = enter(psycopg.connect(postgres.url(), autocommit=True))
         self._admin.execute(f"CREATE DATABASE {DATABASE}")
-        self._database = enter(psycopg.connect(postgres.url(DATABASE), autocommit=True))
+        self._url = postgres.url(DATABASE)
+        self._database = enter(psycopg.connect(self._url, autocommit=True))
         self.servers = [machine.parent_of(self._admin.info.backend_pid)]
         address = {"HOST": HOST, "PORT": self._relay_to(socket_path(self._admin))} if self.latency else {}
         broker = self.queue.broker
@@ -93,6 +94,7 @@ class Installation:
             "apps": self.queue.apps,
             "backend": self.queue.backend,
             "kind": self.queue.kind,
+            "rules": asdict(self.queue.rules),
             "broker": broker,
             "celery_pool": self.queue.celery_pool,
             "celery_imports": self.queue.celery_imports,
@@ -149,12 +151,23 @@ class Installation:
     def drain(self, backlog: int, seconds: float, *, acks_late: bool = False) -> float:
         """Return the jobs a second that a new worker runs from a backlog, until it is empty or `seconds` have passed."""
         self.kill_worker()
+        self.fill(backlog)
+        rate = self._time_new_worker(backlog, seconds, acks_late=acks_late)
+        if self._rows() >= self._sent:
+            time.sleep(ACKNOWLEDGE_SECONDS)
+        self.kill_worker()
+        return rate
+
+    def fill(self, backlog: int) -> None:
+        """Send jobs until `backlog` of them are waiting."""
         done = self._rows()
         with self._without_latency():
             self._request(backlog=backlog - (self._sent - done))  # A slow worker has left jobs from the previous drain.
             self._await_producer()
         self._sent = done + backlog
         self._database.execute("VACUUM ANALYZE")
+
+    def _time_new_worker(self, backlog: int, seconds: float, *, acks_late: bool = False) -> float:
         began = time.time()
         self._worker = self._start(self.queue.worker, acks_late=acks_late, stdout=self._output)
         progress = f"SELECT count(*), min(at), max(at) FROM everyday_row WHERE at > {began}"
@@ -165,9 +178,6 @@ class Installation:
 
         self._wait(finished, pause=0.25)
         count, first, last = self._database.execute(progress).fetchall()[0]
-        if count >= backlog:
-            time.sleep(ACKNOWLEDGE_SECONDS)
-        self.kill_worker()
         return float((count - 1) / (last - first))
 
     def compute(self, jobs: int) -> dict[str, float]:
@@ -305,13 +315,18 @@ def _per_job(before: Reading, after: Reading, waits: list[float]) -> dict[str, f
     }
 
 
-@contextlib.contextmanager
-def running(installations: Sequence[Installation]) -> Iterator[None]:
-    """Install the queues and start their workers in parallel, and remove them all afterwards."""
+AnyInstallation = TypeVar("AnyInstallation", bound=Installation)
 
-    def start(installation: Installation) -> None:
+
+@contextlib.contextmanager
+def running(
+    installations: Sequence[AnyInstallation], prepare: Callable[[AnyInstallation], None] = Installation.start_worker
+) -> Iterator[None]:
+    """Install and prepare the queues in parallel, and remove them all afterwards."""
+
+    def start(installation: AnyInstallation) -> None:
         installation.install()
-        installation.start_worker()
+        prepare(installation)
 
     with contextlib.ExitStack() as stack:
         # Redis ends with the thread that started it, so the threads must outlive the installations.

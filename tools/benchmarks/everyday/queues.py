@@ -6,12 +6,27 @@ import os
 import shutil
 import subprocess
 import sys
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
 PROJECT: Final = "tools.benchmarks.everyday.project"
 KINDS: Final = ("task", "async", "event", "limited", "stream")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Rules:
+    """The constraints on a job. Its argument, the time of its send, serves as its own key."""
+
+    unique: bool = False  # An event gets an id and an idempotent handler.
+    limit: int = 0  # 0 for no concurrency limit
+    key_per_job: bool = False  # Otherwise all jobs share the limit.
+
+    @property
+    def limit_key(self) -> str:
+        """Return the concurrency key as a format string."""
+        return "row-{sent}" if self.key_per_job else "rows"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -23,6 +38,7 @@ class Queue:
     apps: tuple[str, ...] = ()
     backend: dict[str, Any] | None = None
     kind: str = "task"  # one of KINDS, or the name of a library that does not use django.tasks
+    rules: Rules = Rules()
     broker: str = ""  # Celery's broker URL. Without one, Celery gets a Redis server of its own.
     celery_pool: str = "prefork"
     celery_imports: tuple[str, ...] = ()
@@ -49,6 +65,12 @@ BARE: Final = Queue(
     name="bare",
     backend={"BACKEND": f"{PROJECT}.bare.BareBackend"},
     worker=f"django shell -c 'from {PROJECT}.bare import work; work()'",
+)
+PGQUEUER: Final = Queue(
+    name="pgqueuer",
+    distribution="pgqueuer",
+    kind="pgqueuer",
+    worker=f"django shell -c 'from {PROJECT}.pgqueuer_jobs import work; work()'",
 )
 PEERS: Final = (
     Queue(
@@ -88,12 +110,12 @@ PEERS: Final = (
 )
 
 
-def installed_peers() -> tuple[list[Queue], dict[str, str]]:
+def installed_peers(peers: Sequence[Queue] = PEERS) -> tuple[list[Queue], dict[str, str]]:
     """Return the peers in the virtual environment `$BENCH_PEERS/everyday`, and each peer's version or "skipped"."""
     folder = os.environ.get("BENCH_PEERS")
     python = Path(folder or "", "everyday", "bin", "python").absolute()
     found, versions = [], {}
-    for peer in PEERS:
+    for peer in peers:
         version = _version(python, peer.distribution) if folder and python.exists() else ""
         if not version:
             versions[peer.name] = "skipped: not installed in $BENCH_PEERS/everyday"

@@ -20,7 +20,8 @@ def __getattr__(name: str) -> Callable[[int], None]:
 
 
 def _send(task: Any, count: int) -> None:
-    with connection.schema_editor() as editor:
-        editor.create_model(option_tasks.Row)
+    if option_tasks.Row._meta.db_table not in connection.introspection.table_names():
+        with connection.schema_editor() as editor:
+            editor.create_model(option_tasks.Row)
     for start in range(0, count, driver.CHUNK):
         enqueue_many(task, [((number,), {}) for number in range(start, min(start + driver.CHUNK, count))])

@@ -9,22 +9,44 @@ import django
 from django.conf import settings
 
 from tools.benchmarks.everyday.project.models import Row
+from tools.benchmarks.everyday.project.rows import RULES, insert_row
 
 KIND = settings.EVERYDAY["kind"]
-
-
-def insert_row(sent: float) -> None:
-    now = time.time()
-    Row.objects.create(waited=now - sent, at=now)
-
+DUPLICATE_ERRORS: list[type[Exception]] = []  # what `send` raises when it refuses a duplicate
 
 if KIND == "procrastinate":
     from procrastinate.contrib.django import app
+    from procrastinate.exceptions import AlreadyEnqueued
 
+    DUPLICATE_ERRORS.append(AlreadyEnqueued)
     deferred = app.task(name="insert_row")(insert_row)
 
     def send(sent: float) -> Any:
-        return deferred.defer(sent=sent)
+        return deferred.configure(
+            queueing_lock=str(sent) if RULES.unique else None,
+            lock=RULES.limit_key.format(sent=sent) if RULES.limit else None,
+        ).defer(sent=sent)
+
+elif KIND == "pgqueuer":
+    from tools.benchmarks.everyday.project import pgqueuer_jobs
+
+    send = pgqueuer_jobs.send
+
+elif "dj_queue" in settings.INSTALLED_APPS and (RULES.unique or RULES.limit):
+    from dj_queue.api import concurrency
+    from django.tasks import task
+
+    if RULES.unique:
+        options = {"key": "row-{sent}", "limit": 1, "on_conflict": "discard"}
+    else:
+        options = {"key": RULES.limit_key, "limit": RULES.limit}
+
+    @task
+    @concurrency(duration=86_400, **options)  # The keys must not expire while the backlog waits for its turn.
+    def job(sent: float) -> None:
+        insert_row(sent)
+
+    send = job.enqueue
 
 elif KIND == "celery":
     from celery import Celery
@@ -45,12 +67,12 @@ elif KIND == "celery":
 elif KIND == "event":
     from django_pgbus import publish, subscribe
 
-    @subscribe("row.wanted")
+    @subscribe("row.wanted", idempotent=RULES.unique)
     def on_event(event: Any) -> None:
         insert_row(event.payload["sent"])
 
     def send(sent: float) -> Any:
-        return publish("row.wanted", {"sent": sent})
+        return publish("row.wanted", {"sent": sent}, event_id=str(sent) if RULES.unique else None)
 
 elif KIND == "stream":
     from django_pgbus import Stream, consume
@@ -83,9 +105,16 @@ else:
         def job(sent: float) -> None:
             insert_row(sent)
 
-    if KIND == "limited":
+    if limit := 10 if KIND == "limited" else RULES.limit:
         from django_pgbus import limits_concurrency
 
-        job = limits_concurrency(to=10, key=lambda sent: "rows")(job)
+        job = limits_concurrency(to=limit, key=lambda sent: RULES.limit_key.format(sent=sent))(job)
+
+    if RULES.unique:
+        from django_pgbus import ensures_uniqueness
+        from django_pgbus.exceptions import JobNotUnique
+
+        DUPLICATE_ERRORS.append(JobNotUnique)
+        job = ensures_uniqueness(key=lambda sent: f"row-{sent}")(job)
 
     send = job.enqueue

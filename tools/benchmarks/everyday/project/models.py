@@ -13,6 +13,13 @@ class Row(models.Model):
         return f"Row {self.pk}"
 
 
+class Overrun(models.Model):
+    """A job that started while its concurrency limit was reached."""
+
+    def __str__(self) -> str:
+        return f"Overrun {self.pk}"
+
+
 class Bare(models.Model):
     sent = models.FloatField()
     taken = models.BooleanField()

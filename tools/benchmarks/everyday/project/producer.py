@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import json
 import sys
 import time
@@ -17,12 +19,17 @@ def main() -> None:
 
     send = jobs.send
     call_command("migrate", run_syncdb=True, verbosity=0)
+    if jobs.KIND == "pgqueuer":
+        asyncio.run(jobs.pgqueuer_jobs.install())
     print("ready", flush=True)
     for line in sys.stdin:
         request = json.loads(line)
         for due in request.get("times", ()):
             time.sleep(max(0, due - time.time()))
             send(time.time())
+        for sent in request.get("arguments", ()):
+            with contextlib.suppress(*jobs.DUPLICATE_ERRORS):
+                send(sent)
         if backlog := request.get("backlog"):
             with transaction.atomic():
                 for _ in range(backlog):
