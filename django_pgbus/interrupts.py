@@ -72,18 +72,20 @@ def send(thread: int, exception: type[BaseException], raise_in: RaiseIn) -> None
                 del _deferred[thread]
 
 
-def break_off_overdue(now: float) -> None:
-    """End the shielded calls that have delayed an interrupt for `MAX_DELAY_SECONDS`."""
+def break_off_if_overdue(thread: int, now: float) -> bool:
+    """End a thread's shielded call if it has delayed an interrupt for `MAX_DELAY_SECONDS`. Return whether it has."""
     with _Sending.lock:
-        for thread, deferred in _deferred.items():
-            if deferred.break_off_at <= now and thread in _shielded:
-                deferred.break_off_at = now + MAX_DELAY_SECONDS
-                _may_hold_log_locks.add(thread)
-                deferred.raise_in(thread, BrokenOff)
+        deferred = _deferred.get(thread)
+        if deferred is None or now < deferred.break_off_at or thread not in _shielded:
+            return False
+        deferred.break_off_at = now + MAX_DELAY_SECONDS
+        _may_hold_log_locks.add(thread)
+        deferred.raise_in(thread, BrokenOff)
+        return True
 
 
 def next_break_off() -> float:
-    """Return the monotonic time at which `break_off_overdue()` must next be called."""
+    """Return the monotonic time at which `break_off_if_overdue()` must next be called."""
     return min((deferred.break_off_at for deferred in _deferred.copy().values()), default=float("inf"))
 
 
@@ -116,6 +118,14 @@ def shielded(function: Callable[P, T]) -> Callable[P, T]:
             if thread in _deferred:
                 _raise_deferred(thread)
 
+    return wrapper
+
+
+def shield_handle(handle: Callable[P, T]) -> Callable[P, T]:
+    """Return the replacement of `Logger.handle`."""
+    wrapper = shielded(handle)
+    # Handlers such as Loguru's find the caller by skipping the frames of `logging`, so ours must count as one of them.
+    wrapper.__code__ = wrapper.__code__.replace(co_filename=logging.__file__, co_name="shielded_by_pgbus")
     return wrapper
 
 

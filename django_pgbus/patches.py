@@ -76,7 +76,7 @@ PATCHES: Final = (
           "A timeout or cancellation ends the job's processes.", True),
     Patch(When.WORKER, "concurrent.futures:ProcessPoolExecutor", "__init__", f"{_SCOPE}:create_process_pool",
           "Only the job that created a process pool may end its processes."),
-    Patch(When.WORKER, "logging:Logger", "handle", "interrupts:shielded",
+    Patch(When.WORKER, "logging:Logger", "handle", "interrupts:shield_handle",
           "An interrupt is raised after a log call, so that no handler swallows it or stays locked.", True),
     Patch(When.WORKER, "psycopg:Connection", "wait", f"{_SCOPE}:wait",
           "A timeout or cancellation cancels the job's running statement. A full or read-only database is noticed.", True),
@@ -164,7 +164,8 @@ HOOKS: Final = (
     Hook(
         "interrupts",
         "Reads `logging._lock`, `logging._handlerList` and each handler's `lock`, to release the locks that an "
-        "interrupt has left with a job's thread.",
+        "interrupt has left with a job's thread. Gives its wrapper of `Logger.handle` the file name of `logging`, so "
+        "that a handler which walks the stack still finds the caller.",
         "A lock that is missing, or is not an `RLock`, is not released. Other threads that need it would then wait.",
     ),
     Hook(

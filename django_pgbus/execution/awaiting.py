@@ -12,6 +12,7 @@ from types import CoroutineType
 from typing import Any, Final, TypeVar
 
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
+from django_pgbus.execution import timeouts
 from django_pgbus.queues.message import Delivery, Stop
 
 T = TypeVar("T")
@@ -105,6 +106,10 @@ async def await_while_leased(delivery: Delivery, call: Awaitable[T]) -> T:
     while not pending.done():
         if delivery.stop in (Stop.LEASE_LOST, Stop.CANCELLED):
             pending.cancel()
+            while not pending.done():
+                await asyncio.wait([pending], timeout=timeouts.HARD_MARGIN_SECONDS)
+                if delivery.stop is Stop.LEASE_LOST:  # Its cleanup may have replaced the cancellation with an error.
+                    pending.cancel()
             await asyncio.gather(pending, return_exceptions=True)
             if delivery.stop is Stop.CANCELLED:
                 raise JobCancelled

@@ -109,7 +109,7 @@ class _Armed(_Timed):
         # Kill subprocesses only after interrupting the thread. Otherwise the job could see one exit and carry on as if it
         # had finished normally.
         if self.started is not None:
-            self.started.stop(again=self.soft_exception is not None or self.abort_at < float("inf"))
+            self.started.stop(again=True)
 
 
 class TimeoutWatch:
@@ -251,7 +251,6 @@ class TimeoutWatch:
         Return the jobs that are past their hard limit, which only ending the process can stop.
         """
         with self._lock:
-            interrupts.break_off_overdue(now)
             stuck = []
             for key, run in self._timed():
                 if run.hard_limit <= now:
@@ -260,6 +259,8 @@ class TimeoutWatch:
                         run.stuck = True
                         self._postpone(key, now + EXIT_SECONDS)
             for thread, armed in self._armed.items():
+                if interrupts.break_off_if_overdue(thread, now):
+                    armed.stop_started()
                 self._interrupt_if_due(thread, armed, now)
         return stuck
 

@@ -15,7 +15,7 @@ from tests.architecture import foreign
 LISTED = [line for line in Path(__file__).with_name("foreign_names.txt").read_text().splitlines() if line[0] != "#"]
 MOST_LINES = 96  # Lower this when you remove a line.
 HOOKED = [line for line in Path(__file__).with_name("foreign_hooks.txt").read_text().splitlines() if line[0] != "#"]
-MOST_HOOKED = 65  # likewise
+MOST_HOOKED = 66  # likewise
 
 
 def run(*arguments):
@@ -62,7 +62,7 @@ def test_the_list_of_hooks_is_complete_and_does_not_grow():
 
 def test_the_search_sees_each_hook_of_the_manual():
     documented = {f"{module.replace('.', '/')}.py" for hook in HOOKS for module in hook.modules.split()}
-    assert documented <= {line.split()[1] for line in (*HOOKED, *LISTED)}
+    assert documented <= {line.split()[1] for line in HOOKED}
 
 
 @pytest.mark.parametrize(

@@ -15,6 +15,7 @@ import pytest
 
 from django_pgbus import interrupts
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
+from django_pgbus.execution.scope import Scope
 from django_pgbus.execution.timeouts import Aborted, TimeoutWatch
 from django_pgbus.isolation import interception
 from django_pgbus.joblogs import capturing
@@ -232,3 +233,30 @@ def test_a_record_still_names_its_caller(logger, handler):
     handler.setFormatter(logging.Formatter("%(funcName)s"))
     logger.info("A row.")
     assert handler.stream.getvalue() == "test_a_record_still_names_its_caller\n"
+
+
+def test_a_handler_that_skips_the_frames_of_logging_finds_the_caller(logger, handler):
+    callers = []
+
+    def is_logging(file):
+        return file == logging.__file__ or "sentry_sdk" in file  # Another test may have started Sentry.
+
+    def emit(record):
+        codes = (frame.f_code for frame, _ in walk_stack(sys._getframe(1)))
+        callers.append(next(code.co_filename for code in codes if not is_logging(code.co_filename)))
+
+    handler.emit = emit
+    logger.info("A row.")
+    assert callers == [__file__]
+
+
+def test_breaking_off_a_call_stops_the_statements_that_it_has_started_since_the_interrupt(logger, handler):
+    gate = Gate()
+    handler.emit = gate.wait
+    with Job(TaskTimeout, lambda: logger.info("A row.")) as job:
+        until(lambda: gate.is_reached)
+        job.interrupt()
+        started = Scope()
+        job.watch._armed[job.ident].started = started
+        job.break_off()
+    assert started.stopped

@@ -15,6 +15,7 @@ from django_pgbus.execution import timeouts
 from django_pgbus.execution.executor import Executor, Superseded
 from django_pgbus.execution.timeouts import HARD_MARGIN_SECONDS, Aborted, TimeoutWatch
 from django_pgbus.models import EntryException
+from django_pgbus.streams import logs
 from django_pgbus.worker.lost_runs import LostRuns
 from tests.queueing import COMMITTED, claim_one
 from tests.running import a_worker
@@ -78,18 +79,30 @@ def in_transaction():
     catch_errors()
 
 
-@limits_concurrency(to=1, key="erp")
-@task
-async def in_coroutine():
+async def catch_cancellations(entry=None):
     seen.runs += 1
     if seen.runs > 1:
         return
     seen.is_inside = True
-    for _ in range(2):
+    while True:
         try:
             await asyncio.sleep(60)
         except asyncio.CancelledError as error:
             seen.caught.append(type(error))
+            if len(seen.caught) == 2:
+                raise
+
+
+@limits_concurrency(to=1, key="erp")
+@task
+async def in_coroutine():
+    await catch_cancellations()
+
+
+@limits_concurrency(to=1, key="erp")
+@task
+def in_returned_coroutine():
+    return catch_cancellations()
 
 
 @limits_concurrency(to=1, key=lambda token: f"erp-{token}")
@@ -109,8 +122,9 @@ def in_stream(entry):
         (in_step, [TaskSuperseded, Aborted]),
         (in_transaction, [TaskSuperseded, Aborted]),
         (in_coroutine, [asyncio.CancelledError, asyncio.CancelledError]),
+        (in_returned_coroutine, [asyncio.CancelledError, asyncio.CancelledError]),
     ],
-    ids=["thread", "step", "transaction", "coroutine"],
+    ids=["thread", "step", "transaction", "coroutine", "returned coroutine"],
 )
 def test_a_released_job_that_catches_its_interrupt_ends(declared, expected):
     job = declared.enqueue()
@@ -124,15 +138,21 @@ def test_a_released_job_that_catches_its_interrupt_ends(declared, expected):
 
 
 @pytest.mark.usefixtures("short_margin")
-def test_a_stream_handler_that_catches_its_interrupt_ends_and_its_entry_does_not_fail():
+@pytest.mark.parametrize(
+    ("handler", "expected"),
+    [(in_stream, [TaskSuperseded, Aborted]), (catch_cancellations, [asyncio.CancelledError] * 2)],
+)
+def test_a_stream_handler_that_catches_its_interrupt_ends_and_its_entry_does_not_fail(handler, expected, request):
+    logs.forget()
+    request.addfinalizer(logs.forget)
     with empty_registries():
         a_stream(entries=1)
-        a_group(in_stream)
+        a_group(handler)
         with a_worker(beat=0.1, streams=("*",)):
             until(lambda: seen.is_inside)
             execute("UPDATE pgbus_stream_leases SET token = gen_random_uuid()")
             until(lambda: len(seen.caught) == 2)
-    assert seen.caught == [TaskSuperseded, Aborted]
+    assert seen.caught == expected
     assert not EntryException.objects.exists()
 
 

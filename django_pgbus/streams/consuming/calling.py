@@ -14,9 +14,8 @@ from asgiref.sync import async_to_sync
 
 from django_pgbus.conf import database
 from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
-from django_pgbus.execution import scope, shortages
+from django_pgbus.execution import scope, shortages, timeouts
 from django_pgbus.execution.failures import FailureDescription, Scrub, describe
-from django_pgbus.execution.timeouts import Aborted
 from django_pgbus.formats import payload
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.cleanup import restore_connections
@@ -74,7 +73,7 @@ def call(consumer: Consumer, entries: Sequence[Entry], held: Range | RetryEntry,
         try:
             with control.limited(held, consumer.timeout):
                 returned = context.run(consumer.func, argument)
-        except Aborted as error:
+        except timeouts.Aborted as error:
             raise TaskSuperseded("The handler was aborted because its lease was lost.") from error
         if returned is not None:
             _await_result(consumer, returned, held, control, context)
@@ -98,21 +97,26 @@ def _await_result(
 async def _await_handler(consumer: Consumer, begin: Callable[[], Awaitable[Any]], held: Range | RetryEntry) -> None:
     """Await the handler, and cancel it if it times out or the worker loses its lease on the entries."""
     limit = asyncio.timeout(consumer.timeout)
+    handler = asyncio.current_task()
+    lost = asyncio.Event()  # This stays set even if the lease is renewed afterwards.
 
     async def cancel_when_lost() -> None:
         while not held.is_lost:  # noqa: ASYNC110  (depends on another thread and on the clock)
             await asyncio.sleep(LEASE_CHECK_SECONDS)
+        lost.set()
         if not limit.expired():
             limit.reschedule(0.0)
             scope.stop()
+        while handler is not None:  # Its cleanup may replace the cancellation with an error that it catches.
+            await asyncio.sleep(timeouts.HARD_MARGIN_SECONDS)
+            handler.cancel()
 
     watcher = asyncio.create_task(cancel_when_lost())
     try:
         async with scope.stoppable(consumer.timeout), limit:
             await begin()
-    except Exception as error:
-        # `watcher` ends when it finds the lease on the entries lost. That stands even if the lease was renewed afterwards.
-        if watcher.done():
+    except (Exception, asyncio.CancelledError) as error:
+        if lost.is_set():
             raise TaskSuperseded("The handler was cancelled because its lease was lost.") from error
         if limit.expired() and isinstance(error, TimeoutError):
             raise TaskTimeout(f"The handler ran for more than {consumer.timeout:g} seconds.") from error
