@@ -58,6 +58,7 @@ BACKLOGS = Statement(
                        SELECT 1
                        FROM pgbus_messages AS waiting
                        WHERE waiting.queue = used.queue
+                       ORDER BY waiting.priority, waiting.suspect, waiting.position
                        LIMIT %(counted)s::int
                    ) AS some_of_them
                ) + (
@@ -67,6 +68,7 @@ BACKLOGS = Statement(
                        FROM pgbus_delayed AS due
                        WHERE due.queue = used.queue
                          AND due.due_at <= statement_timestamp()
+                       ORDER BY due.due_at
                        LIMIT %(counted)s::int
                    ) AS some_of_them
                ) AS jobs

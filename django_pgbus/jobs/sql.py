@@ -285,11 +285,16 @@ DISCARDABLE_OF_KEYS = Statement(
     sql=f"""
     SELECT blocked.id
     FROM (
-        SELECT id
-        FROM pgbus_blocked_executions
-        WHERE waits_for = %(waits_for)s::text
-          AND key = ANY (%(keys)s::text[])
-        ORDER BY key, due_at, priority DESC, id
+        SELECT job.id
+        FROM (SELECT DISTINCT key FROM unnest(%(keys)s::text[]) AS key ORDER BY key) AS wanted
+        CROSS JOIN LATERAL (
+            SELECT id
+            FROM pgbus_blocked_executions
+            WHERE waits_for = %(waits_for)s::text
+              AND key = wanted.key
+            ORDER BY due_at, priority DESC, id
+            LIMIT %(limit)s::int
+        ) AS job
         LIMIT %(limit)s::int
     ) AS blocked
     WHERE NOT {_HAS_STEPS.format("blocked")}

@@ -1,6 +1,7 @@
 """The read-only statements behind `stats.py`. Each reads a bounded number of rows."""
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import first_parked
 
 # A key is halted while a dead letter holds its slot. Up to `reach` slots of ordered jobs are examined.
 _HALTED = """
@@ -31,10 +32,8 @@ def _overrides(condition: str) -> str:
     return f"""
     SELECT override.kind, override.key, override.value, override.period,
            coalesce(nullif(semaphore.name, ''), nullif(rate.name, ''), override.name) AS name,
-           semaphore.key IS NOT NULL OR rate.starts IS NOT NULL OR EXISTS (
-               SELECT FROM pgbus_blocked_executions AS blocked
-               WHERE blocked.waits_for = override.kind AND blocked.key = override.key
-           ) AS in_use
+           semaphore.key IS NOT NULL OR rate.starts IS NOT NULL
+               OR {first_parked("override.kind", "override.key", only_due=False)} IS NOT NULL AS in_use
     FROM (
         (
             SELECT * FROM pgbus_limit_overrides

@@ -30,9 +30,14 @@ LOCK_DEAD_CHILDREN = Statement(
     locks=("dead_letters",),
 )
 
+# Without the order, the planner would scan the table for the members of a large batch.
+_FIRST_MEMBERS = (
+    "WHERE batch_id BETWEEN %(batch)s::bigint AND %(batch)s::bigint ORDER BY batch_id, id LIMIT %(limit)s::int"
+)
+
 # Reads the states of the given jobs and of the batch's other failed or unfinished members, in one snapshot.
 STATES = Statement(
-    sql="""
+    sql=f"""
     WITH wanted AS (
         SELECT unnest(%(ids)s::bigint[]) AS id
         UNION
@@ -44,11 +49,11 @@ STATES = Statement(
             WHERE batch_id BETWEEN %(batch)s::bigint AND %(batch)s::bigint
               AND outcome = 'discarded'
             UNION ALL
-            SELECT id FROM pgbus_messages WHERE batch_id BETWEEN %(batch)s::bigint AND %(batch)s::bigint
+            (SELECT id FROM pgbus_messages {_FIRST_MEMBERS})
             UNION ALL
-            SELECT id FROM pgbus_delayed WHERE batch_id BETWEEN %(batch)s::bigint AND %(batch)s::bigint
+            (SELECT id FROM pgbus_delayed {_FIRST_MEMBERS})
             UNION ALL
-            SELECT id FROM pgbus_blocked_executions WHERE batch_id BETWEEN %(batch)s::bigint AND %(batch)s::bigint
+            (SELECT id FROM pgbus_blocked_executions {_FIRST_MEMBERS})
             LIMIT %(limit)s::int
         )
     )

@@ -1,0 +1,156 @@
+"""
+No statement on a caller's or a job's connection reads a backlog.
+
+These connections have PostgreSQL's default settings, and plan each call for its values. A backlog has a few very frequent
+keys, for which a sequential scan promises an early match. Autovacuum analyzes the tables of the backlog, but never a small
+table such as `pgbus_queue_states`, so a database-wide ANALYZE would hide bad plans.
+
+Every statement that reads a table of the backlog is run, unless it is exempted here. A new one needs no registration.
+"""
+
+from __future__ import annotations
+
+import re
+from fnmatch import fnmatchcase
+from functools import cache
+
+import pytest
+from django.db import connection
+
+from django_pgbus.postgres import Statement
+from tests.architecture.backlog import BACKLOG, TARGETS, Shape, copy_tables, fill, parameters
+from tests.architecture.plans import explained
+from tests.architecture.statements import all_statements
+from tests.queueing import COMMITTED
+from tests.sessions import sessions
+
+pytestmark = COMMITTED
+
+MAX_ROWS = 200  # for each scan; a frequent key has 2,000 or more
+MAX_BUFFERS = 15  # for each search of an index
+
+PARKED_JOBS = ("pgbus_blocked_executions",)
+ALL_TABLES = tuple(BACKLOG)
+THREE_KEYS = Shape("semaphore", (1, 2, 3))
+ONE_KEY = Shape("semaphore", (2, 2, 2))
+# Each shape, and the tables whose statements are run with it. The other tables have THREE_KEYS.
+CASES = {
+    "slots of three keys": (THREE_KEYS, ALL_TABLES),
+    "nothing is due": (Shape("semaphore", (3, 3, 3)), PARKED_JOBS),
+    "uniqueness keys": (Shape("key", (1, 2, 3)), PARKED_JOBS),
+    "rate limits": (Shape("rate", (1, 2, 3)), PARKED_JOBS),
+    "one key, queue and batch": (ONE_KEY, (*PARKED_JOBS, "pgbus_messages", "pgbus_delayed")),
+}
+
+EXEMPT = (
+    # Only a worker's dedicated connections run these. See test_whole_tables.py.
+    "jobs.sql.ANY_WAITING",
+    "limits.rate.sql.DELETE_IDLE",
+    "limits.sql.DELETE_UNUSED",
+    "limits.sql.UNUSED",
+    "queues.claim_sql.POLL",
+    "queues.claim_sql.POLL_FOR_POOL",
+    "queues.lease_sql.ANY_LAPSED",
+    "queues.level_sql.DELETE_UNUSED_LEVELS",
+    "worker.sql.IN_USE",
+    # These go through the backlog on purpose, to purge or move a queue, or to list the jobs of a test.
+    "contrib.celery.receiving_sql.REMAINING",
+    "contrib.celery.sql.WAITING",
+    "jobs.sql.CONTENTS",
+    "jobs.sql.NEXT_JOBS",
+    "testing.sql.*",
+    # This reads all slots, but only while a rate key is paused.
+    "limits.rate.sql.SLOTS_OF_PAUSED",
+)
+
+
+@cache
+def readers(tables):
+    """Return, by name, the statements that do more with one of these tables than insert into it."""
+    reads = re.compile(rf"(?<!INSERT INTO )\b({'|'.join(tables)})\b")
+    return {name.removeprefix("django_pgbus."): one for name, one in all_statements() if reads.search(one.sql)}
+
+
+def is_exempt(name):
+    return any(fnmatchcase(name, pattern) for pattern in EXEMPT)
+
+
+@pytest.fixture(scope="module")
+def caller(django_db_setup, django_db_blocker):
+    """A session with the default settings, which sees copies of the tables."""
+    with django_db_blocker.unblock(), sessions() as session:
+        try:
+            session.do(copy_tables, "pgbus_backlog")
+            yield session
+        finally:
+            session.sql("DROP SCHEMA pgbus_backlog CASCADE")
+            session.sql("RESET ALL")
+
+
+def reads_backlog(node):
+    """Return whether a plan node has read a large part of a backlog, or would have if it had been reached."""
+    if node.get("Relation Name") not in BACKLOG or node["Node Type"] in {"ModifyTable", "Sample Scan"}:
+        return False
+    loops = node["Actual Loops"]
+    rows = loops * (node["Actual Rows"] + node.get("Rows Removed by Filter", 0))
+    # An index scan does not count the entries that its own condition rejects. A node's buffers include its subplans'.
+    buffers = 0 if "Plans" in node else node["Shared Hit Blocks"] + node["Shared Read Blocks"]
+    return node["Node Type"] == "Seq Scan" or rows > MAX_ROWS or buffers > loops * MAX_BUFFERS
+
+
+def backlog_scans(statement, waits_for):
+    """Run a statement for each target, undo its work, and describe the scans that read a backlog."""
+    calls = [parameters(statement, target, waits_for) for target in TARGETS]
+    found = set()
+    for params in {repr(call): call for call in calls}.values():
+        with connection.connection.transaction(force_rollback=True):
+            nodes = explained(statement.sql.removesuffix("; COMMIT"), params, analyze=True)
+        found |= {f"{node['Node Type']} on {node['Alias']}" for node in nodes if reads_backlog(node)}
+    return found
+
+
+@pytest.mark.parametrize(("shape", "tables"), CASES.values(), ids=CASES)
+def test_no_statement_reads_the_backlog(caller, shape, tables):
+    for table in BACKLOG:
+        caller.do(fill, table, shape if table in tables else THREE_KEYS)
+    found = {
+        name: caller.do(backlog_scans, statement, shape.waits_for)
+        for name, statement in readers(tables).items()
+        if not is_exempt(name)
+    }
+    assert {name: scans for name, scans in found.items() if scans} == {}
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "SELECT EXISTS (SELECT {})",
+        """
+        SELECT id {} AND NOT EXISTS (SELECT FROM pgbus_queue_states WHERE queue = job.queue AND paused_at IS NOT NULL)
+        ORDER BY due_at, priority DESC, id LIMIT 1
+        """,
+    ],
+    ids=["EXISTS for a frequent key", "a join with a table that was never analyzed"],
+)
+def test_the_obvious_statement_would_read_the_backlog(caller, sql):
+    jobs = (
+        "FROM pgbus_blocked_executions AS job WHERE waits_for = 'semaphore' AND key = %(key)s::text AND due_at IS NULL"
+    )
+    caller.do(fill, "pgbus_blocked_executions", THREE_KEYS)
+    assert caller.do(backlog_scans, Statement(sql=sql.format(jobs)), "semaphore")
+
+
+def test_the_estimated_cost_of_a_promotion_does_not_grow_with_the_backlog(caller):
+    """Above `jit_above_cost`, PostgreSQL would compile the statement for each call."""
+    sql = readers(PARKED_JOBS)["limits.sql.CANDIDATES"].sql
+
+    def cost(shape):
+        caller.do(fill, "pgbus_blocked_executions", shape)
+        return caller.do(explained, sql, {"keys": ["second"], "limits": [2], "at_once": 10})[0]["Total Cost"]
+
+    assert 2 * cost(THREE_KEYS) > cost(ONE_KEY)
+
+
+def test_every_exemption_names_a_statement():
+    names = readers(ALL_TABLES)
+    assert [pattern for pattern in EXEMPT if not any(fnmatchcase(name, pattern) for name in names)] == []
