@@ -33,7 +33,8 @@ DOCUMENTED_PSYCOPG = (
 def is_ours(value):
     """Return whether a value is a function of the package, or a descriptor that holds one."""
     if type(value) is FunctionType:
-        return value.__code__.co_filename.startswith(str(PACKAGE))
+        files = (value.__code__.co_filename, value.__globals__.get("__file__") or "")
+        return any(file.startswith(str(PACKAGE)) for file in files)
     if type(value) in {staticmethod, classmethod}:
         return is_ours(value.__func__)
     return type(value) is property and (is_ours(value.fget) or is_ours(value.fset))
