@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 import tempfile
 from contextlib import contextmanager, nullcontext
+from datetime import UTC, datetime
 from itertools import count
 from types import SimpleNamespace
 
@@ -19,7 +20,7 @@ from psycopg.pq import TransactionStatus
 
 from django_pgbus import limits_rate, task
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique
-from django_pgbus.models import BlockedExecution, Message, RateLimit
+from django_pgbus.models import BlockedExecution, Delayed, Message, RateLimit
 from django_pgbus.postgres import follow_up
 from django_pgbus.postgres.listen import CHANNEL, Calm, encode
 from django_pgbus.postgres.unpooled import unpooled
@@ -384,15 +385,19 @@ def test_a_driver_that_fails_after_the_check_does_not_repeat_the_insert(monkeypa
 
 
 @pytest.mark.parametrize("around", [nullcontext, transaction.atomic])
-@pytest.mark.parametrize("kind", ["unique", "unique and limited"])
-def test_a_duplicate_is_refused_and_told_its_holder_in_one_trip(kind, around):
+@pytest.mark.parametrize("task", [unique, unique_and_one], ids=["unique", "also limited"])
+@pytest.mark.parametrize("is_delayed", [False, True])
+def test_a_duplicate_is_refused_and_told_its_holder_in_one_trip(task, around, is_delayed):
+    if is_delayed:
+        task = task.using(run_after=datetime(2100, 1, 1, tzinfo=UTC))
+
     def refuse():
         with pytest.raises(JobNotUnique) as caught:
-            SENDS[kind]("a")
+            task.enqueue("a")
         assert caught.value.holder == holder.id
 
-    holder = SENDS[kind]("a")
+    holder = task.enqueue("a")
     with around():
         execute("SELECT 1")  # This sends BEGIN.
         assert trips(refuse) == 1
-    assert stored() == [int(holder.id)]
+    assert len(stored()) + Delayed.objects.count() == 1

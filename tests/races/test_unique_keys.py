@@ -13,7 +13,7 @@ import pytest
 from django.db import OperationalError, connection, transaction
 from django.test.utils import CaptureQueriesContext
 
-from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, enqueue_many
+from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, enqueue_many, set_concurrency_limit
 from django_pgbus.jobs import end as job_end
 from django_pgbus.jobs import inserting
 from django_pgbus.jobs.outcomes import Rescheduled
@@ -41,7 +41,7 @@ from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED, complete, dead_letter, requeue, state
 from tests.races.guards import outcome_of, run_without_blocking, started, waits
 from tests.races.test_lost_replies import completer, death, retry, success, superseded  # noqa: F401  (fixtures)
-from tests.sessions import TIMEOUT_SECONDS, execute, sessions
+from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -131,6 +131,23 @@ def test_a_key_that_changes_hands_during_the_enqueue_names_its_new_holder(task, 
         ann.commit()
         assert refused.exception(TIMEOUT_SECONDS).holder == str(new)
     assert keys() == {"a": new}
+
+
+def test_a_limit_that_is_lowered_while_an_enqueue_waits_for_its_key_applies_to_it():
+    set_concurrency_limit("shared", 3)
+    first = enqueue(unique_in_line, "a")
+    with sessions(2) as (ann, bob):
+        ann.open()
+        ann.do(enqueue, unique_in_line, "b")
+        pid = bob.pid
+        waiting = bob.begin(enqueue, unique_in_line, "b")
+        has_waited = "SELECT clock_timestamp() - waitstart > '100 ms' FROM pg_locks WHERE pid = %s AND NOT granted"
+        until(lambda: execute(has_waited, [pid]) == [(True,)])
+        set_concurrency_limit("shared", 1)
+        ann.roll_back()
+        second = waiting.result(TIMEOUT_SECONDS)
+    assert slots() == {first: 1}
+    assert parked() == [second]
 
 
 def test_an_enqueue_that_waits_for_its_key_keeps_no_other_job_from_the_slot():
@@ -256,6 +273,7 @@ def is_not_rolled_back(monkeypatch):
 
 def after_the_first_try(patch, then, calls=1):
     """Let so many calls do something between their first statement and their look at the holders."""
+    force_second_look()
     real, left = unique_keys.holders, [then] * calls
 
     def holders(wanted):
@@ -301,12 +319,14 @@ def test_a_bulk_whose_holder_vanishes_does_not_deadlock_with_the_next():
 
 def test_a_bulk_names_every_holder_however_many_end_meanwhile(monkeypatch):
     holders = [enqueue(unique, key) for key in "abcd"]
+    force_second_look()
     real = admission.Admission._store
     with sessions() as worker:
 
         def store_and_end_one(self, *args):
-            real(self, *args)
+            named = real(self, *args)
             worker.do(lifecycle.discard, [holders.pop(0)])
+            return named
 
         monkeypatch.setattr(admission.Admission, "_store", store_and_end_one)
         first, *refused = enqueue_many(unique, [((key,), {}) for key in "abcd"])
