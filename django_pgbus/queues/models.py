@@ -276,6 +276,13 @@ class BlockedExecution(Work):
                 name="pgbus_blocked_rates",
                 condition=Q(waits_for="rate", due_at__isnull=True) & Q(GreaterThan(Length("queue"), 0)),
             ),
+            # The same for slots and uniqueness keys, so that the jobs of a paused queue need not be read.
+            models.Index(
+                fields=["waits_for", "key", "queue", "-priority", "id"],
+                name="pgbus_blocked_line_by_queue",
+                condition=Q(waits_for__in=["semaphore", "key"], due_at__isnull=True)
+                & Q(GreaterThan(Length("queue"), 0)),
+            ),
             # Lists the jobs that wait for any other rule by queue, in the order in which they were parked.
             models.Index(
                 fields=["waits_for", "key", "queue", "parked_at", "id"],

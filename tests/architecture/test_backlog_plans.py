@@ -59,7 +59,7 @@ EXEMPT = (
     "jobs.sql.CONTENTS",
     "jobs.sql.NEXT_JOBS",
     "testing.sql.*",
-    # This reads all slots, but only while a rate key is paused.
+    # Pausing a rate key goes through all slots once, and so does a sweep during the pause.
     "limits.rate.sql.SLOTS_OF_PAUSED",
 )
 
@@ -118,6 +118,22 @@ def test_no_statement_reads_the_backlog(caller, shape, tables):
         for name, statement in readers(tables).items()
         if not is_exempt(name)
     }
+    assert {name: scans for name, scans in found.items() if scans} == {}
+
+
+@pytest.mark.parametrize("waits_for", ["semaphore", "key"])
+def test_no_statement_reads_the_backlog_of_a_paused_queue(caller, waits_for):
+    for table in BACKLOG:
+        caller.do(fill, table, THREE_KEYS._replace(waits_for=waits_for) if table in PARKED_JOBS else THREE_KEYS)
+    caller.sql("INSERT INTO pgbus_queue_states (queue, paused_at) VALUES ('second', now())")
+    try:
+        found = {
+            name: caller.do(backlog_scans, statement, waits_for)
+            for name, statement in readers(PARKED_JOBS).items()
+            if "pgbus_queue_states" in statement.sql and not is_exempt(name)
+        }
+    finally:
+        caller.sql("TRUNCATE pgbus_queue_states")
     assert {name: scans for name, scans in found.items() if scans} == {}
 
 
