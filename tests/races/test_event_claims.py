@@ -12,9 +12,9 @@ from django.db import OperationalError, transaction
 
 from django_pgbus import publish, signals
 from django_pgbus.events import claiming
-from django_pgbus.events import claims as verbs
+from django_pgbus.events import processed_events as verbs
 from django_pgbus.events import sweeps as claim_sweeps
-from django_pgbus.events.claims import completed
+from django_pgbus.events.processed_events import completed
 from django_pgbus.execution import killed
 from django_pgbus.jobs import claim as job_claim
 from django_pgbus.jobs import operations, recover

@@ -8,8 +8,8 @@ import pytest
 
 from django_pgbus import publish, subscribe
 from django_pgbus.events import subscriptions
-from django_pgbus.events.claims import completed
 from django_pgbus.events.handlers import handlers
+from django_pgbus.events.processed_events import completed
 from django_pgbus.execution.executor import Committed, Executor, Superseded
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.models import Archived, ProcessedEvent

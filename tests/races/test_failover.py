@@ -13,12 +13,12 @@ from dataclasses import replace
 import pytest
 
 from django_pgbus import signals
-from django_pgbus.events import claims
+from django_pgbus.concurrency import semaphore_slots as slot_verbs
+from django_pgbus.events import processed_events
 from django_pgbus.execution import killed
 from django_pgbus.jobs import end, recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.outcomes import HeldMessage
-from django_pgbus.limits.concurrency import slots as slot_verbs
 from django_pgbus.models import Archived, Message, ProcessedEvent, Slot, Subscription
 from django_pgbus.queues import leases, queue
 from django_pgbus.queues.claimer import Claimer
@@ -71,7 +71,7 @@ def same_server_afterwards(monkeypatch):
     for name in ("CLAIM", "POLL", "NOTIFY", "NOTIFY_ONE", "NOTIFY_NEW"):
         monkeypatch.setattr(*resolve_statement(name), getattr(*resolve_statement(name)))
     yield
-    claims.completed.clear()
+    processed_events.completed.clear()
 
 
 def plain_job():
@@ -142,7 +142,7 @@ def test_a_lost_delivery_renews_nothing_and_is_superseded(start):
     old, new = reissued(start)
     before = everything()
     slot_verbs.renew_leases([old])
-    claims.renew_leases([old])
+    processed_events.renew_leases([old])
     assert leases.renew(holding(old), LEASE).superseded == [old]
     assert everything() == before
     assert leases.renew(holding(new), LEASE).superseded == []

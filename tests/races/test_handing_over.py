@@ -10,9 +10,10 @@ from types import SimpleNamespace
 import pytest
 
 from django_pgbus import cancel
+from django_pgbus.concurrency import handover
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.outcomes import Success
-from django_pgbus.limits import handing_over, promoting
+from django_pgbus.limits import promoting
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
 from django_pgbus.queues import leases, queue
 from django_pgbus.queues.message import Level
@@ -44,7 +45,7 @@ def hand_over(*runs, levels=(DEFAULT,)):
     """Store the successes of these runs, and return the jobs that were leased to the worker."""
     leased, now = [], time.monotonic()
     outcomes = [Success(delivery=run, result="null", ran_for=0.1, ended=now) for run in runs]
-    handing_over.complete(outcomes, now, handing_over.Offer(WORKER, LEASE, dict.fromkeys(levels, 0), leased.extend))
+    handover.complete(outcomes, now, handover.Offer(WORKER, LEASE, dict.fromkeys(levels, 0), leased.extend))
     return leased
 
 
@@ -66,7 +67,7 @@ def test_the_next_job_is_leased_with_the_slot_and_can_end():
     assert Slot.objects.get().leased_until > row.leased_until
     assert json.loads(run.payload) == json.loads(operations.find(second).payload)
     assert leases.renew(holding(run), LEASE).superseded == []
-    assert handing_over.leased_to(WORKER, ["a"]) == [run.token]
+    assert handover.leased_to(WORKER, ["a"]) == [run.token]
     assert hand_over(*hand_over(run)) == []
     assert (state(third), slots(), parked()) == ("succeeded", {}, [])
 
@@ -111,7 +112,7 @@ def test_a_unique_job_passes_its_slot_and_frees_its_key():
     first, second = started(unique_in_line, "a"), enqueue(unique_in_line, 'b", "strategy": "é')
     waiter = enqueue(alone, "a")
     assert ids(claim_and_pick_up().parked) == [waiter]
-    assert handing_over.limit_to_hand_over(first)
+    assert handover.limit_to_hand_over(first)
     assert ids(hand_over(first)) == [second]
     assert (state(waiter), set(keys().values()), slots()) == ("ready", {waiter, second}, {second: 1})
 
@@ -238,4 +239,4 @@ def test_a_job_that_is_parked_during_the_statement_is_not_stranded():
 def test_a_job_that_was_claimed_from_its_queue_does_not_count_as_handed_over():
     full(one)
     execute("UPDATE pgbus_messages SET worker = %s", [WORKER])
-    assert handing_over.leased_to(WORKER, ["a"]) == []
+    assert handover.leased_to(WORKER, ["a"]) == []

@@ -10,9 +10,9 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import concurrency
+from django_pgbus.concurrency import semaphore_slots as slots_module
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
-from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.models import Delayed, Slot
 from django_pgbus.queues import leases
 from tests.limits.constrained import claim_and_pick_up, enqueue, one, parked, slots

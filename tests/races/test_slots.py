@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import pytest
 
+from django_pgbus.concurrency import semaphore_slots as slots_module
+from django_pgbus.concurrency import semaphore_slots as sweeps
 from django_pgbus.jobs import operations
 from django_pgbus.limits import promoting
-from django_pgbus.limits.concurrency import slots as slots_module
-from django_pgbus.limits.concurrency import slots as sweeps
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import leases

@@ -12,10 +12,10 @@ import pytest
 from django.utils import timezone
 
 from django_pgbus import signals
+from django_pgbus.concurrency import semaphore_slots as slots_module
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import promoting
-from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import leases

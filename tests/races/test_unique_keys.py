@@ -18,11 +18,11 @@ from django_pgbus.jobs import end as job_end
 from django_pgbus.jobs import inserting
 from django_pgbus.jobs.outcomes import Rescheduled
 from django_pgbus.limits import admission, admission_sql
-from django_pgbus.limits.uniqueness import keys as sweeps
-from django_pgbus.limits.uniqueness import keys as unique_keys
-from django_pgbus.limits.uniqueness.keys import discard_lock
 from django_pgbus.models import Archived, Message, UniquenessKey
 from django_pgbus.tasks import lifecycle
+from django_pgbus.uniqueness import keys as sweeps
+from django_pgbus.uniqueness import keys as unique_keys
+from django_pgbus.uniqueness.keys import discard_lock
 from tests.factories import UniquenessKeyFactory
 from tests.limits.constrained import (
     alone_and_one,
