@@ -15,7 +15,7 @@ from django_pgbus.queues.fragments import (
     same_claim,
 )
 
-# --- Parked jobs (see `parked.py`) ----------------------------------------------------------------------------
+# --- Parked jobs (see `blocked_executions.py`) ----------------------------------------------------------------
 
 RELEASED_RECHECK = "interval '2 seconds'"  # how often a job whose slot was released checks for its turn
 _HAS_STEPS = "EXISTS (SELECT FROM pgbus_steps AS step WHERE step.job_id = {}.id OFFSET 0)"

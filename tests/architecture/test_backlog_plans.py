@@ -46,8 +46,8 @@ EXEMPT = (
     # Only a worker's dedicated connections run these. See test_whole_tables.py.
     "jobs.sql.ANY_WAITING",
     "limits.rate.sql.DELETE_IDLE",
-    "limits.sql.DELETE_UNUSED",
-    "limits.sql.UNUSED",
+    "concurrency.sql.DELETE_UNUSED",
+    "concurrency.sql.UNUSED",
     "queues.claim_sql.POLL",
     "queues.claim_sql.POLL_FOR_POOL",
     "queues.lease_sql.ANY_LAPSED",
@@ -158,7 +158,7 @@ def test_the_obvious_statement_would_read_the_backlog(caller, sql):
 
 def test_the_estimated_cost_of_a_promotion_does_not_grow_with_the_backlog(caller):
     """Above `jit_above_cost`, PostgreSQL would compile the statement for each call."""
-    sql = readers(PARKED_JOBS)["limits.sql.CANDIDATES"].sql
+    sql = readers(PARKED_JOBS)["concurrency.sql.CANDIDATES"].sql
 
     def cost(shape):
         caller.do(fill, "pgbus_blocked_executions", shape)

@@ -8,6 +8,7 @@ import pytest
 from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 
+from django_pgbus.concurrency import operations as slot_operations
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import promoting
 from django_pgbus.models import Semaphore, Slot
@@ -193,7 +194,11 @@ def test_a_job_whose_slot_is_being_freed_does_not_start(monkeypatch):
 def test_a_running_job_keeps_its_slot_if_a_crash_loses_the_slots_lease():
     running, waiting = started(one, "a"), enqueue(one, "a")
     Slot.objects.update(leased_until=None)
-    assert (promoting.presume_dead(10), promoting.release("a"), promoting.promote_parked(["a"])) == (0, 0, 0)
+    assert (slot_operations.presume_dead(10), slot_operations.release("a"), promoting.promote_parked(["a"])) == (
+        0,
+        0,
+        0,
+    )
     complete(running)
     assert slots("a") == {waiting: 1}
 

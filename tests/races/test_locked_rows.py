@@ -6,9 +6,9 @@ import time
 
 import pytest
 
+from django_pgbus.concurrency import operations as slot_operations
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
-from django_pgbus.limits import promoting
 from django_pgbus.models import Archived
 from django_pgbus.queues import leases
 from django_pgbus.queues.leases import HeldDeliveries
@@ -42,7 +42,7 @@ def test_acquisition_waits_for_no_caller_that_releases_its_slot():
     fail(run(), delay=60)
     with sessions() as person:
         person.open()
-        assert person.do(promoting.release, "a") == 1
+        assert person.do(slot_operations.release, "a") == 1
         make_due(id)
         recover.move_due(["default"])
         (delivery,) = pick_up(claim()).contested

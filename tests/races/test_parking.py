@@ -14,6 +14,7 @@ import pytest
 from django.db import OperationalError, transaction
 
 from django_pgbus import limits_concurrency, task
+from django_pgbus.concurrency import operations as slot_operations
 from django_pgbus.jobs import end as job_end
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
@@ -103,8 +104,8 @@ def test_every_way_of_freeing_a_slot_promotes_a_job_parked_meanwhile(end):
         "snooze": lambda: snooze(delivery),
         "give up": lambda: dead_letter(delivery),
         "discard": lambda: (recover.requeue([(delivery.id, delivery.delivery)]), lifecycle.discard([delivery.id])),
-        "presumed dead": lambda: (expire_job_and_slot_leases(delivery), promoting.presume_dead(10)),
-        "release": lambda: promoting.release("a", even_running=True),
+        "presumed dead": lambda: (expire_job_and_slot_leases(delivery), slot_operations.presume_dead(10)),
+        "release": lambda: slot_operations.release("a", even_running=True),
     }
     with sessions() as web:
         web.open()
@@ -323,9 +324,7 @@ class Died(BaseException):
 
 
 @pytest.mark.parametrize("end", [complete, dead_letter, snooze])
-@pytest.mark.parametrize(
-    "step", ["limits.concurrency.slots.free", "limits.uniqueness.keys.free", "batches.hooks.on_end"]
-)
+@pytest.mark.parametrize("step", ["concurrency.semaphore_slots.free", "uniqueness.keys.free", "batches.hooks.on_end"])
 def test_a_process_that_dies_while_it_settles_has_settled_nothing(step, end, monkeypatch):
     """At whatever step, in a transaction of its own: no caller's keeps it together."""
     delivery = started(alone_and_one, "k", "s")

@@ -93,7 +93,7 @@ def test_a_process_that_dies_while_promoting_leaves_nothing_behind():
     assert slots("a") == {first: 1}
 
 
-@fails_if(without("limits.CANDIDATES", "SKIP LOCKED"))
+@fails_if(without("concurrency.CANDIDATES", "SKIP LOCKED"))
 def test_promotion_skips_a_job_being_discarded_and_takes_the_next():
     first, second = park(one, "a", number=2)
     with sessions(2) as (person, worker):
@@ -129,7 +129,7 @@ def test_discard_parked_skips_a_job_that_is_being_promoted():
     assert [state(id) for id in (first, *others)] == ["ready", "discarded", "discarded"]
 
 
-@fails_if(without("limits.CANDIDATES", "SKIP LOCKED"))
+@fails_if(without("concurrency.CANDIDATES", "SKIP LOCKED"))
 def test_a_promotion_skips_jobs_that_discard_parked_is_settling():
     ids = park(one, "a", number=3)
     with sessions(2) as (person, worker):
@@ -169,7 +169,7 @@ def counted_with_the_lock(monkeypatch):
     monkeypatch.setattr(sql, "LOCK", type("Lock", (), {"tuples": staticmethod(lock)})())
 
 
-@fails_if(without("limits.LOCK", "FOR UPDATE"), counted_with_the_lock)
+@fails_if(without("concurrency.LOCK", "FOR UPDATE"), counted_with_the_lock)
 def test_under_raise_the_second_enqueue_waits_and_counts_the_first():
     """What it counts dates from after the wait: counted in the statement that waited, both would have the last place."""
     SemaphoreFactory(key="a", capacity=1)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import pytest
 
+from django_pgbus.concurrency import operations as slot_operations
 from django_pgbus.concurrency import semaphore_slots as slots_module
 from django_pgbus.concurrency import semaphore_slots as sweeps
 from django_pgbus.jobs import operations
@@ -92,7 +93,7 @@ def test_a_heartbeat_renews_the_slot_with_the_job():
     assert slot_lease(delivery.id) > before
 
 
-@fails_if(without("limits.RENEW", "SKIP LOCKED"))
+@fails_if(without("concurrency.RENEW", "SKIP LOCKED"))
 def test_a_heartbeat_skips_a_locked_slot_and_renews_it_next_time():
     delivery, other = started(one, "a"), started(one, "b")
     before = slot_lease(delivery.id), slot_lease(other.id)
@@ -107,7 +108,7 @@ def test_a_heartbeat_skips_a_locked_slot_and_renews_it_next_time():
     assert slot_lease(delivery.id) > before[0]
 
 
-@fails_if(without("limits.RENEW", (SAME_HELD, "true")))
+@fails_if(without("concurrency.RENEW", (SAME_HELD, "true")))
 def test_an_older_delivery_renews_no_slot_of_its_successor():
     old = started(one, "a")
     expire_leases(old.id)
@@ -118,7 +119,7 @@ def test_an_older_delivery_renews_no_slot_of_its_successor():
     assert slot_lease(old.id) == before
 
 
-@fails_if(without("limits.RENEW", ("message.leased_until > statement_timestamp()", "true")))
+@fails_if(without("concurrency.RENEW", ("message.leased_until > statement_timestamp()", "true")))
 def test_a_run_that_lost_its_lease_renews_no_slot():
     delivery = started(one, "a")
     expire_leases(delivery.id)
@@ -128,7 +129,7 @@ def test_a_run_that_lost_its_lease_renews_no_slot():
     assert slot_lease(delivery.id) == before
 
 
-@fails_if(without("limits.RENEW", "AND num_nonnulls(slot.leased_until) = 1"))
+@fails_if(without("concurrency.RENEW", "AND num_nonnulls(slot.leased_until) = 1"))
 def test_a_heartbeat_starts_no_slot_lease_before_acquisition():
     """Claimed, not yet picked up: its slot has no lease yet, and a job that waits must not seem to run."""
     id = enqueue(one, "a")
@@ -158,7 +159,7 @@ def test_a_superseded_delivery_frees_and_promotes_nothing(ending, supersede, gua
         waiting = [enqueue(alone_and_one, "k", "a"), enqueue(alone_and_one, "k", "a")]
     if supersede == "presumed dead":
         expire_job_and_slot_leases(old)
-        assert promoting.presume_dead(10) == 1
+        assert slot_operations.presume_dead(10) == 1
         assert list(slots("a")) == waiting[:1]
     else:
         expire_leases(old.id)
@@ -185,9 +186,9 @@ def test_a_holder_with_a_heartbeat_in_progress_is_not_presumed_dead():
     with sessions(2) as (heart, sweeper):
         heart.open()
         assert heart.do(renew, delivery).superseded == []
-        assert run_without_blocking(sweeper, promoting.presume_dead, 10) == 0
+        assert run_without_blocking(sweeper, slot_operations.presume_dead, 10) == 0
         heart.commit()
-        assert sweeper.do(promoting.presume_dead, 10) == 0
+        assert sweeper.do(slot_operations.presume_dead, 10) == 0
     assert (state(waiting), slots("a")) == ("parked", {delivery.id: 1})
     assert complete(delivery) == {delivery.id}
 
@@ -201,9 +202,9 @@ def test_a_holder_that_settles_at_this_moment_is_not_presumed_dead():
     with sessions(2) as (worker, sweeper):
         worker.open()
         assert worker.do(complete, delivery) == {delivery.id}
-        assert run_without_blocking(sweeper, promoting.presume_dead, 10) == 0
+        assert run_without_blocking(sweeper, slot_operations.presume_dead, 10) == 0
         worker.commit()
-        assert sweeper.do(promoting.presume_dead, 10) == 0
+        assert sweeper.do(slot_operations.presume_dead, 10) == 0
     assert (state(delivery.id), slots("a")) == ("succeeded", {waiting: 1})
 
 
@@ -225,7 +226,7 @@ def test_a_holder_that_was_presumed_dead_comes_back_and_changes_nothing(ending):
     expire_job_and_slot_leases(delivery)
     with sessions(2) as (sweeper, worker):
         sweeper.open()
-        assert sweeper.do(promoting.presume_dead, 10) == 1
+        assert sweeper.do(slot_operations.presume_dead, 10) == 1
         begun = worker.begin(end, delivery)
         assert waits(worker, begun)
         sweeper.commit()
@@ -239,7 +240,7 @@ def test_a_heartbeat_does_not_wait_for_a_takeover_and_reports_it_next_time():
     delivery = started(one, "a")
     with sessions(2) as (person, heart):
         person.open()
-        assert person.do(lambda: promoting.release("a", even_running=True)) == 1
+        assert person.do(lambda: slot_operations.release("a", even_running=True)) == 1
         assert run_without_blocking(heart, renew, delivery).superseded == []
         person.commit()
         assert heart.do(renew, delivery).superseded == [delivery]
@@ -251,7 +252,7 @@ def test_a_holder_presumed_dead_is_superseded_before_the_next_job_is_promoted():
     delivery = started(one, "a")
     enqueue(one, "a")
     expire_job_and_slot_leases(delivery)
-    assert promoting.presume_dead(10) == 1
+    assert slot_operations.presume_dead(10) == 1
     assert operations.find(delivery.id).delivery == delivery.delivery + 1
 
 
@@ -260,13 +261,13 @@ def test_after_a_restart_no_holder_is_presumed_dead_for_the_length_of_a_lease(mo
     expire_job_and_slot_leases(delivery)
     monkeypatch.undo()
     server_started(monkeypatch, "10 seconds")
-    assert promoting.presume_dead(10) == 0
+    assert slot_operations.presume_dead(10) == 0
     assert slots("a") == {delivery.id: 1}
     assert renew(delivery).superseded == []
     monkeypatch.undo()
     server_started(monkeypatch, "1 day")
     expire_slot_leases(delivery.id)
-    assert promoting.presume_dead(10) == 0, "it was renewed in that time"
+    assert slot_operations.presume_dead(10) == 0, "it was renewed in that time"
 
 
 def test_the_sweep_frees_the_slot_of_a_dead_holder_and_promotes_the_next_job(monkeypatch):
@@ -302,7 +303,7 @@ def test_one_expired_lease_never_causes_a_chain_of_runs(comes_back_by):
     following = [enqueue(one, "a") for _ in range(3)]
     expire_job_and_slot_leases(old)
     assert fenced_in() == []
-    assert promoting.presume_dead(10) == 1
+    assert slot_operations.presume_dead(10) == 1
     picked = claim_and_pick_up()
     assert fenced_in() == following[:1]
     assert [d.id for d in picked.taken] == following[:1]
@@ -397,7 +398,7 @@ def test_the_limit_holds_if_a_run_finishes_during_a_promotion():
 
 @fails_if(
     without(
-        "limits.REAP",
+        "concurrency.REAP",
         "AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = slot.message_id OFFSET 0)",
     )
 )
@@ -418,7 +419,7 @@ def test_the_reaper_leaves_a_slot_whose_message_came_back_meanwhile():
     assert slots("a") == {id: 1}
 
 
-@fails_if(without("limits.LOCK_UNOWNED", "SKIP LOCKED"))
+@fails_if(without("concurrency.LOCK_UNOWNED", "SKIP LOCKED"))
 def test_the_slot_reaper_never_blocks():
     id = enqueue(one, "a")
     waiting = enqueue(one, "a")
