@@ -112,7 +112,7 @@ def announce(promoted: Sequence[ReadyRow]) -> int:
     return len(promoted)
 
 
-def promote(ids: list[int]) -> list[ReadyRow]:
+def move_to_queues(ids: list[int]) -> list[ReadyRow]:
     """
     Move these waiting jobs to their queues without assigning slots, and return the new rows.
 

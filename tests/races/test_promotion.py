@@ -78,7 +78,7 @@ def test_free_slots_are_counted_again_under_the_lock():
     assert list(seen) == ["a"]
     with sessions() as other:
         assert other.do(promoting.promote_parked, ["a"]) == 1
-    slots_module.promote(seen)
+    slots_module.assign_slots(seen)
     assert (slots("a"), parked()) == ({first: 1}, [second])
 
 
@@ -269,7 +269,7 @@ def test_a_promotion_skips_a_semaphore_being_created_without_an_advisory_lock(tw
 def test_more_are_promoted_at_once_than_one_statement_takes(monkeypatch):
     monkeypatch.setattr(slots_module, "MAX_ROWS_PER_STATEMENT", 3)
     ids = [id for key in "abcd" for id in park(two, key, number=2)]
-    assert [row.id for row in slots_module.promote(slots_module.find_promotable("abcd"))] == ids
+    assert [row.id for row in slots_module.assign_slots(slots_module.find_promotable("abcd"))] == ids
     assert slots() == dict(zip(ids, [1, 2] * 4, strict=True))
 
 
