@@ -16,7 +16,7 @@ from django.test import TestCase, TransactionTestCase, testcases
 
 from django_pgbus.events.handlers import handlers
 from django_pgbus.streams import stream
-from tests.sessions import SpareConnections
+from tests.support.sessions import SpareConnections
 
 # Skip views, missing tables, and tables with no pages and no statistics. Partitioned tables never have pages.
 USED_TABLES = """
@@ -202,12 +202,16 @@ def _own_tasks(request):
     """Hide the tasks of other folders' tests. Each worker would otherwise describe and store the hundreds of them."""
     from django_pgbus.tasks.registry import task_modules
 
-    visible = (request.module.__package__, "tests.jobs")
-    hidden = {
-        path: module
-        for path, module in task_modules.items()
-        if module.startswith("tests.") and not module.startswith(visible)
-    }
+    folder = request.module.__package__
+
+    def is_visible(module):
+        if module == "tests.support.constrained":
+            return folder in ("tests", "tests.concurrency", "tests.limits", "tests.uniqueness")
+        if ".races." in module:
+            return module.rpartition(".")[0] == folder
+        return module.startswith((folder, "tests.jobs")) or not module.startswith("tests.")
+
+    hidden = {path: module for path, module in task_modules.items() if not is_visible(module)}
     for path in hidden:
         del task_modules[path]
     yield

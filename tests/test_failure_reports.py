@@ -20,8 +20,8 @@ from django_pgbus.worker.console import announce_start, log_to_stderr
 from tests.docs.test_tracing import recording_sentry, sent
 from tests.observability import secretive
 from tests.observability.secretive import CORE, SECRET
-from tests.queueing import COMMITTED
-from tests.running import run_burst
+from tests.support.queueing import COMMITTED
+from tests.support.running import run_burst
 from tests.tasks import troubled
 
 pytestmark = [pytest.mark.django_db]

@@ -10,8 +10,8 @@ from django_pgbus.models import Batch as BatchRow
 from django_pgbus.streams import logs
 from django_pgbus.testing import consume_stream, deliver_published, published, run_enqueued, subscribed
 from tests.jobs import noop
-from tests.sessions import execute
-from tests.streams.following import a_group, a_stream, empty_registries
+from tests.support.following import a_group, a_stream, empty_registries
+from tests.support.sessions import execute
 
 BEYOND_THE_MODELS = """
     SELECT relname || ' ' || ARRAY(SELECT unnest(reloptions) ORDER BY 1)::text

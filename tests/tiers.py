@@ -45,7 +45,7 @@ READ_LIMITS = (
 READ_LIMIT_FACTOR = 50
 THE_REST = """
 That was the quick tier. To run the rest:
-  python3 dev.py test tests/limits   one folder or file, with its CI tests
+  python3 dev.py test tests/events   one folder or file, with its races and CI tests
   .ci/run                            everything that a change must pass
   python3 dev.py test --all          every test, as before a release"""
 RERUNS_FAILURES = pytest.StashKey[bool]()

@@ -6,8 +6,8 @@ from datetime import timedelta
 from functools import partial
 
 from django_pgbus.workflows.models import StoredStep
-from tests.admin import rows
-from tests.factories import ArchivedFactory, FinishedBatchFactory, StoredStepFactory, WorkerFactory
+from tests.support import rows
+from tests.support.factories import ArchivedFactory, FinishedBatchFactory, StoredStepFactory, WorkerFactory
 
 
 def a_clock():

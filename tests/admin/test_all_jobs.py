@@ -18,11 +18,10 @@ from django_pgbus.admin.jobs import all_jobs
 from django_pgbus.admin.jobs import tabs as job_tabs
 from django_pgbus.jobs import stats
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
-from tests.admin import rows
 from tests.admin.conftest import Login, Places
-from tests.admin.markup import outcomes
 from tests.admin.test_bounds import seed
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     ArchivedFactory,
     BatchFactory,
     BlockedExecutionFactory,
@@ -35,7 +34,8 @@ from tests.factories import (
     UniquenessKeyFactory,
     WorkerFactory,
 )
-from tests.sessions import exceed_statement_timeout
+from tests.support.markup import outcomes
+from tests.support.sessions import exceed_statement_timeout
 
 pytestmark = pytest.mark.django_db
 

@@ -14,9 +14,9 @@ from django.urls import reverse
 
 from django_pgbus.admin.common import limits
 from django_pgbus.models import Archived, Batch, BlockedExecution, DeadLetter, Delayed, Message, StreamLog
-from tests.admin.stream_rows import a_stream
-from tests.factories import ConsumerGroupFactory, WorkerFactory
-from tests.sessions import exceed_statement_timeout
+from tests.support.factories import ConsumerGroupFactory, WorkerFactory
+from tests.support.sessions import exceed_statement_timeout
+from tests.support.stream_rows import a_stream
 from tools.scale import measure
 from tools.scale.pages import Page
 

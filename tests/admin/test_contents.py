@@ -11,8 +11,14 @@ from django.urls import reverse
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.models import Message
-from tests.admin import rows
-from tests.factories import ArchivedFactory, DeadLetterFactory, DelayedFactory, MessageFactory, RunningMessageFactory
+from tests.support import rows
+from tests.support.factories import (
+    ArchivedFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    MessageFactory,
+    RunningMessageFactory,
+)
 
 pytestmark = [pytest.mark.django_db]
 

@@ -18,8 +18,8 @@ from django_pgbus.reporting import errors, search
 from django_pgbus.reporting.errors import error_groups
 from django_pgbus.reporting.search import JobFilter
 from django_pgbus.tasks.masking import MASK
-from tests.admin import rows
-from tests.factories import DeadLetterFactory, DelayedFactory, RunCountFactory
+from tests.support import rows
+from tests.support.factories import DeadLetterFactory, DelayedFactory, RunCountFactory
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals")]
 

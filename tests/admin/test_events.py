@@ -27,16 +27,16 @@ from django_pgbus.queues.stats import Count
 from django_pgbus.releases.needs import Need
 from django_pgbus.reporting import job_status
 from django_pgbus.tasks.masking import MASK
-from tests.admin import handlers, rows  # noqa: F401  (the handlers are declared)
+from tests.admin import handlers  # noqa: F401  (the handlers are declared)
 from tests.admin.conftest import Login
-from tests.admin.markup import listed_ids, outcomes
 from tests.admin.test_lists import found, states
 from tests.admin.test_locks import answer, ask, logged
 from tests.admin.test_markup import EVIL, SHORT, harmless
 from tests.admin.test_redrive_and_discard import decide, told
 from tests.events import sample_handlers
 from tests.events.sample_handlers import ONCE
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     ArchivedFactory,
     BlockedExecutionFactory,
     DeadLetterFactory,
@@ -49,7 +49,8 @@ from tests.factories import (
     SubscriptionFactory,
     WorkerFactory,
 )
-from tests.queueing import complete
+from tests.support.markup import listed_ids, outcomes
+from tests.support.queueing import complete
 from tools.scale.measure import visit
 from tools.scale.pages import Page
 

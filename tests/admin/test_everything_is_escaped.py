@@ -19,9 +19,9 @@ from django.db.models import F
 from django.test import Client
 
 from django_pgbus.models import StreamLog
-from tests.admin.markup import ESCAPED, harmless
-from tests.admin.rows import now
-from tests.factories import SuperuserFactory
+from tests.support.factories import SuperuserFactory
+from tests.support.markup import ESCAPED, harmless
+from tests.support.rows import now
 from tools.scale import pages
 from tools.scale.pages import Examples, Page, every_page
 from tools.scale.seed import seed

@@ -14,9 +14,9 @@ from django.urls import reverse
 from django_pgbus.models import DeadLetter
 from django_pgbus.reporting import export, search
 from django_pgbus.reporting.filters import JobFilter
-from tests.admin import rows
-from tests.cli.terminal import pgbus
-from tests.factories import DeadLetterFactory, MessageFactory
+from tests.support import rows
+from tests.support.factories import DeadLetterFactory, MessageFactory
+from tests.support.terminal import pgbus
 
 pytestmark = pytest.mark.django_db
 

@@ -14,10 +14,10 @@ from django.urls import reverse
 from django.utils import translation
 from django.utils.safestring import mark_safe
 
-from tests.admin import rows
 from tests.admin.conftest import Login
 from tests.admin.test_markup import EVIL, harmless
-from tests.factories import RunCountFactory
+from tests.support import rows
+from tests.support.factories import RunCountFactory
 
 pytestmark = pytest.mark.django_db
 CHARGE = "tests.admin.tasks.charge"

@@ -11,8 +11,8 @@ from django_pgbus.observability.mcp.payloads import REDACTED
 from django_pgbus.observability.mcp.tools.jobs import pgbus_job
 from django_pgbus.testing import run_enqueued
 from tests.admin import tasks
-from tests.cli.terminal import document, pgbus
-from tests.factories import ArchivedFactory, DeadLetterFactory, RunningMessageFactory, StoredLogFactory
+from tests.support.factories import ArchivedFactory, DeadLetterFactory, RunningMessageFactory, StoredLogFactory
+from tests.support.terminal import document, pgbus
 
 pytestmark = pytest.mark.django_db
 

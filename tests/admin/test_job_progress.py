@@ -12,7 +12,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.progress import reporting
 from django_pgbus.queues import stats
 from django_pgbus.queues.message import ProgressReport
-from tests.queueing import claim_one, complete, dead_letter, put
+from tests.support.queueing import claim_one, complete, dead_letter, put
 
 pytestmark = pytest.mark.django_db
 MESSAGE = "<b>rows</b>"

@@ -13,9 +13,8 @@ from django.utils import timezone
 
 from django_pgbus.admin.jobs import all_jobs, selection
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
-from tests.admin import rows
-from tests.admin.markup import listed_ids
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     ArchivedFactory,
     BlockedExecutionFactory,
     DeadLetterFactory,
@@ -24,6 +23,7 @@ from tests.factories import (
     RunningMessageFactory,
     WorkerFactory,
 )
+from tests.support.markup import listed_ids
 
 pytestmark = pytest.mark.django_db
 

@@ -15,10 +15,9 @@ from django.utils.html import strip_tags
 
 from django_pgbus.admin.common import limits
 from django_pgbus.reporting import job_status
-from tests.admin import rows
 from tests.admin.conftest import Login, Places
-from tests.cli import terminal
-from tests.factories import (
+from tests.support import rows, terminal
+from tests.support.factories import (
     ArchivedFactory,
     BatchFactory,
     BlockedExecutionFactory,

@@ -18,11 +18,11 @@ from django_pgbus.postgres.keys import shown as shown_name
 from django_pgbus.postgres.keys import stored
 from tests.admin.conftest import Login
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
-from tests.admin.markup import listed_ids
-from tests.factories import BlockedExecutionFactory, UniquenessKeyFactory
-from tests.limits.constrained import alone, claim_and_pick_up, enqueue, keys, one, parked, run, slots, two, unique
-from tests.queueing import complete, expire_leases, long_server_uptime, snooze, state  # noqa: F401
-from tests.sessions import sessions
+from tests.support.constrained import alone, claim_and_pick_up, enqueue, keys, one, parked, run, slots, two, unique
+from tests.support.factories import BlockedExecutionFactory, UniquenessKeyFactory
+from tests.support.markup import listed_ids
+from tests.support.queueing import complete, expire_leases, long_server_uptime, snooze, state  # noqa: F401
+from tests.support.sessions import sessions
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("stats_long_up")]
 PAGE = "admin:pgbus_semaphore_changelist"

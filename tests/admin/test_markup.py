@@ -13,9 +13,8 @@ from django.urls import reverse
 from django.utils.safestring import mark_safe
 
 from django_pgbus.jobs.outcomes import NewJob
-from tests.admin import rows
-from tests.admin.markup import EVIL, harmless
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     ArchivedFactory,
     BlockedExecutionFactory,
     DeadLetterFactory,
@@ -29,7 +28,8 @@ from tests.factories import (
     UniquenessKeyFactory,
     WorkerFactory,
 )
-from tests.queueing import insert
+from tests.support.markup import EVIL, harmless
+from tests.support.queueing import insert
 
 pytestmark = pytest.mark.django_db
 

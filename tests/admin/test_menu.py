@@ -19,7 +19,7 @@ from django_pgbus.events.models import EventCount, Subscription
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.streams.models import StreamLog
 from tests.admin.conftest import Login
-from tests.factories import BatchFactory
+from tests.support.factories import BatchFactory
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls(__name__)]
 

@@ -22,11 +22,10 @@ from django_pgbus.models import StreamLog
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.reporting import health
 from django_pgbus.reporting.health import OpenTransaction
-from tests.admin import rows
 from tests.admin.conftest import Login, Places
-from tests.admin.stream_rows import a_stream
 from tests.admin.test_markup import EVIL, harmless
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     BlockedExecutionFactory,
     ConsumerGroupFactory,
     DeadEntryFactory,
@@ -40,7 +39,8 @@ from tests.factories import (
     SubscriptionFactory,
     WorkerFactory,
 )
-from tests.sessions import exceed_statement_timeout, sessions
+from tests.support.sessions import exceed_statement_timeout, sessions
+from tests.support.stream_rows import a_stream
 
 pytestmark = pytest.mark.django_db
 

@@ -14,12 +14,12 @@ from django.urls import reverse
 
 from django_pgbus.jobs.constraints import texts_for
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Message
-from tests.admin import rows
 from tests.admin.conftest import Places
-from tests.admin.markup import outcomes
 from tests.admin.test_lists import found, listed, states
 from tests.admin.test_redrive_and_discard import decide, select, told
-from tests.factories import (
+from tests.support import rows
+from tests.support.constrained import enqueue, one, one_or_error, run, unique
+from tests.support.factories import (
     BlockedExecutionFactory,
     DeadLetterFactory,
     LeasedSlotFactory,
@@ -30,8 +30,8 @@ from tests.factories import (
     SlotFactory,
     WorkerFactory,
 )
-from tests.limits.constrained import enqueue, one, one_or_error, run, unique
-from tests.queueing import dead_letter, state
+from tests.support.markup import outcomes
+from tests.support.queueing import dead_letter, state
 
 pytestmark = pytest.mark.django_db
 MODEL = "blockedexecution"

@@ -7,8 +7,8 @@ from django.urls import reverse
 from django.utils.html import strip_tags
 
 from django_pgbus.admin.jobs.banner import MAX_HOLDERS
-from tests.admin import rows
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     BatchFactory,
     BlockedExecutionFactory,
     DeadLetterFactory,

@@ -27,8 +27,8 @@ from django.urls import get_resolver, path
 from django_pgbus.models import Archived, BlockedExecution, Delayed, Message, Schedule
 from django_pgbus.workflows.models import WorkflowWait
 from tests.admin.permissions import DECISIONS, EDITORS, VIEWS
-from tests.admin.rows import now
-from tests.factories import ArchivedFactory, MessageFactory, StoredStepFactory, SuperuserFactory, UserFactory
+from tests.support.factories import ArchivedFactory, MessageFactory, StoredStepFactory, SuperuserFactory, UserFactory
+from tests.support.rows import now
 from tools.scale import pages
 from tools.scale.pages import MONITORS, OURS, Examples, NoExample
 from tools.scale.seed import analyze, seed

@@ -46,8 +46,8 @@ from django_pgbus.reporting.errors import error_groups
 from django_pgbus.reporting.search import JobFilter
 from tests.admin.conftest import Login, Places
 from tests.admin.permissions import DECISIONS, EDITORS, VIEWS
-from tests.factories import QueueStateFactory
-from tests.mutations import fails_if, without_code
+from tests.support.factories import QueueStateFactory
+from tests.support.mutations import fails_if, without_code
 
 pytestmark = [
     pytest.mark.django_db,

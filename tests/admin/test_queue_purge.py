@@ -10,7 +10,7 @@ from django.urls import reverse
 from django_pgbus.admin import queues
 from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, Message
-from tests.factories import BlockedExecutionFactory, DelayedFactory, MessageFactory
+from tests.support.factories import BlockedExecutionFactory, DelayedFactory, MessageFactory
 
 pytestmark = pytest.mark.django_db
 PURGE = "/admin/pgbus/queuestate/default/purge/"

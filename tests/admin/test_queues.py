@@ -13,10 +13,9 @@ from django.urls import reverse
 
 from django_pgbus.models import QueueState
 from django_pgbus.queues import stats
-from tests.admin import rows
 from tests.admin.conftest import Login
-from tests.admin.markup import listed_ids
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     BlockedExecutionFactory,
     DeadLetterFactory,
     DelayedFactory,
@@ -26,6 +25,7 @@ from tests.factories import (
     RunningMessageFactory,
     WorkerFactory,
 )
+from tests.support.markup import listed_ids
 
 pytestmark = [pytest.mark.django_db]
 PAGE = "admin:pgbus_queuestate_changelist"

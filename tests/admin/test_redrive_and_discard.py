@@ -26,10 +26,9 @@ from django_pgbus.queues.stats import interrupted_ids
 from django_pgbus.reporting.errors import error_groups
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.tasks import lifecycle
-from tests.admin import rows
 from tests.admin.conftest import Login, Places
-from tests.admin.markup import outcomes
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     BlockedExecutionFactory,
     DeadLetterFactory,
     DelayedFactory,
@@ -38,8 +37,9 @@ from tests.factories import (
     SlotFactory,
     UniquenessKeyFactory,
 )
-from tests.mutations import fails_if, without_code
-from tests.queueing import claim_one, dead_letter
+from tests.support.markup import outcomes
+from tests.support.mutations import fails_if, without_code
+from tests.support.queueing import claim_one, dead_letter
 from tests.workflows import families
 from tests.workflows.families import script  # noqa: F401
 

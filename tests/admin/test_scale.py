@@ -7,7 +7,7 @@ from django.contrib import admin
 from django.db import transaction
 from django.urls import path
 
-from tests.factories import SuperuserFactory
+from tests.support.factories import SuperuserFactory
 from tools.scale import pages
 from tools.scale.measure import MOST_QUERIES, MOST_STEP_QUERIES, MOST_STEPS, Visit, visit_all
 from tools.scale.pages import NoExample, every_page

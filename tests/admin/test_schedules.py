@@ -18,9 +18,9 @@ from django_pgbus.models import Message, Schedule
 from django_pgbus.schedules import operations
 from django_pgbus.schedules.missed import Skip, encode_skips
 from django_pgbus.tasks.masking import MASK
-from tests.admin.markup import ESCAPED, EVIL, harmless
-from tests.admin.rows import now
 from tests.admin.tasks import charge, import_order
+from tests.support.markup import ESCAPED, EVIL, harmless
+from tests.support.rows import now
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals")]
 

@@ -14,7 +14,7 @@ from django.utils import translation
 from django_pgbus import admin as pages
 from django_pgbus.models import DeadLetter, QueueState
 from tests.admin.conftest import Login, Places
-from tests.factories import (
+from tests.support.factories import (
     ArchivedFactory,
     BatchFactory,
     BlockedExecutionFactory,

@@ -15,12 +15,12 @@ from django_pgbus.models import BlockedExecution, LimitOverride, Message, Semaph
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.reporting.health import Status, health_report
 from django_pgbus.tasks.masking import MASK
-from tests.admin.markup import listed_ids
 from tests.admin.test_locks import address, limited, shown
-from tests.cli.terminal import document, pgbus
 from tests.observability.mcp.asking import ask
-from tests.queueing import claim_one, dead_letter
-from tests.running import run_burst
+from tests.support.markup import listed_ids
+from tests.support.queueing import claim_one, dead_letter
+from tests.support.running import run_burst
+from tests.support.terminal import document, pgbus
 
 pytestmark = [pytest.mark.django_db(transaction=True)]
 TOKEN = "s3cr3t-t0ken"

@@ -25,18 +25,12 @@ from django_pgbus.reporting.streams import Blocker, blockers
 from django_pgbus.streams import groups, stats
 from django_pgbus.streams.stats import GroupState, HaltReason, HeldByEntry, HeldByGap, HeldByLease
 from django_pgbus.tasks.masking import MASK
-from tests.admin import consumers, rows  # noqa: F401  (the consumers are declared)
+from tests.admin import consumers  # noqa: F401  (the consumers are declared)
 from tests.admin.conftest import Login
-from tests.admin.stream_rows import (
-    GONE_CONSUMER,
-    a_stream,
-    age,
-    append,
-    skip,
-)
 from tests.admin.test_locks import ask, confirm, logged, told
 from tests.admin.test_markup import EVIL, SHORT, harmless
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     ConsumerGroupFactory,
     CursorFactory,
     DeadEntryFactory,
@@ -46,7 +40,14 @@ from tests.factories import (
     StreamLogFactory,
     WorkerFactory,
 )
-from tests.sessions import exceed_statement_timeout, sessions
+from tests.support.sessions import exceed_statement_timeout, sessions
+from tests.support.stream_rows import (
+    GONE_CONSUMER,
+    a_stream,
+    age,
+    append,
+    skip,
+)
 
 pytestmark = pytest.mark.django_db
 SECRET = "tok_live_31337"

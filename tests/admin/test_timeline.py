@@ -12,11 +12,11 @@ from django.urls import reverse
 from django_pgbus.admin.timeline.steps import MAX_CHILDREN
 from django_pgbus.reporting.job import PAGE_SIZE, STEP_GROUPS
 from django_pgbus.workflows.models import StoredStep
-from tests.admin import rows
 from tests.admin.histories import a_clock, a_fulfilled_order, a_long_workflow
-from tests.admin.markup import ESCAPED, EVIL, harmless, listed_ids
 from tests.admin.workflow_jobs import CARD, fulfil
-from tests.factories import ArchivedFactory, BatchFactory, DeadLetterFactory, DelayedFactory, StoredStepFactory
+from tests.support import rows
+from tests.support.factories import ArchivedFactory, BatchFactory, DeadLetterFactory, DelayedFactory, StoredStepFactory
+from tests.support.markup import ESCAPED, EVIL, harmless, listed_ids
 
 pytestmark = pytest.mark.django_db
 

@@ -11,8 +11,8 @@ from django.urls import reverse
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job import read_job
 from django_pgbus.tasks import lifecycle
-from tests.admin import rows
-from tests.factories import MessageFactory, RunningMessageFactory, WorkerFactory
+from tests.support import rows
+from tests.support.factories import MessageFactory, RunningMessageFactory, WorkerFactory
 
 pytestmark = pytest.mark.django_db
 WORKERS = "admin:pgbus_worker_changelist"

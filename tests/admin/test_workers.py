@@ -8,8 +8,8 @@ import pytest
 from django.test import Client
 from django.urls import reverse
 
-from tests.admin import rows
-from tests.factories import ElectionFactory, RunningMessageFactory, WorkerFactory
+from tests.support import rows
+from tests.support.factories import ElectionFactory, RunningMessageFactory, WorkerFactory
 
 pytestmark = pytest.mark.django_db
 PAGE = "admin:pgbus_worker_changelist"

@@ -20,8 +20,6 @@ from django_pgbus.tasks.masking import MASK
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import doctor, stats
 from django_pgbus.workflows.models import StoredStep, WorkflowMessage
-from tests.admin.markup import ESCAPED, harmless
-from tests.admin.rows import now
 from tests.admin.test_everything_is_escaped import EVIL
 from tests.admin.workflow_jobs import (
     CARD,
@@ -36,10 +34,12 @@ from tests.admin.workflow_jobs import (
     naps_with_a_limit,
     races,
 )
-from tests.cli.terminal import document, pgbus
-from tests.factories import DelayedFactory
 from tests.observability.reading import Scraped
-from tests.queueing import make_due
+from tests.support.factories import DelayedFactory
+from tests.support.markup import ESCAPED, harmless
+from tests.support.queueing import make_due
+from tests.support.rows import now
+from tests.support.terminal import document, pgbus
 from tests.workflows.scripted import running, scripted
 
 pytestmark = pytest.mark.django_db

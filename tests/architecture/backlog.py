@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 from django_pgbus.postgres import Statement
-from tests.sessions import execute
+from tests.support.sessions import execute
 
 ROWS = 6000  # in each table
 READY = 10**9  # The ids of the jobs in each table follow these numbers.

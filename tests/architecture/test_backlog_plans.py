@@ -19,10 +19,10 @@ from django.db import connection
 
 from django_pgbus.postgres import Statement
 from tests.architecture.backlog import BACKLOG, TARGETS, Shape, copy_tables, fill, parameters
-from tests.architecture.plans import explained
-from tests.architecture.statements import all_statements
-from tests.queueing import COMMITTED
-from tests.sessions import sessions
+from tests.support.plans import explained
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import sessions
+from tests.support.statements import all_statements
 
 pytestmark = COMMITTED
 

@@ -17,9 +17,9 @@ from django_pgbus.events.publishing import MAX_EVENTS_PER_STATEMENT
 from django_pgbus.events.topics import compiled, lookups
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.values import texts
-from tests.architecture.plans import explained, explained_prepared
-from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
-from tests.sessions import execute, sessions
+from tests.support.plans import explained, explained_prepared
+from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
+from tests.support.sessions import execute, sessions
 
 pytestmark = COMMITTED
 

@@ -8,9 +8,9 @@ from django.db import connection
 from django_pgbus.models import Message
 from django_pgbus.queues import leases
 from django_pgbus.queues.claimer import Claimer
-from tests.queueing import COMMITTED, LEASE, claim, holding, long_server_uptime, put  # noqa: F401
-from tests.sessions import execute, sessions
 from tests.settings import server_is_shared
+from tests.support.queueing import COMMITTED, LEASE, claim, holding, long_server_uptime, put  # noqa: F401
+from tests.support.sessions import execute, sessions
 
 pytestmark = [
     COMMITTED,

@@ -10,10 +10,10 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.postgres.own_connection import PIN_PLANS
-from tests.architecture.plans import explained_prepared
-from tests.mutations import resolve_statement
-from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
-from tests.sessions import execute, sessions
+from tests.support.mutations import resolve_statement
+from tests.support.plans import explained_prepared
+from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
+from tests.support.sessions import execute, sessions
 
 pytestmark = COMMITTED
 

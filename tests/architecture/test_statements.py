@@ -10,8 +10,8 @@ from django.db import transaction
 from django_pgbus.contrib.celery.sending_sql import CREATE_HELD
 from django_pgbus.postgres import LOCK_ORDER, Statement
 from django_pgbus.streams import logs
-from tests.architecture.statements import all_statements, prepare, tables_locked
-from tests.factories import StreamLogFactory
+from tests.support.factories import StreamLogFactory
+from tests.support.statements import all_statements, prepare, tables_locked
 
 STATEMENTS = dict(all_statements())
 

@@ -1,1 +1,1 @@
-from tests.queueing import long_server_uptime  # noqa: F401  (a fixture for all tests here)
+from tests.support.queueing import long_server_uptime  # noqa: F401  (a fixture for all tests here)

@@ -37,11 +37,11 @@ from django_pgbus.testing import run_enqueued
 from tests import jobs
 from tests.batches import tasks
 from tests.batches.tasks import CALLBACKS, called
-from tests.factories import BatchFactory
 from tests.jobs import noop
-from tests.limits.constrained import alone, one, one_or_error, one_or_none, parked, unique, unique_or_none
-from tests.queueing import COMMITTED, claim, complete, dead_letter
-from tests.sessions import execute, sessions, until
+from tests.support.constrained import alone, one, one_or_error, one_or_none, parked, unique, unique_or_none
+from tests.support.factories import BatchFactory
+from tests.support.queueing import COMMITTED, claim, complete, dead_letter
+from tests.support.sessions import execute, sessions, until
 
 pytestmark = COMMITTED
 

@@ -28,10 +28,10 @@ from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
 from tests.batches.tasks import CALLBACKS, FAILURE, FINISH, SUCCESS
 from tests.jobs import noop
-from tests.limits.constrained import alone, one
-from tests.queueing import COMMITTED, claim, complete, dead_letter, fail, release, requeue, snooze
-from tests.races.guards import skipping_promotion_check
-from tests.sessions import execute
+from tests.support.constrained import alone, one
+from tests.support.guards import skipping_promotion_check
+from tests.support.queueing import COMMITTED, claim, complete, dead_letter, fail, release, requeue, snooze
+from tests.support.sessions import execute
 from tests.tiers import examples
 
 EXAMPLES = examples(full=60)

@@ -10,8 +10,8 @@ from django_pgbus.batches import context
 from django_pgbus.exceptions import BatchError
 from django_pgbus.models import Message
 from tests.jobs import noop
-from tests.mutations import mutated_statement
-from tests.queueing import COMMITTED
+from tests.support.mutations import mutated_statement
+from tests.support.queueing import COMMITTED
 
 pytestmark = COMMITTED
 

@@ -16,7 +16,7 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from tests.batches.tasks import CALLBACKS, called
 from tests.jobs import noop
-from tests.queueing import COMMITTED
+from tests.support.queueing import COMMITTED
 
 
 def enqueue_on_commit():

@@ -30,7 +30,7 @@ from django_pgbus.testing import run_enqueued
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import SUBJECT, inbox_settings, job, message
 from tests.events import sample_handlers
-from tests.sessions import execute, sessions
+from tests.support.sessions import execute, sessions
 
 pytestmark = pytest.mark.django_db
 committed = pytest.mark.django_db(transaction=True)

@@ -17,7 +17,7 @@ from django_pgbus.models import InboxState, Message
 from django_pgbus.worker.config import make_plan
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import SUBJECT, inbox_settings, job
-from tests.sessions import execute, until
+from tests.support.sessions import execute, until
 
 committed = pytest.mark.django_db(transaction=True)
 

@@ -28,10 +28,10 @@ from django_pgbus.observability import metrics
 from django_pgbus.observability.mcp.tools.health import pgbus_health
 from django_pgbus.plugins.findings import Grade
 from django_pgbus.reporting.health import health_report
-from tests.admin import rows
-from tests.admin.stream_rows import a_stream
-from tests.factories import ConsumerGroupFactory, DeadEntryFactory, InboxStateFactory, WorkerFactory
-from tests.streams.following import empty_registries
+from tests.support import rows
+from tests.support.factories import ConsumerGroupFactory, DeadEntryFactory, InboxStateFactory, WorkerFactory
+from tests.support.following import empty_registries
+from tests.support.stream_rows import a_stream
 
 pytestmark = pytest.mark.django_db
 

@@ -30,7 +30,7 @@ from django_pgbus.brokers.transports import (
     reset_transports,
 )
 from django_pgbus.conf import get_settings, problems
-from tests.docs.pages import blocks_of
+from tests.support.pages import blocks_of
 from tools.brokers.cluster import HOST, NatsCluster
 
 # Random, because a debug page shows the source code around each frame.

@@ -15,7 +15,7 @@ from django_pgbus.streams import groups, logs
 from django_pgbus.testing import consume_stream
 from tests.brokers.test_inbox import receive
 from tests.processes.harness import count, execute, started, until, value
-from tests.streams.following import empty_registries
+from tests.support.following import empty_registries
 
 JOBS = 3
 SHORT_WINDOW = 0.1

@@ -7,9 +7,8 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from django_pgbus.models import Batch, DeadLetter, Message, UniquenessKey
-from tests.admin import rows
-from tests.admin.rows import now
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     BatchCountFactory,
     BatchFactory,
     BlockedExecutionFactory,
@@ -21,6 +20,7 @@ from tests.factories import (
     UniquenessKeyFactory,
     WorkerFactory,
 )
+from tests.support.rows import now
 
 CHARGE = "tests.admin.tasks.charge"
 

@@ -25,8 +25,8 @@ from tests.browser.measured import a_week_of_runs
 from tests.browser.published import Published, published_events
 from tests.browser.shop import Shop, a_busy_shop
 from tests.browser.streamed import Streamed, some_streams
-from tests.factories import WorkerFactory
-from tests.sessions import sessions
+from tests.support.factories import WorkerFactory
+from tests.support.sessions import sessions
 
 HERE = Path(__file__).parent
 POLICY = "default-src 'self'"

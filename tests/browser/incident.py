@@ -8,8 +8,7 @@ from typing import Any
 
 from django_pgbus import task
 from django_pgbus.models import BlockedExecution, DeadLetter, Delayed, Message, Worker
-from tests.admin.rows import error, now, payload
-from tests.factories import (
+from tests.support.factories import (
     BlockedExecutionFactory,
     DeadLetterFactory,
     DelayedFactory,
@@ -17,6 +16,7 @@ from tests.factories import (
     RunningMessageFactory,
     WorkerFactory,
 )
+from tests.support.rows import error, now, payload
 
 CHARGE = "tests.admin.tasks.charge"
 LEASE = timedelta(hours=1)  # so that no lease expires during a slow test

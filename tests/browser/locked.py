@@ -9,9 +9,8 @@ from typing import Any
 
 from django_pgbus.models import BlockedExecution, UniquenessKey
 from django_pgbus.postgres.keys import stored
-from tests.admin import rows
-from tests.admin.rows import now
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     BlockedExecutionFactory,
     DelayedFactory,
     LeasedSlotFactory,
@@ -23,6 +22,7 @@ from tests.factories import (
     UniquenessKeyFactory,
     WorkerFactory,
 )
+from tests.support.rows import now
 
 CHARGE = "tests.admin.tasks.charge"
 LONG = "catalogue/" + "/".join(f"region-{number}" for number in range(30))

@@ -9,7 +9,7 @@ from django.utils import timezone
 
 from django_pgbus.insights.recording import BUCKETS, bucket
 from django_pgbus.models import RunCount
-from tests.admin.rows import HANDLER
+from tests.support.rows import HANDLER
 
 TASKS = [  # (path, queue, runs per minute, typical seconds, slow seconds, failure rate)
     ("shop.tasks.orders.import_order", "imports", 42, 0.4, 3.2, 0.012),

@@ -8,9 +8,8 @@ from datetime import timedelta
 from typing import Any
 
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message, Subscription
-from tests.admin import rows
-from tests.admin.rows import now
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     ArchivedFactory,
     DeadLetterFactory,
     DelayedFactory,
@@ -22,6 +21,7 @@ from tests.factories import (
     SubscriptionFactory,
     WorkerFactory,
 )
+from tests.support.rows import now
 
 RECEIPT = "tests.admin.handlers.receipt"
 ORDER = {

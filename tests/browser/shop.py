@@ -10,14 +10,7 @@ from django.contrib.admin.models import CHANGE, LogEntry
 from django.contrib.auth import get_user_model
 
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message, QueueState
-from tests.admin.rows import (
-    GONE,
-    MARKUP,
-    error,
-    now,
-    payload,
-)
-from tests.factories import (
+from tests.support.factories import (
     ArchivedFactory,
     DeadLetterFactory,
     DelayedFactory,
@@ -26,6 +19,13 @@ from tests.factories import (
     QueueStateFactory,
     RunningMessageFactory,
     WorkerFactory,
+)
+from tests.support.rows import (
+    GONE,
+    MARKUP,
+    error,
+    now,
+    payload,
 )
 
 CHARGE = "tests.admin.tasks.charge"

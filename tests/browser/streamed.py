@@ -10,20 +10,20 @@ from django.db import connection
 from django_pgbus.models import ConsumerGroup, EntryException, StreamLog
 from django_pgbus.streams import partitions
 from tests.admin import consumers  # noqa: F401  (the consumers are declared)
-from tests.admin.rows import now
-from tests.admin.stream_rows import (
-    GONE_CONSUMER,
-    a_stream,
-    age,
-    skip,
-)
-from tests.factories import (
+from tests.support.factories import (
     ConsumerGroupFactory,
     DeadEntryFactory,
     EntryExceptionFactory,
     FailedEntryFactory,
     RangeLeaseFactory,
     WorkerFactory,
+)
+from tests.support.rows import now
+from tests.support.stream_rows import (
+    GONE_CONSUMER,
+    a_stream,
+    age,
+    skip,
 )
 
 PAID = {"order_id": 1043, "token": "tok_live_31337", "cents": 1999, "lines": [{"sku": "LP-17", "cents": 1999}]}

@@ -19,8 +19,8 @@ from django.core.wsgi import get_wsgi_application
 from django.urls import include, path
 
 from django_pgbus import admin as ours
-from tests.admin.rows import TASK
 from tests.browser.checks import NARROW, faults, hidden_sideways, keep
+from tests.support.rows import TASK
 from tools.scale.pages import MONITORS, Page, every_page
 from tools.scale.seed import seed
 

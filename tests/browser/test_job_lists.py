@@ -6,8 +6,14 @@ import pytest
 from django.urls import reverse
 from playwright.sync_api import expect
 
-from tests.admin import rows
-from tests.factories import ArchivedFactory, DeadLetterFactory, DelayedFactory, RunningMessageFactory, WorkerFactory
+from tests.support import rows
+from tests.support.factories import (
+    ArchivedFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    RunningMessageFactory,
+    WorkerFactory,
+)
 
 pytestmark = pytest.mark.django_db(transaction=True)
 

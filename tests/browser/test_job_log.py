@@ -12,9 +12,9 @@ from django_pgbus.models import Message, StoredLog
 from tests.browser import states
 from tests.browser.checks import faults, keep
 from tests.browser.test_on_call import Operator
-from tests.factories import ArchivedFactory
-from tests.running import a_worker, run_burst
-from tests.waiting import poll
+from tests.support.factories import ArchivedFactory
+from tests.support.running import a_worker, run_burst
+from tests.support.waiting import poll
 
 pytestmark = [
     pytest.mark.browser,

@@ -10,9 +10,9 @@ import subprocess
 import pytest
 
 from django_pgbus import task
-from tests.docs.pages import blocks_of
 from tests.live.servers import WebServer, visitor  # noqa: F401
-from tests.running import a_worker
+from tests.support.pages import blocks_of
+from tests.support.running import a_worker
 
 pytestmark = [
     pytest.mark.django_db(transaction=True),

@@ -13,8 +13,8 @@ from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.browser.checks import reach
 from tests.browser.locked import ODD, LockedShop
 from tests.browser.states import locks
-from tests.limits.constrained import enqueue, one, run
-from tests.queueing import long_server_uptime, state  # noqa: F401
+from tests.support.constrained import enqueue, one, run
+from tests.support.queueing import long_server_uptime, state  # noqa: F401
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [

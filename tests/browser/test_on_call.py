@@ -13,11 +13,11 @@ from urllib.parse import urljoin
 import pytest
 
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
-from tests.admin import rows
 from tests.browser import states
 from tests.browser.checks import NARROW, faults, hidden_sideways, keep, scrolling_tables
 from tests.browser.incident import TOKEN, Incident
-from tests.factories import DeadLetterFactory, DelayedFactory
+from tests.support import rows
+from tests.support.factories import DeadLetterFactory, DelayedFactory
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [

@@ -12,7 +12,7 @@ from tests.browser.checks import keep, reach, stop_clock, violations
 from tests.browser.measured import a_week_of_runs
 from tests.browser.shop import Shop
 from tests.browser.states import insights, overview
-from tests.factories import MessageFactory, WorkerFactory
+from tests.support.factories import MessageFactory, WorkerFactory
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [pytest.mark.browser, pytest.mark.django_db(transaction=True, databases="__all__")]

@@ -13,8 +13,8 @@ import pytest
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.browser import states
 from tests.browser.checks import NARROW, faults, hidden_sideways, keep, layout_faults, scrolling_tables
-from tests.queueing import long_server_uptime  # noqa: F401
-from tests.sessions import execute
+from tests.support.queueing import long_server_uptime  # noqa: F401
+from tests.support.sessions import execute
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [

@@ -9,10 +9,10 @@ from django.urls import reverse
 
 from django_pgbus.admin.jobs import selection
 from django_pgbus.models import Archived, DeadLetter, Message
-from tests.admin.rows import now, payload
 from tests.browser.checks import NARROW, keep, layout_faults, reach, stop_clock, violations
 from tests.browser.shop import Shop
-from tests.factories import DeadLetterFactory
+from tests.support.factories import DeadLetterFactory
+from tests.support.rows import now, payload
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [pytest.mark.browser, pytest.mark.django_db(transaction=True, databases="__all__")]

@@ -22,9 +22,9 @@ from django_pgbus.testing import run_enqueued
 from tests.celery import control_tasks, tasks
 from tests.celery.app import app
 from tests.celery.conftest import PGBUS
-from tests.factories import IdleWorkerFactory, MessageFactory
 from tests.processes.harness import ROOT, subprocess_database_settings, until
 from tests.settings import CELERY_APPS, WORKER_APPS
+from tests.support.factories import IdleWorkerFactory, MessageFactory
 
 pytestmark = pytest.mark.django_db
 

@@ -35,9 +35,9 @@ from tests.celery.tasks import add
 from tests.celery.test_running import job_of, run_all
 from tests.processes.conftest import runworker_there, server  # noqa: F401
 from tests.processes.harness import count, execute, runs, until, value
-from tests.redis_server import redis_server
-from tests.running import a_worker
 from tests.settings import CELERY_APPS, WORKER_APPS
+from tests.support.redis_server import redis_server
+from tests.support.running import a_worker
 from tests.test_failure_reports import recording_sentry, sent
 
 pytestmark = pytest.mark.django_db

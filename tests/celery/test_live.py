@@ -16,7 +16,7 @@ from tests.celery import live_tasks, run_tasks
 from tests.celery.live_tasks import delegates, ends_as, export
 from tests.celery.tasks import add
 from tests.live.reading import Browser
-from tests.sessions import execute
+from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db
 

@@ -30,9 +30,9 @@ from tests.celery.app import app
 from tests.celery.conftest import PGBUS
 from tests.celery.tasks import add, echo
 from tests.processes.harness import ROOT, subprocess_database_settings, value
-from tests.redis_server import redis_server
 from tests.settings import CELERY_APPS, WORKER_APPS
-from tests.waiting import poll
+from tests.support.redis_server import redis_server
+from tests.support.waiting import poll
 
 pytestmark = pytest.mark.django_db
 FAR = datetime(2100, 1, 1, tzinfo=UTC)

@@ -13,8 +13,8 @@ from django_pgbus.testing import run_enqueued
 from tests.celery.app import app
 from tests.celery.tasks import add, echo
 from tests.celery.test_moving import FAR, jobs, migrate
-from tests.rabbitmq_server import rabbitmq_server
-from tests.waiting import poll
+from tests.support.rabbitmq_server import rabbitmq_server
+from tests.support.waiting import poll
 
 delays = pytest.importorskip("kombu.transport.native_delayed_delivery")
 pytestmark = [pytest.mark.release, pytest.mark.django_db, pytest.mark.timeout(600)]

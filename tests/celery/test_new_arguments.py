@@ -13,8 +13,8 @@ from django_pgbus.models import BlockedExecution, Release
 from django_pgbus.releases import call_shapes
 from django_pgbus.tasks.declarations import SIGNATURES
 from tests.celery.app import app
-from tests.releases import stored
-from tests.running import run_burst
+from tests.support import stored
+from tests.support.running import run_burst
 
 NAME = "changing"
 

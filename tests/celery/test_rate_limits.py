@@ -18,7 +18,7 @@ from tests.celery import control_tasks, tasks
 from tests.celery.app import app
 from tests.celery.test_beat import NOON, entries  # noqa: F401
 from tests.processes.harness import until
-from tests.releases import stored as releases
+from tests.support import stored as releases
 
 
 def task_with(limit=None, **conf):

@@ -13,7 +13,7 @@ from django_pgbus.models import Archived, DeadLetter, Message
 from django_pgbus.testing import run_enqueued
 from tests.celery import tasks
 from tests.celery.send_tasks import log_in
-from tests.cli.terminal import document, pgbus
+from tests.support.terminal import document, pgbus
 
 pytestmark = pytest.mark.django_db
 

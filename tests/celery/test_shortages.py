@@ -11,7 +11,7 @@ from django_pgbus.contrib.celery import running
 from django_pgbus.execution import shortages
 from tests.celery.app import app
 from tests.celery.test_running import job_of
-from tests.sessions import until
+from tests.support.sessions import until
 from tests.worker.test_kept_sessions import configure  # noqa: F401
 from tests.worker.test_shortages import _short_waits, calls, limit, limited_worker, role, shortage, work  # noqa: F401
 

@@ -26,8 +26,8 @@ from tests.celery.tasks import add
 from tests.celery.test_running import job_of
 from tests.processes import pool_tasks
 from tests.processes.harness import finished, runs, until, value
-from tests.queueing import claim, expire_leases, long_server_uptime  # noqa: F401
-from tests.sessions import execute, sessions
+from tests.support.queueing import claim, expire_leases, long_server_uptime  # noqa: F401
+from tests.support.sessions import execute, sessions
 from tests.worker.test_calm_notifications import clock  # noqa: F401
 from tests.worker.test_two_pools import pools  # noqa: F401
 

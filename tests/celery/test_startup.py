@@ -13,7 +13,7 @@ from celery import bootsteps as steps
 
 from django_pgbus.contrib.celery import bootsteps
 from tests.developing.conftest import project  # noqa: F401
-from tests.waiting import poll
+from tests.support.waiting import poll
 
 SETTINGS = """
 INSTALLED_APPS += ["django_pgbus.contrib.celery"]

@@ -13,9 +13,9 @@ from django_pgbus.management.cli import changes
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.tasks import lifecycle
 from django_pgbus.workflows import stats as workflow_stats
-from tests import jobs, queueing
-from tests.cli.terminal import Keyboard, Screen, dead, document, listed, pgbus
-from tests.limits import constrained
+from tests import jobs
+from tests.support import constrained, queueing
+from tests.support.terminal import Keyboard, Screen, dead, document, listed, pgbus
 from tests.workflows.families import echo, script, start  # noqa: F401
 
 pytestmark = [pytest.mark.django_db]
@@ -32,13 +32,13 @@ def test_enqueue_stores_the_arguments_and_options():
 
 @pytest.mark.parametrize("task", ["unique", "one_or_none", "one_or_error"])
 def test_enqueue_fails_if_the_job_is_rejected(task):
-    codes = [pgbus("enqueue", f"tests.limits.constrained.{task}", "--args", '["k"]').code for _ in range(2)]
+    codes = [pgbus("enqueue", f"tests.support.constrained.{task}", "--args", '["k"]').code for _ in range(2)]
     assert codes == [0, 1]
 
 
 def test_enqueue_names_the_existing_job_of_a_discarded_duplicate():
     first, second = (
-        document("enqueue", "tests.limits.constrained.unique_or_none", "--args", '["k"]') for _ in range(2)
+        document("enqueue", "tests.support.constrained.unique_or_none", "--args", '["k"]') for _ in range(2)
     )
     assert (first["created"], second["created"], second["id"]) == (True, False, first["id"])
 

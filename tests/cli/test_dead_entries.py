@@ -8,9 +8,9 @@ from django_pgbus import Stream, consume
 from django_pgbus.models import EntryException
 from django_pgbus.reporting import dead_entries
 from django_pgbus.testing import consume_stream
-from tests.cli.terminal import Keyboard, dead, document, listed, pgbus
 from tests.jobs import noop
-from tests.streams.following import empty_registries
+from tests.support.following import empty_registries
+from tests.support.terminal import Keyboard, dead, document, listed, pgbus
 
 BROKEN: dict[int, type[Exception]] = {}
 

@@ -23,10 +23,10 @@ from django_pgbus.models import (
 from django_pgbus.reporting import health
 from django_pgbus.schedules.history import MAX_RUNS
 from django_pgbus.testing import run_enqueued
-from tests import queueing
-from tests.admin import rows, stream_rows
-from tests.cli.terminal import document, listed, pgbus
-from tests.factories import (
+from tests.insights.rows import a_row
+from tests.schedules.support import HOURLY, at, clock, fire, plain  # noqa: F401
+from tests.support import queueing, rows, stream_rows
+from tests.support.factories import (
     BlockedExecutionFactory,
     ConsumerGroupFactory,
     DeadEntryFactory,
@@ -38,8 +38,7 @@ from tests.factories import (
     UniquenessKeyFactory,
     WorkerFactory,
 )
-from tests.insights.rows import a_row
-from tests.schedules.support import HOURLY, at, clock, fire, plain  # noqa: F401
+from tests.support.terminal import document, listed, pgbus
 
 pytestmark = pytest.mark.django_db
 

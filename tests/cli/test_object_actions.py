@@ -12,9 +12,10 @@ from django_pgbus.models import Delayed, Message, Schedule
 from django_pgbus.queues import stats
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows.models import WorkflowMessage
-from tests import jobs, queueing
+from tests import jobs
 from tests.admin.workflow_jobs import echoes
-from tests.cli.terminal import document, pgbus
+from tests.support import queueing
+from tests.support.terminal import document, pgbus
 
 pytestmark = pytest.mark.django_db
 

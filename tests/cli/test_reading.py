@@ -19,12 +19,12 @@ from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, ta
 from django_pgbus.conf import database, get_settings
 from django_pgbus.management.cli import console, status
 from django_pgbus.management.commands.pgbus import SUBCOMMANDS
-from tests import jobs, queueing
-from tests.cli.terminal import dead, document, listed, pgbus
+from tests import jobs
 from tests.events import sample_handlers
-from tests.factories import ArchivedFactory, IdleWorkerFactory
-from tests.limits import constrained
-from tests.sessions import execute
+from tests.support import constrained, queueing
+from tests.support.factories import ArchivedFactory, IdleWorkerFactory
+from tests.support.sessions import execute
+from tests.support.terminal import dead, document, listed, pgbus
 
 pytestmark = pytest.mark.django_db
 

@@ -18,9 +18,9 @@ from django_pgbus.jobs import operations
 from django_pgbus.middleware import Middleware
 from django_pgbus.models import Archived, Message
 from django_pgbus.testing import enqueued, run_enqueued
-from tests.admin import rows
-from tests.cli.terminal import document, pgbus
-from tests.factories import ArchivedFactory, DeadLetterFactory, DelayedFactory
+from tests.support import rows
+from tests.support.factories import ArchivedFactory, DeadLetterFactory, DelayedFactory
+from tests.support.terminal import document, pgbus
 
 pytestmark = pytest.mark.django_db
 

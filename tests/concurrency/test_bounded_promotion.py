@@ -22,12 +22,12 @@ from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Level
-from tests.factories import SemaphoreFactory, SlotFactory
 from tests.jobs import noop
-from tests.limits import constrained
-from tests.limits.constrained import alone, claim_and_pick_up, enqueue, one, parked, slots, unique_and_one
-from tests.queueing import COMMITTED, complete, long_server_uptime, state  # noqa: F401
-from tests.races.guards import skipping_promotion_check, started
+from tests.support import constrained
+from tests.support.constrained import alone, claim_and_pick_up, enqueue, one, parked, slots, unique_and_one
+from tests.support.factories import SemaphoreFactory, SlotFactory
+from tests.support.guards import skipping_promotion_check, started
+from tests.support.queueing import COMMITTED, complete, long_server_uptime, state  # noqa: F401
 
 pytestmark = COMMITTED
 

@@ -17,7 +17,7 @@ from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Semaphore, Slot
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from tests.limits.constrained import (
+from tests.support.constrained import (
     claim_and_pick_up,
     enqueue,
     expire_slot_leases,
@@ -30,8 +30,8 @@ from tests.limits.constrained import (
     slots,
     two,
 )
-from tests.mutations import fails_if, without_code
-from tests.queueing import (
+from tests.support.mutations import fails_if, without_code
+from tests.support.queueing import (
     COMMITTED,
     claim,
     claim_one,
@@ -299,7 +299,7 @@ def test_a_refused_redrive_under_raise_gives_the_reason():
 def test_a_raised_limit_is_honoured_for_rows_already_parked(monkeypatch):
     ids = [enqueue(one, "a") for _ in range(3)]
     changed = {"limit": one.limit.__class__(to=2, key=one.limit.key)}
-    from tests.limits import constrained
+    from tests.support import constrained
 
     monkeypatch.setattr(
         constrained, "one", one.__class__(**{f: getattr(one, f) for f in one.__dataclass_fields__} | changed)
@@ -311,7 +311,7 @@ def test_a_raised_limit_is_honoured_for_rows_already_parked(monkeypatch):
 
 def test_a_removed_limit_promotes_all_parked_jobs(monkeypatch):
     ids = [enqueue(one, "a") for _ in range(3)]
-    from tests.limits import constrained
+    from tests.support import constrained
 
     plain = one.__class__(**{f: getattr(one, f) for f in one.__dataclass_fields__} | {"limit": None, "func": _plain})
     monkeypatch.setattr(constrained, "one", plain)
@@ -326,7 +326,7 @@ def _plain(key, *args): ...
 
 def test_a_task_gone_from_the_code_keeps_its_stored_limit(monkeypatch):
     ids = [enqueue(one, "a") for _ in range(2)]
-    from tests.limits import constrained
+    from tests.support import constrained
 
     monkeypatch.delattr(constrained, "one")
     assert promoting.promote_parked(["a"]) == 0

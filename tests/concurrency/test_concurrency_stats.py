@@ -12,9 +12,10 @@ from django_pgbus.limits import concurrency_stats
 from django_pgbus.limits.concurrency_stats import Lease, SlotHolder
 from django_pgbus.models import Semaphore
 from django_pgbus.queues.stats import Count
-from tests.admin import rows
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
-from tests.factories import (
+from tests.support import rows
+from tests.support.constrained import claim_and_pick_up, enqueue, one_or_error, two
+from tests.support.factories import (
     BlockedExecutionFactory,
     DelayedFactory,
     LeasedSlotFactory,
@@ -23,9 +24,8 @@ from tests.factories import (
     SemaphoreFactory,
     SlotFactory,
 )
-from tests.limits.constrained import claim_and_pick_up, enqueue, one_or_error, two
-from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
-from tests.sessions import sessions
+from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
+from tests.support.sessions import sessions
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("stats_long_up")]
 

@@ -10,10 +10,10 @@ from django.db import transaction
 
 from django_pgbus import enqueue_many, limits_concurrency, set_concurrency_limit, task
 from django_pgbus.worker.pools.queue_group import QueueGroup
-from tests.queueing import COMMITTED, state
-from tests.running import a_worker
-from tests.sessions import TIMEOUT_SECONDS, execute, until
-from tests.waiting import poll
+from tests.support.queueing import COMMITTED, state
+from tests.support.running import a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.waiting import poll
 
 pytestmark = COMMITTED
 

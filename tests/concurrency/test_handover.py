@@ -20,11 +20,11 @@ from django_pgbus.queues.message import Level
 from django_pgbus.worker.loops.handover import Handover
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.shutdown import ShutdownStage
-from tests.limits.constrained import one, one_or_error, parked, run, slots, two
-from tests.queueing import COMMITTED
-from tests.races.guards import started
-from tests.running import a_plan, a_worker, run_burst
-from tests.sessions import until
+from tests.support.constrained import one, one_or_error, parked, run, slots, two
+from tests.support.guards import started
+from tests.support.queueing import COMMITTED
+from tests.support.running import a_plan, a_worker, run_burst
+from tests.support.sessions import until
 
 pytestmark = COMMITTED
 

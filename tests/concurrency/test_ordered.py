@@ -42,10 +42,10 @@ from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import chain, gather, restart, sleep
 from tests.brokers.inbox_tasks import inbox_settings, job, message
-from tests.limits.constrained import enqueue, expire_job_and_slot_leases, parked, run, slots, two
-from tests.queueing import COMMITTED, claim, complete, dead_letter, release, requeue, state
-from tests.running import run_burst
-from tests.sessions import execute
+from tests.support.constrained import enqueue, expire_job_and_slot_leases, parked, run, slots, two
+from tests.support.queueing import COMMITTED, claim, complete, dead_letter, release, requeue, state
+from tests.support.running import run_burst
+from tests.support.sessions import execute
 
 pytestmark = COMMITTED
 

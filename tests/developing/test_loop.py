@@ -14,7 +14,7 @@ from django.core.checks import WARNING, run_checks
 from django_pgbus.isolation import debugging
 from django_pgbus.models import Archived, Message, Worker
 from django_pgbus.worker import reloading
-from tests.waiting import poll
+from tests.support.waiting import poll
 
 TASKS = """
 import time

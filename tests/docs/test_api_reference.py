@@ -12,7 +12,7 @@ from django_pgbus import exceptions
 from django_pgbus.testing import pytest_plugin
 from tests.compatibility.manual import NOT_IN_MANUAL
 from tests.compatibility.project.python_api import MODULES_WITH_ALL, NAMES
-from tests.docs.pages import PAGES, blocks_of, text_of
+from tests.support.pages import PAGES, blocks_of, text_of
 
 PATH = re.compile(r"django_pgbus(?:\.\w+)+")
 API_PAGES = [page for page in PAGES if page.startswith("reference/api/")]

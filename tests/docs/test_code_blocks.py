@@ -11,9 +11,9 @@ import pytest
 
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Subscription
-from tests.docs.pages import all_blocks, blocks_of
 from tests.schedules.rows import no_schedules_in_code
-from tests.streams.following import empty_registries
+from tests.support.following import empty_registries
+from tests.support.pages import all_blocks, blocks_of
 
 PYTHON = all_blocks("python")
 RUN_PAGES = sorted({block.page for block in PYTHON if block.mark == "run"})

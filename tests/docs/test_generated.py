@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.docs.pages import generator, text_of
+from tests.support.pages import generator, text_of
 
 
 def test_generated_pages_are_current() -> None:

@@ -1,6 +1,6 @@
 """The manual stays short enough to read."""
 
-from tests.docs.pages import PAGES, is_generated, text_of
+from tests.support.pages import PAGES, is_generated, text_of
 
 
 def test_the_written_pages_keep_their_word_limits():

@@ -10,7 +10,7 @@ from textwrap import indent
 import pytest
 from django.db import connection
 
-from tests.docs.pages import ROOT, blocks_of
+from tests.support.pages import ROOT, blocks_of
 
 pytestmark = [
     pytest.mark.django_db,

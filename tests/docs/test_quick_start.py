@@ -15,7 +15,7 @@ import django
 import pytest
 
 from tests.compatibility.database import configured_server, empty_database
-from tests.docs.pages import BLOCK, ROOT
+from tests.support.pages import BLOCK, ROOT
 
 pytestmark = [pytest.mark.processes, pytest.mark.timeout(240)]
 

@@ -10,7 +10,7 @@ from collections import defaultdict
 import pytest
 from django.db import connection
 
-from tests.docs.pages import ROOT, blocks_of
+from tests.support.pages import ROOT, blocks_of
 
 pytestmark = [pytest.mark.django_db, pytest.mark.needs_session("it creates a database")]
 

@@ -25,9 +25,9 @@ from django_pgbus import publish
 from django_pgbus.observability import opentelemetry
 from django_pgbus.tasks import tracing
 from django_pgbus.testing import deliver_published, run_enqueued
-from tests.docs.pages import Block, blocks_of, text_of
 from tests.observability import traced
-from tests.sessions import execute as execute_sql
+from tests.support.pages import Block, blocks_of, text_of
+from tests.support.sessions import execute as execute_sql
 
 pytestmark = pytest.mark.django_db
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.pages import ROOT, Block, blocks_of
+from tests.support.pages import ROOT, Block, blocks_of
 
 pytestmark = [pytest.mark.processes, pytest.mark.release, pytest.mark.timeout(300)]
 

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 import django_pgbus
-from tests.docs.pages import PAGES, ROOT, blocks_of, is_generated
+from tests.support.pages import PAGES, ROOT, blocks_of, is_generated
 
 pytestmark = [pytest.mark.timeout(600)]
 

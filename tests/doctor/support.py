@@ -11,10 +11,10 @@ from django_pgbus.doctor import checklist as doctor
 from django_pgbus.doctor import project
 from django_pgbus.plugins.findings import Finding, Grade
 from django_pgbus.worker.models import Worker
-from tests.factories import IdleWorkerFactory
 from tests.schedules.rows import no_schedules_in_code
-from tests.sessions import execute
-from tests.streams.following import empty_registries
+from tests.support.factories import IdleWorkerFactory
+from tests.support.following import empty_registries
+from tests.support.sessions import execute
 from tests.tiers import by_depth
 
 # The test server turns these durability settings off. Separate tests cover the findings about them.

@@ -23,7 +23,8 @@ from django_pgbus.plugins.findings import Finding, Grade, as_document
 from django_pgbus.worker.models import Worker
 from tests.doctor.support import complaint, complaints, findings
 from tests.doctor.support import healthy as healthy
-from tests.factories import (
+from tests.jobs import noop
+from tests.support.factories import (
     BlockedExecutionFactory,
     DeadLetterFactory,
     DelayedFactory,
@@ -32,7 +33,6 @@ from tests.factories import (
     QueueStateFactory,
     SubscriptionFactory,
 )
-from tests.jobs import noop
 
 pytestmark = [
     pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions"),

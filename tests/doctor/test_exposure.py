@@ -4,7 +4,7 @@ import pytest
 
 from django_pgbus.doctor import permissions
 from django_pgbus.plugins.findings import Grade
-from tests.sessions import execute
+from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db  # The rollback also removes the roles.
 

@@ -8,9 +8,9 @@ from django_pgbus.doctor import project, server
 from django_pgbus.plugins.findings import Grade
 from django_pgbus.schedules import doctor, registry
 from tests.doctor.support import complaint
-from tests.factories import IdleWorkerFactory, ScheduleFactory
 from tests.jobs import noop
 from tests.schedules.rows import no_schedules_in_code
+from tests.support.factories import IdleWorkerFactory, ScheduleFactory
 
 pytestmark = pytest.mark.django_db
 

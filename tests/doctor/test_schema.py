@@ -16,9 +16,9 @@ from django_pgbus.models import Subscription
 from django_pgbus.plugins.findings import Grade
 from tests.doctor.support import complaint, complaints
 from tests.doctor.support import healthy as healthy
-from tests.factories import NoopMessageFactory, SubscriptionFactory
-from tests.sessions import execute
-from tests.streams.following import a_group, a_stream
+from tests.support.factories import NoopMessageFactory, SubscriptionFactory
+from tests.support.following import a_group, a_stream
+from tests.support.sessions import execute
 
 pytestmark = [
     pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions"),

@@ -14,8 +14,8 @@ from django_pgbus.plugins.findings import Grade
 from django_pgbus.postgres.listen import Listener
 from tests.doctor.support import complaint, complaints, findings
 from tests.doctor.support import healthy as healthy
-from tests.sessions import execute
-from tests.streams.following import a_stream
+from tests.support.following import a_stream
+from tests.support.sessions import execute
 
 pytestmark = [
     pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions"),

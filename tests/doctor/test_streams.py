@@ -16,9 +16,9 @@ from django_pgbus.plugins.findings import Grade
 from django_pgbus.streams import doctor as doctor_streams
 from django_pgbus.streams import groups
 from tests.doctor.support import findings
-from tests.factories import EntryExceptionFactory, IdleWorkerFactory
-from tests.sessions import execute
-from tests.streams.following import Claimer, a_group, a_stream, empty_registries, nothing
+from tests.support.factories import EntryExceptionFactory, IdleWorkerFactory
+from tests.support.following import Claimer, a_group, a_stream, empty_registries, nothing
+from tests.support.sessions import execute
 
 Look = Callable[..., list[tuple[str, str]]]
 

@@ -23,7 +23,7 @@ from django_pgbus.jobs.claim import pick_up
 from django_pgbus.models import Subscription
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks.policy import Policy
-from tests.queueing import claim
+from tests.support.queueing import claim
 
 # The events that the handlers received, in order. Tests that read this list must clear it.
 seen: list[Any] = []

@@ -13,8 +13,8 @@ from django_pgbus.jobs import claim as job_claim
 from django_pgbus.jobs.outcomes import PickedUp
 from django_pgbus.models import ProcessedEvent
 from django_pgbus.queues.message import Delivery, Level
-from tests.queueing import claim
-from tests.sessions import execute
+from tests.support.queueing import claim
+from tests.support.sessions import execute
 
 EVENTS = Level("@events", 0)
 SUSPECT_EVENTS = Level("@events", 0, True)

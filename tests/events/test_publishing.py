@@ -26,8 +26,8 @@ from django_pgbus.models import Level as LevelRow
 from django_pgbus.queues import wake
 from tests.events import examples
 from tests.events.examples import a_handler, many_handlers, nobody_subscribed, run_all, seen, take  # noqa: F401
-from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
-from tests.sessions import execute, sessions
+from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
+from tests.support.sessions import execute, sessions
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("nobody_subscribed")]
 

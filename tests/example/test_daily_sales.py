@@ -9,8 +9,8 @@ import pytest
 from shop import schedules
 
 from django_pgbus.testing import fire_schedules, run_enqueued
-from tests.factories import SalesDayFactory
 from tests.schedules.rows import no_schedules_in_code
+from tests.support.factories import SalesDayFactory
 
 
 @pytest.fixture(autouse=True)

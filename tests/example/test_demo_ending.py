@@ -10,7 +10,7 @@ from shop.table import Summary
 
 from django_pgbus.models import Archived
 from django_pgbus.testing import run_enqueued
-from tests.factories import OrderFactory
+from tests.support.factories import OrderFactory
 
 LATER = STALL_TIMEOUT_SECONDS + 1
 

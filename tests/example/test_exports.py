@@ -15,7 +15,7 @@ from shop.models import Export, Order
 from django_pgbus import cancel, get_progress
 from django_pgbus.models import Archived, DeadLetter
 from django_pgbus.testing import run_enqueued
-from tests.factories import CustomerFactory, OrderFactory, PaymentFactory, UserFactory
+from tests.support.factories import CustomerFactory, OrderFactory, PaymentFactory, UserFactory
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls("config.urls")]
 

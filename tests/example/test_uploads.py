@@ -10,7 +10,7 @@ from shop.models import Order
 
 from django_pgbus.models import Batch
 from django_pgbus.testing import run_enqueued
-from tests.factories import UserFactory
+from tests.support.factories import UserFactory
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls("config.urls")]
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from django_pgbus.insights.recording import BUCKETS, RunOutcome, Tally, bucket
-from tests.factories import TimedDeliveryFactory
-from tests.sessions import execute
+from tests.support.factories import TimedDeliveryFactory
+from tests.support.sessions import execute
 
 NUMBERS = ("succeeded", "failed", "dead", "snoozed", "superseded", "handed_back")
 SUMS = ", ".join(

@@ -10,8 +10,8 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus.insights.recording import BUCKETS, MAX_PAIRS, RunOutcome, Tally, bucket
 from django_pgbus.models import RunCount
-from tests.factories import TimedDeliveryFactory
 from tests.insights.rows import NUMBERS
+from tests.support.factories import TimedDeliveryFactory
 
 pytestmark = pytest.mark.django_db
 

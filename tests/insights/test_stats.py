@@ -13,7 +13,7 @@ from django_pgbus.insights import stats
 from django_pgbus.insights.recording import EMPTY_HISTOGRAM
 from django_pgbus.insights.stats import NO_RUNS, Runs, Window, by_queue, by_task, overall, rates, series, totals
 from tests.insights.rows import a_row
-from tests.sessions import execute
+from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db
 

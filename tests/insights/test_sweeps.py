@@ -11,7 +11,7 @@ from django_pgbus.insights.recording import RunOutcome
 from django_pgbus.insights.stats import totals
 from django_pgbus.models import RunCount
 from tests.insights.rows import NUMBERS, a_row, in_spans, in_totals, rows, write
-from tests.sessions import execute
+from tests.support.sessions import execute
 
 pytestmark = [pytest.mark.django_db]
 

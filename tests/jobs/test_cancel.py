@@ -38,10 +38,10 @@ from django_pgbus.testing import run_enqueued
 from django_pgbus.worker.claiming import cancellations
 from django_pgbus.worker.claiming.cancellations import Cancellations
 from django_pgbus.worker.supervisor.exit_codes import HARD_TIMEOUT
-from tests.mutations import fails_if, without_code
-from tests.queueing import COMMITTED, claim, claim_one, holding
-from tests.running import a_worker
-from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.support.mutations import fails_if, without_code
+from tests.support.queueing import COMMITTED, claim, claim_one, holding
+from tests.support.running import a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
 
 pytestmark = [COMMITTED]
 

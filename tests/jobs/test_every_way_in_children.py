@@ -20,16 +20,15 @@ from django_pgbus.brokers.config import MEMORY_TRANSPORT
 from django_pgbus.formats.document import with_job_options
 from django_pgbus.jobs import operations, recover
 from django_pgbus.tasks import redriving
-from tests import queueing
 from tests.brokers.inbox_tasks import inbox_settings
 from tests.jobs import option_tasks as tasks
 from tests.jobs import orders, test_every_way
 from tests.jobs.option_tasks import OPTIONS, SECRET
 from tests.jobs.test_every_way import REFUSED, assert_applies, left_behind, result_of
-from tests.limits import constrained
 from tests.processes.harness import TIMEOUT_SECONDS, started, value
-from tests.sessions import execute
-from tests.waiting import poll
+from tests.support import constrained, queueing
+from tests.support.sessions import execute
+from tests.support.waiting import poll
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

@@ -18,8 +18,8 @@ from django_pgbus.jobs import constraints, operations
 from django_pgbus.queues import requirements
 from django_pgbus.tasks.redriving import redrive
 from django_pgbus.testing import run_enqueued
-from tests.limits import constrained
-from tests.sessions import execute
+from tests.support import constrained
+from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db
 

@@ -13,8 +13,8 @@ from django_pgbus.jobs.operations import purge_queue, queue_contents
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import lifecycle
-from tests.admin import rows
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     BlockedExecutionFactory,
     DeadLetterFactory,
     DelayedFactory,

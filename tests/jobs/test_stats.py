@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from django_pgbus.jobs import stats
-from tests.admin import rows
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     ArchivedFactory,
     BlockedExecutionFactory,
     DeadLetterFactory,

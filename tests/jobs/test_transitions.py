@@ -16,7 +16,7 @@ from django_pgbus.jobs.outcomes import DeadLettered, HeldMessage, NewJob, Resche
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message, QueueState
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from tests.queueing import (
+from tests.support.queueing import (
     COMMITTED,
     claim,
     claim_one,
@@ -36,7 +36,7 @@ from tests.queueing import (
     state,
     work,
 )
-from tests.sessions import execute
+from tests.support.sessions import execute
 
 pytestmark = COMMITTED
 

@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 from django_pgbus import debounce, ensures_uniqueness, limits_concurrency, limits_rate, task
-from tests.sessions import execute
+from tests.support.sessions import execute
 
 
 def _key(key, value=None):

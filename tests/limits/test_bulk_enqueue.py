@@ -18,8 +18,8 @@ from django_pgbus import (
     task,
 )
 from django_pgbus.models import Message
-from tests.limits.constrained import keys, parked, slots
-from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
+from tests.support.constrained import keys, parked, slots
+from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
 
 pytestmark = COMMITTED
 

@@ -17,8 +17,8 @@ from django_pgbus.models import Delayed, Message
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import assert_enqueued, run_enqueued
 from tests.limits.debounced import exclusive, hourly, let_pass, limited, reindex, secret, uncapped
-from tests.mutations import fails_if, without
-from tests.queueing import claim_one, complete, fail, make_due, snooze, state
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import claim_one, complete, fail, make_due, snooze, state
 
 pytestmark = pytest.mark.django_db
 

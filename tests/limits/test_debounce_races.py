@@ -6,9 +6,9 @@ from django_pgbus.jobs import recover
 from django_pgbus.models import Delayed
 from django_pgbus.testing import run_enqueued
 from tests.limits.debounced import let_pass, limited, quick, reindex
-from tests.queueing import COMMITTED, make_due, state
-from tests.running import a_worker
-from tests.sessions import TIMEOUT_SECONDS, sessions, until
+from tests.support.queueing import COMMITTED, make_due, state
+from tests.support.running import a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

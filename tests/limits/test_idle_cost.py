@@ -12,11 +12,11 @@ from django_pgbus.models import Semaphore
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.own_connection import BY_INDEX
 from django_pgbus.worker import sql as worker_sql
-from tests.architecture.plans import explained
-from tests.limits.constrained import enqueue, one
-from tests.queueing import COMMITTED, state
-from tests.races.guards import skipping_promotion_check
-from tests.sessions import execute, sessions
+from tests.support.constrained import enqueue, one
+from tests.support.guards import skipping_promotion_check
+from tests.support.plans import explained
+from tests.support.queueing import COMMITTED, state
+from tests.support.sessions import execute, sessions
 
 pytestmark = COMMITTED
 

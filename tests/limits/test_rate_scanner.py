@@ -14,7 +14,7 @@ from django_pgbus.limits.rate import pacing, scanner, tokens
 from django_pgbus.limits.rate.backlog import Backlog
 from django_pgbus.releases import known
 from tests.limits.test_rates import claim_waiting, hourly, let_pass
-from tests.sessions import execute, sessions
+from tests.support.sessions import execute, sessions
 
 pytestmark = pytest.mark.django_db(transaction=True)
 KEYS = [f"k{n:02}" for n in range(30)]

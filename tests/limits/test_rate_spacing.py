@@ -11,8 +11,8 @@ from django_pgbus import enqueue_many, limits_rate, pause_queue, resume_queue, t
 from django_pgbus.execution.scope import running_job
 from django_pgbus.models import Archived
 from tests.limits.test_rates import let_pass
-from tests.running import a_worker
-from tests.sessions import until
+from tests.support.running import a_worker
+from tests.support.sessions import until
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.release]
 

@@ -7,9 +7,9 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus.jobs.claim import pick_up
-from tests.limits.constrained import enqueue, keys, one, run, slots, unique
-from tests.queueing import COMMITTED, claim, complete, long_server_uptime  # noqa: F401
-from tests.sessions import execute
+from tests.support.constrained import enqueue, keys, one, run, slots, unique
+from tests.support.queueing import COMMITTED, claim, complete, long_server_uptime  # noqa: F401
+from tests.support.sessions import execute
 
 pytestmark = COMMITTED
 

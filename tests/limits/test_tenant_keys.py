@@ -14,8 +14,8 @@ from django_pgbus.models import DeadLetter, Delayed, Message, UniquenessKey
 from django_pgbus.queues.requirements import UNBOUND_RULES, UNREGISTERED_WORKER
 from django_pgbus.tasks import late_binding, redriving
 from django_pgbus.tasks.middleware import TenantAware
-from tests import queueing
 from tests.brokers import inbox_tasks as tasks
+from tests.support import queueing
 
 pytestmark = pytest.mark.django_db
 

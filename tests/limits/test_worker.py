@@ -12,10 +12,10 @@ from django.db import connection, transaction
 from django_pgbus import Snooze, ensures_uniqueness, limits_concurrency, task
 from django_pgbus.jobs import operations
 from django_pgbus.models import Message, Slot
-from tests.limits.constrained import alone, alone_and_one, enqueue, keys, one, parked, slots, two, unique_and_one
-from tests.queueing import COMMITTED, long_server_uptime, state  # noqa: F401
-from tests.running import a_worker
-from tests.sessions import until
+from tests.support.constrained import alone, alone_and_one, enqueue, keys, one, parked, slots, two, unique_and_one
+from tests.support.queueing import COMMITTED, long_server_uptime, state  # noqa: F401
+from tests.support.running import a_worker
+from tests.support.sessions import until
 
 pytestmark = [
     COMMITTED,

@@ -71,7 +71,7 @@ def order_list(request):
     from django.contrib.auth.models import Group
 
     from django_pgbus import live
-    from tests.docs.pages import blocks_of
+    from tests.support.pages import blocks_of
 
     (follow,) = [block.text for block in blocks_of("guides/live-updates.md") if '"#orders"' in block.text]
     after = live.position("orders")

@@ -24,11 +24,11 @@ from django.db import connection
 
 from django_pgbus import Stream
 from tests.compatibility import servers as postgres
-from tests.docs.pages import blocks_of
 from tests.live.sse import EventSource, Response
 from tests.processes.harness import ROOT, TIMEOUT_SECONDS, subprocess_database_settings, until
-from tests.sessions import sessions
 from tests.streams.logs import made
+from tests.support.pages import blocks_of
+from tests.support.sessions import sessions
 
 NGINX = shutil.which("nginx") or "/usr/sbin/nginx"
 needs_nginx = pytest.mark.skipif(not os.access(NGINX, os.X_OK), reason="nginx is not installed: apt-get install nginx")

@@ -11,9 +11,9 @@ from django_pgbus import Batch, GiveUp, acancel, live, report_progress, task, wo
 from django_pgbus.live import hub, jobs, responses
 from django_pgbus.progress import reporting
 from tests.live.reading import Browser
-from tests.queueing import COMMITTED
-from tests.running import a_worker, run_burst
-from tests.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.queueing import COMMITTED
+from tests.support.running import a_worker, run_burst
+from tests.support.sessions import TIMEOUT_SECONDS, execute, until
 
 may_finish = threading.Event()
 

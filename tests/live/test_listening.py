@@ -11,8 +11,8 @@ from django.test import AsyncRequestFactory
 
 from django_pgbus import live
 from django_pgbus.live import hub, jobs, listening, responses
-from tests.sessions import TIMEOUT_SECONDS
 from tests.streams.logs import declared, made  # noqa: F401
+from tests.support.sessions import TIMEOUT_SECONDS
 
 
 @pytest.fixture

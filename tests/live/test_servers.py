@@ -15,9 +15,9 @@ from tests.live.servers import Producer, WebServer, a_stream, path_of, visitor  
 from tests.live.sse import numbers
 from tests.processes import harness
 from tests.processes.harness import TIMEOUT_SECONDS, until
-from tests.running import a_worker
-from tests.sessions import POOLED, sessions
 from tests.streams.logs import age, declared  # noqa: F401
+from tests.support.running import a_worker
+from tests.support.sessions import POOLED, sessions
 from tools.pooler.bouncer import in_front_of, is_installed
 
 # ruff: noqa: F811

@@ -20,8 +20,8 @@ from django_pgbus.migrations import _base
 from django_pgbus.migrations._base import OnlineMigration
 from django_pgbus.models import StreamLog
 from django_pgbus.postgres import schema_changes
-from tests.sessions import POOLED, execute, sessions
-from tests.streams.following import a_stream, empty_registries
+from tests.support.following import a_stream, empty_registries
+from tests.support.sessions import POOLED, execute, sessions
 from tools.pooler.bouncer import Bouncer, is_installed
 
 pytestmark = pytest.mark.skipif(POOLED, reason="these tests change session settings")

@@ -35,8 +35,8 @@ from tests.admin.workflow_jobs import races
 from tests.jobs import noop
 from tests.migrations.test_locks import OURS
 from tests.queues.test_requirements import requiring
-from tests.sessions import execute
-from tests.streams.following import a_stream, empty_registries
+from tests.support.following import a_stream, empty_registries
+from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db
 

@@ -15,11 +15,11 @@ from django_pgbus.observability import appsignal, metrics
 from django_pgbus.observability.metrics import SECTIONS
 from django_pgbus.plugins import families
 from django_pgbus.plugins.families import Metric, MetricKind, Readings, Section
-from tests.factories import DeadLetterFactory, DelayedFactory, MessageFactory, WorkerFactory
 from tests.insights.rows import a_row
 from tests.observability.reading import Scraped
-from tests.queueing import COMMITTED
-from tests.sessions import execute
+from tests.support.factories import DeadLetterFactory, DelayedFactory, MessageFactory, WorkerFactory
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute
 
 pytestmark = COMMITTED
 

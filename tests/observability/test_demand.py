@@ -8,8 +8,9 @@ from django.test import Client
 
 from django_pgbus.models import QueueState
 from django_pgbus.observability import demand
-from tests.admin import rows
-from tests.factories import (
+from tests.observability.reading import Scraped
+from tests.support import rows
+from tests.support.factories import (
     BlockedExecutionFactory,
     BreakerFactory,
     DeadLetterFactory,
@@ -24,7 +25,6 @@ from tests.factories import (
     SlotFactory,
     UniquenessKeyFactory,
 )
-from tests.observability.reading import Scraped
 
 pytestmark = pytest.mark.django_db
 

@@ -12,10 +12,10 @@ from django.urls import reverse
 from django_pgbus import cancel
 from django_pgbus.jobs import stats
 from django_pgbus.jobs.outcomes import EXPIRED
-from tests.admin import rows
-from tests.factories import ArchivedFactory, MessageFactory, RunningMessageFactory
 from tests.observability.reading import Scraped
-from tests.queueing import COMMITTED
+from tests.support import rows
+from tests.support.factories import ArchivedFactory, MessageFactory, RunningMessageFactory
+from tests.support.queueing import COMMITTED
 
 pytestmark = pytest.mark.django_db
 

@@ -16,8 +16,8 @@ from django_pgbus.models import Worker
 from django_pgbus.observability import views
 from django_pgbus.postgres import Statement
 from tests.admin.conftest import Login
-from tests.factories import WorkerFactory
-from tests.sessions import execute, sessions
+from tests.support.factories import WorkerFactory
+from tests.support.sessions import execute, sessions
 
 IN_TRANSACTIONS = pytest.mark.django_db(transaction=True)  # with the tables of accounts, whose middleware is asked
 LIVE, READY = "/pgbus/api/health/live", "/pgbus/api/health/ready"

@@ -16,8 +16,10 @@ from django_pgbus.models import Batch, EntryException, Message
 from django_pgbus.observability.mcp.tools import TOOLS
 from django_pgbus.observability.metrics import scrape
 from django_pgbus.testing import consume_stream, run_enqueued
-from tests.admin import rows
-from tests.factories import (
+from tests.observability import secretive
+from tests.observability.mcp.asking import ask
+from tests.support import rows
+from tests.support.factories import (
     ArchivedFactory,
     BlockedExecutionFactory,
     DeadLetterFactory,
@@ -31,8 +33,6 @@ from tests.factories import (
     UniquenessKeyFactory,
     WorkerFactory,
 )
-from tests.observability import secretive
-from tests.observability.mcp.asking import ask
 from tests.tasks.troubled import returns
 
 pytestmark = pytest.mark.django_db

@@ -25,11 +25,11 @@ from django_pgbus.observability import opentelemetry
 from django_pgbus.streams.consumers import consume
 from django_pgbus.tasks import lifecycle, tracing
 from django_pgbus.testing import consume_stream, deliver_published, run_enqueued
-from tests.limits import constrained
 from tests.observability import traced
-from tests.running import run_burst
-from tests.sessions import execute
-from tests.streams.following import a_stream, empty_registries
+from tests.support import constrained
+from tests.support.following import a_stream, empty_registries
+from tests.support.running import run_burst
+from tests.support.sessions import execute
 
 MODULE = traced.__name__
 pytestmark = pytest.mark.django_db

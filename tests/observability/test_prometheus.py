@@ -16,11 +16,11 @@ from prometheus_client.parser import text_string_to_metric_families as plain_tex
 from django_pgbus.observability.metrics import declared
 from django_pgbus.observability.prometheus import PgbusCollector, exposition
 from django_pgbus.plugins.families import MetricKind
-from tests.admin import rows
-from tests.admin.stream_rows import a_stream
-from tests.factories import ConsumerGroupFactory, MessageFactory
 from tests.insights.rows import a_row
 from tests.observability.reading import METRICS
+from tests.support import rows
+from tests.support.factories import ConsumerGroupFactory, MessageFactory
+from tests.support.stream_rows import a_stream
 
 OPEN = "application/openmetrics-text; version=1.0.0"
 ODD = [

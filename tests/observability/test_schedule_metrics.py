@@ -6,8 +6,8 @@ import pytest
 from django.utils import timezone
 
 from django_pgbus.schedules import stats
-from tests.factories import ScheduleFactory
 from tests.observability.reading import Scraped
+from tests.support.factories import ScheduleFactory
 
 pytestmark = pytest.mark.django_db
 

@@ -34,7 +34,6 @@ from django_pgbus.models import (
 from django_pgbus.observability import appsignal
 from django_pgbus.observability.mcp.tools import TOOLS
 from django_pgbus.testing import consume_stream
-from tests.factories import SuperuserFactory
 from tests.observability import secretive
 from tests.observability.mcp.asking import ask
 from tests.observability.reading import METRICS, TOKEN
@@ -44,7 +43,8 @@ from tests.observability.test_appsignal import minute as minute
 from tests.observability.test_opentelemetry import Spans
 from tests.observability.test_opentelemetry import spans as spans
 from tests.observability.test_opentelemetry import told as told_by_spans
-from tests.running import run_burst
+from tests.support.factories import SuperuserFactory
+from tests.support.running import run_burst
 
 pytestmark = pytest.mark.django_db(transaction=True)
 

@@ -18,7 +18,7 @@ from django_pgbus.postgres.own_connection import (
     own_connection,
     prepare_statements,
 )
-from tests.queueing import COMMITTED
+from tests.support.queueing import COMMITTED
 
 pytestmark = COMMITTED
 

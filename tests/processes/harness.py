@@ -25,7 +25,7 @@ from django_pgbus.worker.shutdown import SAME_REQUEST_SECONDS
 from django_pgbus.worker.supervisor.process_group import RLIMIT_LOCKS
 from tests.processes import tasks
 from tests.processes.apps import DRAINING
-from tests.waiting import poll
+from tests.support.waiting import poll
 
 ROOT = Path(__file__).resolve().parents[2]
 MANAGE = Path(__file__).with_name("manage.py")

@@ -8,11 +8,11 @@ from http.client import HTTPConnection
 import pytest
 
 from django_pgbus.releases import own, task_modules
-from tests.factories import MessageFactory
 from tests.processes import tasks
 from tests.processes.harness import count, runs, until
-from tests.releases import stored
 from tests.settings import WORKER_APPS
+from tests.support import stored
+from tests.support.factories import MessageFactory
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

@@ -18,7 +18,7 @@ import psycopg
 import pytest
 
 from django_pgbus.embedded import EmbeddedPostgres
-from tests.waiting import poll
+from tests.support.waiting import poll
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "example_project"
 REAL = os.environ.get("PGBUS_TEST_ORDERS")  # the file of 6,919 orders; some 65,000 jobs, up to twenty minutes

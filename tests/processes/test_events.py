@@ -16,8 +16,8 @@ from django_pgbus.events.handlers import handlers
 from tests.events.examples import a_handler
 from tests.processes import tasks
 from tests.processes.harness import count, execute, finished, runs, suspend, until, value
-from tests.releases import stored
 from tests.settings import WORKER_APPS
+from tests.support import stored
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

@@ -12,9 +12,9 @@ from django_pgbus import pause_schedule, schedule
 from django_pgbus.models import Schedule
 from tests.processes.harness import count, execute, sessions, until, value
 from tests.processes.slots import report_slot
-from tests.sessions import POOLED
-from tests.sessions import sessions as other_sessions
 from tests.settings import WORKER_APPS
+from tests.support.sessions import POOLED
+from tests.support.sessions import sessions as other_sessions
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

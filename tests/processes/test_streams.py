@@ -12,7 +12,7 @@ from django_pgbus import Stream
 from django_pgbus.streams import groups, logs
 from tests.processes.harness import alive, database_time, execute, runs, suspend, until, value, when
 from tests.settings import WORKER_APPS
-from tests.streams.following import empty_registries
+from tests.support.following import empty_registries
 
 pytestmark = pytest.mark.processes
 COMMITTED = pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])

@@ -9,8 +9,8 @@ import time_machine
 
 from django_pgbus.models import Delayed, Message
 from django_pgbus.queues import queue as delayed
-from tests.queueing import COMMITTED, claim, insert, insert_many, make_due, put, state, work
-from tests.sessions import execute
+from tests.support.queueing import COMMITTED, claim, insert, insert_many, make_due, put, state, work
+from tests.support.sessions import execute
 
 pytestmark = COMMITTED
 

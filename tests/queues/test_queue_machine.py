@@ -22,7 +22,7 @@ from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle
-from tests.queueing import (
+from tests.support.queueing import (
     COMMITTED,
     LEASE,
     claim,
@@ -36,7 +36,7 @@ from tests.queueing import (
     requeue,
     snooze,
 )
-from tests.sessions import Session, execute
+from tests.support.sessions import Session, execute
 from tests.tiers import examples
 
 EXAMPLES = examples(full=40)

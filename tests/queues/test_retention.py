@@ -8,8 +8,8 @@ from django_pgbus.models import Archived, DeadLetter, Level, Worker
 from django_pgbus.queues import message, sweeps
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.sweeps import SWEEPS, purge_unresponsive_workers
-from tests.queueing import COMMITTED, claim, claim_one, complete, dead_letter, fail, put, state
-from tests.sessions import execute, sessions
+from tests.support.queueing import COMMITTED, claim, claim_one, complete, dead_letter, fail, put, state
+from tests.support.sessions import execute, sessions
 
 pytestmark = COMMITTED
 

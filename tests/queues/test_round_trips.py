@@ -27,11 +27,11 @@ from django_pgbus.postgres.unpooled import unpooled
 from django_pgbus.queues import wake
 from tests.celery.conftest import celery_app  # noqa: F401
 from tests.celery.send_tasks import record
-from tests.factories import RateLimitFactory
-from tests.limits.constrained import alone, one, one_or_error, unique, unique_and_one
-from tests.mutations import fails_if, without, without_code
-from tests.queueing import long_server_uptime  # noqa: F401
-from tests.sessions import POOLED, TIMEOUT_SECONDS, execute, sessions
+from tests.support.constrained import alone, one, one_or_error, unique, unique_and_one
+from tests.support.factories import RateLimitFactory
+from tests.support.mutations import fails_if, without, without_code
+from tests.support.queueing import long_server_uptime  # noqa: F401
+from tests.support.sessions import POOLED, TIMEOUT_SECONDS, execute, sessions
 from tools.pooler.bouncer import in_front_of, is_installed
 
 pytestmark = [

@@ -12,7 +12,7 @@ from django_pgbus.joblogs import capturing
 from django_pgbus.queues import run_state
 from django_pgbus.queues.run_state import RunState
 from django_pgbus.worker.pools import child
-from tests.factories import DeliveryFactory
+from tests.support.factories import DeliveryFactory
 
 
 class Example(RunState):

@@ -12,8 +12,8 @@ from django_pgbus.models import Delayed
 from django_pgbus.queues import stats
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import lifecycle
-from tests.admin import rows
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     ArchivedFactory,
     DeadLetterFactory,
     DelayedFactory,

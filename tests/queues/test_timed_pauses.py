@@ -13,10 +13,10 @@ from django_pgbus.limits import promoting
 from django_pgbus.models import QueueState
 from django_pgbus.queues import stats
 from django_pgbus.testing import run_enqueued
-from tests.limits import constrained
-from tests.queueing import COMMITTED, complete, long_server_uptime, state  # noqa: F401
-from tests.running import a_worker, run_burst
-from tests.sessions import execute, sessions, until
+from tests.support import constrained
+from tests.support.queueing import COMMITTED, complete, long_server_uptime, state  # noqa: F401
+from tests.support.running import a_worker, run_burst
+from tests.support.sessions import execute, sessions, until
 
 HOUR = timedelta(hours=1)
 

@@ -15,7 +15,7 @@ from django_pgbus.postgres.listen import CHANNEL, Calm
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from tests.queueing import (
+from tests.support.queueing import (
     COMMITTED,
     claim_one,
     dead_letter,
@@ -27,7 +27,7 @@ from tests.queueing import (
     requeue,
     work,
 )
-from tests.sessions import TIMEOUT_SECONDS, sessions, until
+from tests.support.sessions import TIMEOUT_SECONDS, sessions, until
 
 pytestmark = COMMITTED
 

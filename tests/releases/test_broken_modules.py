@@ -16,9 +16,9 @@ from django_pgbus.releases.needs import Need
 from django_pgbus.tasks import registry
 from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.worker.broken_modules import BrokenModules
-from tests.factories import MessageFactory
-from tests.releases import stored
-from tests.running import a_plan, run_burst
+from tests.support import stored
+from tests.support.factories import MessageFactory
+from tests.support.running import a_plan, run_burst
 
 pytestmark = pytest.mark.django_db(transaction=True)
 

@@ -10,7 +10,7 @@ from django_pgbus.releases import known, own, sql, sweeps
 from django_pgbus.releases.kinds import Kind
 from django_pgbus.releases.known import GRACE, MAX_WAIT
 from django_pgbus.tasks.declarations import all_kinds
-from tests.releases.stored import as_worker, declared, let_pass, migrate, start_worker, stop_workers
+from tests.support.stored import as_worker, declared, let_pass, migrate, start_worker, stop_workers
 
 pytestmark = pytest.mark.django_db
 

@@ -17,9 +17,9 @@ from django_pgbus.models import Release, Schedule
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.registry import registry
 from django_pgbus.tasks import lookup
-from tests.releases import stored
 from tests.schedules.support import empty_registry, other, plain  # noqa: F401
-from tests.sessions import execute
+from tests.support import stored
+from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db
 

@@ -26,9 +26,9 @@ from django_pgbus.schedules.registry import registry
 from django_pgbus.tasks import default_keys
 from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.tasks.registry import task_modules
-from tests.releases import stored
 from tests.schedules.support import empty_registry  # noqa: F401
-from tests.sessions import execute
+from tests.support import stored
+from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db
 

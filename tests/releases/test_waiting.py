@@ -20,10 +20,10 @@ from django_pgbus.releases.needs import Need
 from django_pgbus.reporting.health import health_report
 from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.testing import run_enqueued
-from tests.factories import MessageFactory
-from tests.releases import stored
-from tests.releases.stored import declared
-from tests.running import run_burst
+from tests.support import stored
+from tests.support.factories import MessageFactory
+from tests.support.running import run_burst
+from tests.support.stored import declared
 
 pytestmark = pytest.mark.django_db(transaction=True)
 

@@ -15,9 +15,8 @@ from django_pgbus.queues import stats as queue_stats
 from django_pgbus.reporting import health
 from django_pgbus.reporting.health import HealthReport, Status, age, health_report
 from django_pgbus.tasks import lifecycle
-from tests.admin import rows
-from tests.admin.stream_rows import a_stream
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     ArchivedFactory,
     ConsumerGroupFactory,
     DeadEntryFactory,
@@ -29,6 +28,7 @@ from tests.factories import (
     SubscriptionFactory,
     WorkerFactory,
 )
+from tests.support.stream_rows import a_stream
 
 pytestmark = pytest.mark.django_db
 

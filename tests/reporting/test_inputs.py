@@ -11,8 +11,8 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.queues.models import Message
 from django_pgbus.reporting import inputs
 from django_pgbus.reporting.filters import JobFilter
-from tests.cli.terminal import pgbus
-from tests.factories import DeadLetterFactory, MessageFactory
+from tests.support.factories import DeadLetterFactory, MessageFactory
+from tests.support.terminal import pgbus
 
 LANGUAGES = ("en", "de", "fr")
 

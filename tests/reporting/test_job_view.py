@@ -15,9 +15,9 @@ from django_pgbus.progress import reporting
 from django_pgbus.queues.message import ProgressReport
 from django_pgbus.reporting.job import read_job
 from django_pgbus.tasks.masking import MASK
-from tests.admin import rows
-from tests.cli.terminal import document
-from tests.factories import (
+from tests.jobs import option_tasks
+from tests.support import rows
+from tests.support.factories import (
     ArchivedFactory,
     BatchFactory,
     BlockedExecutionFactory,
@@ -26,8 +26,8 @@ from tests.factories import (
     MessageFactory,
     RunningMessageFactory,
 )
-from tests.jobs import option_tasks
-from tests.queueing import claim_one
+from tests.support.queueing import claim_one
+from tests.support.terminal import document
 
 pytestmark = pytest.mark.django_db
 

@@ -16,9 +16,8 @@ from django_pgbus.models import Election, StreamLog, Subscription, Worker
 from django_pgbus.reporting import health
 from django_pgbus.reporting.health import Status, health_report
 from django_pgbus.tasks import lifecycle
-from tests.admin import rows
-from tests.admin.stream_rows import a_stream
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     ConsumerGroupFactory,
     DeadEntryFactory,
     DeadLetterFactory,
@@ -28,6 +27,7 @@ from tests.factories import (
     SubscriptionFactory,
     WorkerFactory,
 )
+from tests.support.stream_rows import a_stream
 
 pytestmark = [pytest.mark.django_db]
 

@@ -11,8 +11,8 @@ from django_pgbus.observability.mcp.tools.health import QUEUE_STATES, pgbus_queu
 from django_pgbus.queues import stats
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import lifecycle
-from tests.admin import rows
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     BlockedExecutionFactory,
     DeadLetterFactory,
     DelayedFactory,

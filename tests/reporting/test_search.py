@@ -16,9 +16,8 @@ from django_pgbus.formats import payload
 from django_pgbus.jobs import stats
 from django_pgbus.reporting import scan
 from django_pgbus.reporting.search import Count, JobFilter, argument_previews, count, find, matching_ids, parse_time
-from tests.admin import rows
-from tests.cli.terminal import document
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     ArchivedFactory,
     BlockedExecutionFactory,
     DeadLetterFactory,
@@ -27,6 +26,7 @@ from tests.factories import (
     ReceiveStepFactory,
     RunningMessageFactory,
 )
+from tests.support.terminal import document
 
 pytestmark = [pytest.mark.django_db]
 

@@ -8,9 +8,8 @@ import pytest
 
 from django_pgbus.reporting import scan, search_text
 from django_pgbus.reporting.search import JobFilter, argument_previews, count, find, matching_ids
-from tests.admin import rows
-from tests.admin.rows import GONE, GONE_HANDLER, TASK
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     ArchivedFactory,
     BlockedExecutionFactory,
     DeadLetterFactory,
@@ -18,6 +17,7 @@ from tests.factories import (
     MessageFactory,
     ReceiveStepFactory,
 )
+from tests.support.rows import GONE, GONE_HANDLER, TASK
 
 pytestmark = [pytest.mark.django_db]
 

@@ -26,8 +26,8 @@ from django_pgbus.schedules import stats, sweeps
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.loop import Scheduler
 from django_pgbus.schedules.registry import registry
-from tests.running import a_plan
 from tests.schedules.support import at, clock, empty_registry, fire, other, plain, row  # noqa: F401
+from tests.support.running import a_plan
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("clock", "empty_registry")]
 

@@ -6,9 +6,9 @@ import pytest
 
 from django_pgbus.postgres.own_connection import IN_INDEX_ORDER
 from django_pgbus.schedules import sql
-from tests.architecture.plans import explained
-from tests.queueing import COMMITTED
-from tests.sessions import execute, sessions
+from tests.support.plans import explained
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute, sessions
 
 pytestmark = COMMITTED
 

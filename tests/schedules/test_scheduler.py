@@ -9,8 +9,8 @@ import pytest
 from django_pgbus import pause_schedule, schedule
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.schedules.loop import Scheduler
-from tests.running import a_plan
 from tests.schedules.support import plain
+from tests.support.running import a_plan
 
 
 def test_stale_heartbeat_does_not_undo_a_notification():

@@ -14,11 +14,11 @@ from django_pgbus.plugins.findings import Grade
 from django_pgbus.schedules import doctor, history, store
 from django_pgbus.schedules.clock import rewind
 from django_pgbus.schedules.loop import Scheduler
-from tests.factories import ScheduleVersionFactory
-from tests.running import a_plan
 from tests.schedules import support
 from tests.schedules.rows import no_schedules_in_code
 from tests.schedules.support import HOURLY, at, clock, fire, plain, queued_slots, row  # noqa: F401
+from tests.support.factories import ScheduleVersionFactory
+from tests.support.running import a_plan
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("clock")]
 

@@ -22,7 +22,7 @@ from psycopg import sql
 
 from tests.site.collector import HOST, Collector, collecting
 from tests.site.expected import EFFECTS
-from tests.waiting import poll
+from tests.support.waiting import poll
 
 ROOT = Path(__file__).resolve().parents[2]
 NEIGHBOURS = ("sentry", "opentelemetry", "newrelic", "elastic", "structlog", "replica")

@@ -16,7 +16,7 @@ import pytest
 from tests.processes.harness import signal_if_there
 from tests.site import harness
 from tests.site.collector import collecting
-from tests.waiting import poll
+from tests.support.waiting import poll
 
 pytestmark = [
     pytest.mark.processes,

@@ -13,10 +13,10 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.redis_server import redis_server
 from tests.site import harness
 from tests.site.collector import HOST, collecting
-from tests.waiting import poll
+from tests.support.redis_server import redis_server
+from tests.support.waiting import poll
 
 pytest.importorskip("sentry_sdk")
 pytestmark = [

@@ -10,8 +10,8 @@ import pytest
 from django_pgbus import Stream
 from django_pgbus.models import ConsumerGroup, StreamLog
 from django_pgbus.streams import logs, partitions, stream
-from tests.factories import ConsumerGroupFactory, CursorFactory
-from tests.sessions import execute
+from tests.support.factories import ConsumerGroupFactory, CursorFactory
+from tests.support.sessions import execute
 
 
 @pytest.fixture

@@ -16,9 +16,9 @@ from django_pgbus.streams.consuming.group_runner import GroupRunner
 from django_pgbus.streams.consuming.loop import StreamLoop
 from django_pgbus.streams.logs_sql import log_table
 from django_pgbus.streams.stream import streams
-from tests.running import a_plan
-from tests.sessions import Session, execute, sessions, until
-from tests.streams.following import Claimer, a_group, a_stream
+from tests.support.following import Claimer, a_group, a_stream
+from tests.support.running import a_plan
+from tests.support.sessions import Session, execute, sessions, until
 
 TRIES = 20
 

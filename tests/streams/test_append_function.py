@@ -9,8 +9,8 @@ from django.db import DatabaseError, transaction
 from django_pgbus.models import StreamLog
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.streams import logs
-from tests.sessions import execute, repeatable_read_session, sessions
 from tests.streams.logs import declared, made, numbers, payloads  # noqa: F401
+from tests.support.sessions import execute, repeatable_read_session, sessions
 
 pytestmark = pytest.mark.usefixtures("declared")
 COMMITTED = pytest.mark.django_db(transaction=True)

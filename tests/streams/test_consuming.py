@@ -28,10 +28,10 @@ from django_pgbus.streams.consuming import claiming, group_runner
 from django_pgbus.streams.consuming import loop as loop_streams
 from django_pgbus.streams.consuming.results import ResultWriter
 from tests.events.test_publishing import heard
-from tests.queueing import long_server_uptime  # noqa: F401
-from tests.running import a_plan, a_worker, run_burst
-from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
-from tests.streams.following import Claimer, a_group, a_stream, empty_registries
+from tests.support.following import Claimer, a_group, a_stream, empty_registries
+from tests.support.queueing import long_server_uptime  # noqa: F401
+from tests.support.running import a_plan, a_worker, run_burst
+from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
 
 pytestmark = [
     pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"]),

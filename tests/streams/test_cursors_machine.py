@@ -25,11 +25,11 @@ from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import leases, routing
 from django_pgbus.streams.consuming.leases import EntryFailure, Range
 from django_pgbus.streams.logs_sql import log_table
-from tests.queueing import COMMITTED
-from tests.races.guards import waits
-from tests.sessions import Session, execute, sessions
-from tests.streams.following import Claimer, a_group, a_stream, empty_registries, positions
 from tests.streams.producing import append, lapse_ranges, take_id
+from tests.support.following import Claimer, a_group, a_stream, empty_registries, positions
+from tests.support.guards import waits
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import Session, execute, sessions
 from tests.tiers import examples
 
 EXAMPLES = examples(full=100)

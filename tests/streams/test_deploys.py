@@ -18,8 +18,8 @@ from django_pgbus.streams import apps, declarations, doctor, groups, sweeps
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.tasks import lookup
 from django_pgbus.testing import consume_stream, deliver_published
-from tests.releases import stored
 from tests.streams.logs import age, declared, made, payloads  # noqa: F401
+from tests.support import stored
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
 

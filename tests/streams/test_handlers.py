@@ -16,11 +16,11 @@ from django.utils import timezone
 
 from django_pgbus import GiveUp
 from django_pgbus.streams import groups, sweeps
-from tests.sessions import TIMEOUT_SECONDS, execute, until
-from tests.streams.following import a_group, a_stream
 from tests.streams.logs import age
 from tests.streams.producing import followed
 from tests.streams.test_consuming import _only_these, effects, failed, follow, pytestmark  # noqa: F401
+from tests.support.following import a_group, a_stream
+from tests.support.sessions import TIMEOUT_SECONDS, execute, until
 
 seen = []
 gate = threading.Event()

@@ -10,11 +10,11 @@ from django.db import transaction
 
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import partitions
-from tests.architecture.statements import all_statements
-from tests.queueing import claim, complete, put
-from tests.sessions import execute
 from tests.settings import XID_EPOCH
 from tests.streams.logs import declared, made, payloads  # noqa: F401
+from tests.support.queueing import claim, complete, put
+from tests.support.sessions import execute
+from tests.support.statements import all_statements
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
 

@@ -9,10 +9,10 @@ from django.db import IntegrityError, transaction
 
 from django_pgbus.streams import apps, doctor, layout, partitions, sweeps
 from django_pgbus.streams.logs_sql import log_table
-from tests.queueing import COMMITTED
-from tests.sessions import execute, sessions
-from tests.streams.following import a_stream, empty_registries
 from tests.streams.producing import append, log_of
+from tests.support.following import a_stream, empty_registries
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute, sessions
 
 pytestmark = COMMITTED
 

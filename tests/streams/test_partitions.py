@@ -13,8 +13,8 @@ from django_pgbus.models import StreamLog
 from django_pgbus.streams import appending, logs, partitions, sweeps
 from django_pgbus.streams.logs_sql import log_table
 from tests.events.test_publishing import heard
-from tests.sessions import execute, sessions
 from tests.streams.logs import declared, made, numbers, payloads, tables  # noqa: F401
+from tests.support.sessions import execute, sessions
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
 

@@ -16,9 +16,9 @@ from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
 from django_pgbus.streams import partitions, sweeps
 from django_pgbus.streams.logs_sql import log_table
 from tests.events.test_publishing import heard
-from tests.factories import EntryExceptionFactory, StreamLogFactory
-from tests.sessions import execute, sessions, until
 from tests.streams.logs import age, declared, group, made, numbers, payloads, tables  # noqa: F401
+from tests.support.factories import EntryExceptionFactory, StreamLogFactory
+from tests.support.sessions import execute, sessions, until
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
 

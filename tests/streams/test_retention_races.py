@@ -7,9 +7,9 @@ from datetime import timedelta
 import pytest
 
 from django_pgbus.streams import groups, logs, partitions, sweeps
-from tests.sessions import sessions
-from tests.streams.following import a_group, empty_registries
 from tests.streams.logs import age, declared, group, made, payloads  # noqa: F401
+from tests.support.following import a_group, empty_registries
+from tests.support.sessions import sessions
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
 

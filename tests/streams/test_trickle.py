@@ -6,10 +6,10 @@ import pytest
 
 from django_pgbus.streams import groups, logs
 from django_pgbus.streams.consuming import claiming, leases
-from tests.queueing import long_server_uptime  # noqa: F401
-from tests.sessions import execute, sessions, until
-from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import append, cursor, followed
+from tests.support.following import Claimer, a_group, a_stream, empty_registries
+from tests.support.queueing import long_server_uptime  # noqa: F401
+from tests.support.sessions import execute, sessions, until
 
 pytestmark = [pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

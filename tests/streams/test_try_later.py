@@ -20,10 +20,6 @@ from django_pgbus.reporting.streams import GroupStatus, blockers, status_of
 from django_pgbus.streams import doctor, groups, metrics, stats
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from django_pgbus.testing import consume_stream
-from tests.factories import WorkerFactory
-from tests.running import a_worker, run_burst
-from tests.sessions import TIMEOUT_SECONDS, execute, until
-from tests.streams.following import a_group, a_stream
 from tests.streams.test_consuming import (
     FOLLOW,
     _only_these,  # noqa: F401
@@ -35,6 +31,10 @@ from tests.streams.test_consuming import (
     numbers,
     top,
 )
+from tests.support.factories import WorkerFactory
+from tests.support.following import a_group, a_stream
+from tests.support.running import a_worker, run_burst
+from tests.support.sessions import TIMEOUT_SECONDS, execute, until
 
 pytestmark = [
     pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"]),

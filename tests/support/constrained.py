@@ -14,9 +14,9 @@ from django_pgbus.jobs.outcomes import PickedUp
 from django_pgbus.models import BlockedExecution, Release, Slot, UniquenessKey
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.registry import task_rules
-from tests.queueing import claim
-from tests.releases import stored
-from tests.sessions import execute
+from tests.support import stored
+from tests.support.queueing import claim
+from tests.support.sessions import execute
 
 
 def _key(key: str, *args: Any) -> str:
@@ -163,7 +163,7 @@ def make_parked_due(*ids: int) -> None:
 def expire_job_and_slot_leases(*deliveries: Iterable[Any]) -> None:
     """Expire the job and slot leases of these deliveries, as if their worker had stopped sending heartbeats."""
     ids = [delivery.id for delivery in deliveries]  # type: ignore[attr-defined]
-    from tests.queueing import expire_leases
+    from tests.support.queueing import expire_leases
 
     expire_leases(*ids)
     expire_slot_leases(*ids)

@@ -2,7 +2,7 @@
 factory-boy factories for the pgbus tables, users and the shop's models.
 
 A factory writes its row directly, so use one to set up a state. To test how a state comes about, and in races, go
-through the real code (see `tests/queueing.py`). Apart from UUIDs and the current time, all values are deterministic.
+through the real code (see `tests/support/queueing.py`). Apart from UUIDs and the current time, all values are deterministic.
 
 This module needs the apps of `tests/settings.py`. Do not import it from a module that a worker process loads.
 """
@@ -37,7 +37,7 @@ from django_pgbus.events.topics import compiled
 from django_pgbus.insights import recording
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
-from tests.admin import rows, stream_rows
+from tests.support import rows, stream_rows
 
 
 def from_now(**duration: float) -> LazyFunction:

@@ -16,7 +16,7 @@ from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.fence import Fence, check_session
 from django_pgbus.streams.consuming.leases import GroupId, Range, RangeClaim
 from django_pgbus.streams.stream import streams
-from tests.sessions import execute
+from tests.support.sessions import execute
 
 LEASE = 30.0
 

@@ -18,8 +18,8 @@ from django_pgbus.limits import acquiring, admission_single, promoting
 from django_pgbus.limits import hooks as limit_hooks
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import create
-from tests.limits.constrained import claim_and_pick_up, enqueue
-from tests.sessions import POLL_SECONDS, TIMEOUT_SECONDS, Session
+from tests.support.constrained import claim_and_pick_up, enqueue
+from tests.support.sessions import POLL_SECONDS, TIMEOUT_SECONDS, Session
 
 LIFECYCLE_MODULES = (claim, end, create, operations, recover, promoting, limit_hooks, acquiring, claiming)
 

@@ -9,7 +9,7 @@ from typing import Any
 import psycopg
 from django.db import connection
 
-from tests.architecture.statements import numbered
+from tests.support.statements import numbered
 
 Node = dict[str, Any]  # An EXPLAIN node. The extra key "Above" lists the types of its ancestors.
 

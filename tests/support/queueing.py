@@ -20,8 +20,8 @@ from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.releases.needs import Need
 from django_pgbus.tasks import create
-from tests.mutations import sql_modules
-from tests.sessions import execute
+from tests.support.mutations import sql_modules
+from tests.support.sessions import execute
 
 LEASE = 30.0
 DEFAULT = Level("default", 0)

@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.waiting import poll
+from tests.support.waiting import poll
 
-PREFIX = Path(os.environ.get("PGBUS_RABBITMQ_PREFIX") or Path(__file__).parents[1] / ".venv-rabbitmq")
+PREFIX = Path(os.environ.get("PGBUS_RABBITMQ_PREFIX") or Path(__file__).parents[2] / ".venv-rabbitmq")
 SERVER = PREFIX / "lib/rabbitmq/sbin/rabbitmq-server"
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.waiting import poll
+from tests.support.waiting import poll
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""Sample values for the columns of the pgbus tables. `tests/factories.py` creates the rows."""
+"""Sample values for the columns of the pgbus tables. `tests/support/factories.py` creates the rows."""
 
 from __future__ import annotations
 

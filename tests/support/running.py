@@ -13,7 +13,7 @@ from django.db import connections
 from django_pgbus.worker.config import ProcessPlan, parse_queues
 from django_pgbus.worker.process import WorkerProcess
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
-from tests.waiting import poll
+from tests.support.waiting import poll
 
 
 def a_plan(queues: str = "*", threads: int = 4, **options: Any) -> ProcessPlan:

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from django.core.management import CommandError, call_command
 
-from tests import queueing
+from tests.support import queueing
 
 
 class Ran(NamedTuple):

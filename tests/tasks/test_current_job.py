@@ -30,7 +30,7 @@ from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.middleware import WrappedJob
 from django_pgbus.testing import deliver_published, run_enqueued
-from tests.running import run_burst
+from tests.support.running import run_burst
 
 pytestmark = pytest.mark.django_db
 in_worker = pytest.mark.django_db(transaction=True)

@@ -24,7 +24,7 @@ from django_pgbus.queues.message import current_job
 from django_pgbus.tasks.middleware import Middleware
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.reports import Reporter
-from tests.queueing import claim_one, holding, state
+from tests.support.queueing import claim_one, holding, state
 
 pytestmark = pytest.mark.django_db
 

@@ -13,8 +13,8 @@ from django_pgbus.execution.executor import Committed, Executor, JobRun
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import Archived
-from tests.factories import DeliveryFactory
-from tests.queueing import COMMITTED, claim_one
+from tests.support.factories import DeliveryFactory
+from tests.support.queueing import COMMITTED, claim_one
 
 asked = []
 

@@ -13,8 +13,8 @@ from django_pgbus.execution.failures import MAX_TRACEBACK_BYTES, describe
 from django_pgbus.postgres import values
 from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.testing import run_enqueued
-from tests.queueing import COMMITTED
-from tests.sessions import execute
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute
 from tests.tasks import troubled
 
 SECRET = "\n".join(f"secret-{number}" for number in range(3000))

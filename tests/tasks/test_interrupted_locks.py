@@ -16,7 +16,7 @@ from django_pgbus.exceptions import TaskTimeout
 from django_pgbus.execution.timeouts import _raise_in
 from django_pgbus.joblogs.commands import _LoggedOutput
 from django_pgbus.workflows.history import History
-from tests.waiting import poll
+from tests.support.waiting import poll
 
 CALLS = {
     "batch": lambda: partial(Batch()._begin, buffers=True),

@@ -16,8 +16,8 @@ from django_pgbus.execution.executor import Executor
 from django_pgbus.execution.timeouts import HARD_MARGIN_SECONDS, TimeoutWatch
 from django_pgbus.jobs.outcomes import DeadLettered
 from django_pgbus.streams.consuming.group_runner import GroupRunner
-from tests.queueing import COMMITTED, claim_one, long_server_uptime, put  # noqa: F401
-from tests.waiting import poll
+from tests.support.queueing import COMMITTED, claim_one, long_server_uptime, put  # noqa: F401
+from tests.support.waiting import poll
 
 pytestmark = COMMITTED
 

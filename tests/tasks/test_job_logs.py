@@ -31,9 +31,9 @@ from django_pgbus.models import StoredLog
 from django_pgbus.queues.message import current_job
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.testing import run_enqueued
-from tests.queueing import COMMITTED, claim_one, complete, dead_letter, fail, put
-from tests.running import a_worker, run_burst
-from tests.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.queueing import COMMITTED, claim_one, complete, dead_letter, fail, put
+from tests.support.running import a_worker, run_burst
+from tests.support.sessions import TIMEOUT_SECONDS, execute, until
 
 pytestmark = pytest.mark.django_db
 

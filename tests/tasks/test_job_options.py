@@ -40,9 +40,9 @@ from django_pgbus.queues import leases
 from django_pgbus.queues.message import current_job
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import deliver_published, run_enqueued
-from tests.mutations import fails_if, without_code
-from tests.queueing import LEASE, claim, holding
-from tests.running import run_burst
+from tests.support.mutations import fails_if, without_code
+from tests.support.queueing import LEASE, claim, holding
+from tests.support.running import run_burst
 
 pytestmark = pytest.mark.django_db
 ran = []

@@ -16,7 +16,7 @@ from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs.outcomes import Rescheduled, Success
 from django_pgbus.tasks import results as running_result
 from django_pgbus.tasks.listeners import has_effect
-from tests.queueing import claim_one
+from tests.support.queueing import claim_one
 
 pytestmark = pytest.mark.django_db
 

@@ -11,7 +11,7 @@ from django_pgbus.compat import task_backends, task_finished
 from django_pgbus.tasks.masking import MASK, masked, scrubbed
 from django_pgbus.testing import run_enqueued
 from tests import jobs
-from tests.factories import MessageFactory
+from tests.support.factories import MessageFactory
 from tests.tasks.examples import add, import_order, login
 
 

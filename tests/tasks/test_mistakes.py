@@ -18,7 +18,7 @@ from django_pgbus.models import Message
 from django_pgbus.tasks import calls
 from django_pgbus.testing import run_enqueued
 from tests import jobs
-from tests.sessions import execute
+from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db
 

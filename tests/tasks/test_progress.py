@@ -18,7 +18,7 @@ from django_pgbus.progress.reporting import MAX_MESSAGE_LENGTH
 from django_pgbus.queues.message import ProgressReport
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
-from tests.queueing import (
+from tests.support.queueing import (
     COMMITTED,
     claim_one,
     complete,
@@ -30,8 +30,8 @@ from tests.queueing import (
     put,
     release,
 )
-from tests.running import a_worker, run_burst
-from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.support.running import a_worker, run_burst
+from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
 
 may_finish = threading.Event()
 

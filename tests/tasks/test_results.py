@@ -19,7 +19,7 @@ from django_pgbus.compat import (
 )
 from django_pgbus.models import Message
 from django_pgbus.tasks.lookup import is_missing
-from tests.factories import ArchivedFactory, DeadLetterFactory, DelayedFactory, MessageFactory
+from tests.support.factories import ArchivedFactory, DeadLetterFactory, DelayedFactory, MessageFactory
 from tests.tasks.examples import add, import_order
 
 pytestmark = pytest.mark.django_db

@@ -11,7 +11,7 @@ from django.db import connection
 from django_pgbus import enqueue_many
 from django_pgbus.compat import TaskResultStatus
 from django_pgbus.models import DeadLetter
-from tests.running import run_burst
+from tests.support.running import run_burst
 from tests.tasks.examples import aadd, add, echo, fails_with, import_order
 
 pytestmark = pytest.mark.django_db(transaction=True)

@@ -14,8 +14,8 @@ from django.core.management import BaseCommand, CommandError, call_command
 from django_pgbus import run_command, task, workflows
 from django_pgbus.joblogs.commands import MAX_LINE_LENGTH
 from django_pgbus.joblogs.reading import logs_of
-from tests.queueing import COMMITTED
-from tests.running import run_burst
+from tests.support.queueing import COMMITTED
+from tests.support.running import run_burst
 
 
 class Speaks(BaseCommand):

@@ -10,7 +10,7 @@ from asgiref.sync import async_to_sync
 from django_pgbus import task
 from django_pgbus.execution.executor import Executor
 from django_pgbus.execution.timeouts import TimeoutWatch
-from tests.queueing import COMMITTED, claim_one
+from tests.support.queueing import COMMITTED, claim_one
 
 pytestmark = COMMITTED
 

@@ -17,9 +17,9 @@ from django.db import connections
 
 from django_pgbus import cancel, get_progress, is_cancelled, report_progress, task, workflows
 from django_pgbus.testing import run_enqueued
-from tests.queueing import COMMITTED
-from tests.running import a_worker
-from tests.sessions import TIMEOUT_SECONDS, until
+from tests.support.queueing import COMMITTED
+from tests.support.running import a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, until
 from tests.workflows.scripted import stored
 
 pytestmark = [COMMITTED]

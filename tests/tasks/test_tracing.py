@@ -16,7 +16,7 @@ from django_pgbus.models import Message
 from django_pgbus.tasks import tracing
 from django_pgbus.testing import run_enqueued
 from tests import jobs
-from tests.limits import constrained
+from tests.support import constrained
 
 said: list[str] = []
 

@@ -27,8 +27,8 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.testing import assert_enqueued, assert_not_enqueued, run_enqueued
 from django_pgbus.testing.events import assert_not_published, assert_published, deliver_published, subscribed
-from tests.running import run_burst
-from tests.sessions import execute
+from tests.support.running import run_burst
+from tests.support.sessions import execute
 from tests.tasks.examples import echo
 from tests.tasks.test_payload import writer  # noqa: F401
 

@@ -8,9 +8,9 @@ from django_pgbus.compat import TaskResultStatus
 from django_pgbus.models import DeadLetter, QueueState
 from django_pgbus.postgres import values
 from django_pgbus.testing import run_enqueued
-from tests.queueing import COMMITTED
-from tests.running import run_burst
-from tests.sessions import execute
+from tests.support.queueing import COMMITTED
+from tests.support.running import run_burst
+from tests.support.sessions import execute
 from tests.tasks import troubled
 from tests.tasks.troubled import VALUES, areturns, commits, ran, returns
 

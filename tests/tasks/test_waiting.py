@@ -13,9 +13,9 @@ from django.db.transaction import TransactionManagementError
 from django_pgbus import await_for_result, control, task, wait_for_result
 from django_pgbus.compat import TaskResultDoesNotExist
 from django_pgbus.testing import run_enqueued
-from tests.queueing import COMMITTED
-from tests.running import a_worker
-from tests.sessions import TIMEOUT_SECONDS
+from tests.support.queueing import COMMITTED
+from tests.support.running import a_worker
+from tests.support.sessions import TIMEOUT_SECONDS
 
 
 @task

@@ -21,8 +21,8 @@ from django_pgbus.releases.models import Release
 from django_pgbus.streams import logs
 from django_pgbus.testing import consume_stream, declare_subscriptions, deliver_published, run_enqueued
 from tests.conftest import reset_pgbus
-from tests.sessions import execute
-from tests.streams.following import empty_registries
+from tests.support.following import empty_registries
+from tests.support.sessions import execute
 from tests.testing import handlers
 
 BROKERS = {"ORIGIN": "shop", "BROKERS": {"default": {"TRANSPORT": MEMORY_TRANSPORT, "PREFIX": "between"}}}

@@ -15,7 +15,7 @@ from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import assert_enqueued, assert_not_enqueued, enqueued, run_enqueued
-from tests.limits.constrained import alone_and_one, alone_or_none, one, one_or_error, unique
+from tests.support.constrained import alone_and_one, alone_or_none, one, one_or_error, unique
 
 
 @limits_concurrency(to=1, key=lambda key: key)

@@ -11,8 +11,8 @@ from django.utils import timezone
 from django_pgbus import current_slot, pause_schedule, recurring, resume_schedule, schedule, task
 from django_pgbus.schedules import firing
 from django_pgbus.testing import PgbusTestMixin, afire_schedules, fire_schedules, run_enqueued
-from tests.factories import ScheduleFactory
 from tests.schedules.rows import no_schedules_in_code
+from tests.support.factories import ScheduleFactory
 
 pytestmark = pytest.mark.django_db
 

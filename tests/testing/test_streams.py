@@ -21,7 +21,7 @@ from django_pgbus.testing import (
     deliver_published,
     published,
 )
-from tests.factories import QueueStateFactory
+from tests.support.factories import QueueStateFactory
 from tests.testing import streams
 
 

@@ -7,9 +7,9 @@ from uuid import UUID
 
 import pytest
 
-from tests import queueing
-from tests.queueing import long_server_uptime  # noqa: F401
-from tests.sessions import execute
+from tests.support import queueing
+from tests.support.queueing import long_server_uptime  # noqa: F401
+from tests.support.sessions import execute
 from tools.chaos import overlaps, run_tables
 
 pytestmark = pytest.mark.release

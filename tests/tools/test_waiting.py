@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests import waiting
+from tests.support import waiting
 
 
 class Clock:

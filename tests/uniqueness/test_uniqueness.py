@@ -11,7 +11,7 @@ from django_pgbus.limits.sweeps import KeyReaper
 from django_pgbus.models import Archived, BlockedExecution, Message, UniquenessKey
 from django_pgbus.tasks import lifecycle
 from django_pgbus.uniqueness.keys import discard_lock
-from tests.limits.constrained import (
+from tests.support.constrained import (
     alone,
     alone_and_one,
     alone_or_none,
@@ -27,8 +27,8 @@ from tests.limits.constrained import (
     unique_or_logged,
     unique_or_none,
 )
-from tests.mutations import fails_if, without
-from tests.queueing import (
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import (
     COMMITTED,
     claim_one,
     complete,

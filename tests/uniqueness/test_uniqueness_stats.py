@@ -12,8 +12,8 @@ from django_pgbus.postgres.keys import stored
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.keys import Search, unique_keys
 from django_pgbus.uniqueness import stats
-from tests.admin import rows
-from tests.factories import (
+from tests.support import rows
+from tests.support.factories import (
     ArchivedFactory,
     BlockedExecutionFactory,
     DelayedFactory,

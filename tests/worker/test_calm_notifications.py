@@ -12,9 +12,9 @@ from django_pgbus.postgres.listen import CHANNEL, Calm, Listener, decode, encode
 from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.worker.claiming import cancellations, fast_poll
-from tests.queueing import COMMITTED, long_server_uptime, put  # noqa: F401
-from tests.running import a_worker
-from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.support.queueing import COMMITTED, long_server_uptime, put  # noqa: F401
+from tests.support.running import a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
 from tests.worker.test_consumer import worker  # noqa: F401
 
 pytestmark = COMMITTED

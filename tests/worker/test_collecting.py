@@ -19,7 +19,7 @@ from django_pgbus.worker.reports import Reporter, ReportReader, Reports
 from django_pgbus.worker.supervisor import worker_process as read_pacing
 from django_pgbus.worker.supervisor.reported_state import ReportedState
 from django_pgbus.worker.supervisor.worker_process import ReadPacing, SupervisedProcess
-from tests.factories import TimedDeliveryFactory
+from tests.support.factories import TimedDeliveryFactory
 
 
 def job(**fields):

@@ -19,7 +19,7 @@ from django.test import override_settings
 from django_pgbus import conf, signals
 from django_pgbus.worker import migration_wait, run
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
-from tests.sessions import execute, until
+from tests.support.sessions import execute, until
 
 RUN_WORKER = "django_pgbus.management.commands.runworker"
 

@@ -11,7 +11,7 @@ import pytest
 from django.db import connection, connections, transaction
 
 from django_pgbus.isolation.cleanup import reset_thread
-from tests.queueing import COMMITTED
+from tests.support.queueing import COMMITTED
 
 pytestmark = COMMITTED
 

@@ -18,9 +18,9 @@ from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.queue_group import QueueGroup
-from tests.factories import DeliveryFactory
 from tests.processes.harness import until
-from tests.running import a_plan
+from tests.support.factories import DeliveryFactory
+from tests.support.running import a_plan
 
 EXITS = {"SystemExit": SystemExit, "KeyboardInterrupt": KeyboardInterrupt}
 

@@ -22,11 +22,11 @@ from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Rep
 from django_pgbus.worker.supervisor.reported_state import HeldJob, TimedOut
 from tests import jobs
 from tests.events import sample_handlers
-from tests.factories import TimedDeliveryFactory
 from tests.insights.rows import NUMBERS
-from tests.queueing import COMMITTED, claim, claim_one, put, requeue
-from tests.running import a_worker, run_burst
-from tests.sessions import execute, until
+from tests.support.factories import TimedDeliveryFactory
+from tests.support.queueing import COMMITTED, claim, claim_one, put, requeue
+from tests.support.running import a_worker, run_burst
+from tests.support.sessions import execute, until
 
 pytestmark = COMMITTED
 

@@ -13,8 +13,8 @@ from django_pgbus.worker import sql
 from django_pgbus.worker.loops import dispatcher
 from django_pgbus.worker.loops.dispatcher import Dispatcher
 from django_pgbus.worker.loops.sweeps import SWEEPS
-from tests.queueing import COMMITTED
-from tests.sessions import execute, until
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute, until
 
 pytestmark = COMMITTED
 

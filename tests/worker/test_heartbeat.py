@@ -15,9 +15,9 @@ from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import sql
 from django_pgbus.worker.loops.heartbeat import HeartbeatLoop
-from tests.queueing import COMMITTED, LEASE, claim, leased_for, long_server_uptime, put, requeue  # noqa: F401
-from tests.running import a_plan
-from tests.sessions import execute, sessions
+from tests.support.queueing import COMMITTED, LEASE, claim, leased_for, long_server_uptime, put, requeue  # noqa: F401
+from tests.support.running import a_plan
+from tests.support.sessions import execute, sessions
 
 pytestmark = COMMITTED
 

@@ -24,10 +24,10 @@ from django_pgbus.tasks import tracing
 from django_pgbus.tasks.middleware import Middleware
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.reports import Reporter
-from tests.factories import DeliveryFactory
-from tests.queueing import COMMITTED, claim, holding, put, state
-from tests.running import a_worker
-from tests.sessions import until
+from tests.support.factories import DeliveryFactory
+from tests.support.queueing import COMMITTED, claim, holding, put, state
+from tests.support.running import a_worker
+from tests.support.sessions import until
 
 calls = []
 

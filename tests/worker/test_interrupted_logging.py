@@ -21,7 +21,7 @@ from django_pgbus.isolation import interception
 from django_pgbus.joblogs import capturing
 from django_pgbus.signals import Signal
 from django_pgbus.tasks.policy import Policy
-from tests.waiting import poll
+from tests.support.waiting import poll
 
 LIMIT = 1000
 

@@ -9,7 +9,7 @@ import pytest
 from django_pgbus import schedule, signals, task
 from django_pgbus.worker import inventory
 from django_pgbus.worker.config import make_plan
-from tests.factories import BlockedExecutionFactory
+from tests.support.factories import BlockedExecutionFactory
 
 pytestmark = pytest.mark.django_db
 

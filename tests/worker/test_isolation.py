@@ -16,10 +16,10 @@ from django.db.backends.signals import connection_created
 
 from django_pgbus import enqueue_many, task
 from django_pgbus.streams import logs
-from tests.queueing import COMMITTED
-from tests.running import a_worker, run_burst
-from tests.sessions import TIMEOUT_SECONDS, execute, until
-from tests.streams.following import a_group, a_stream, empty_registries
+from tests.support.following import a_group, a_stream, empty_registries
+from tests.support.queueing import COMMITTED
+from tests.support.running import a_worker, run_burst
+from tests.support.sessions import TIMEOUT_SECONDS, execute, until
 
 pytestmark = [COMMITTED, pytest.mark.needs_session("a transaction pooler keeps no session state")]
 

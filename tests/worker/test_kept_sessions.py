@@ -27,9 +27,9 @@ from django_pgbus.worker.pools import coroutines
 from django_pgbus.worker.pools import threads as thread_pools
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.threads import ThreadPool
-from tests.queueing import COMMITTED
-from tests.running import a_worker
-from tests.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.queueing import COMMITTED
+from tests.support.running import a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, execute, until
 from tests.worker.proxy import Proxy
 
 pytestmark = [

@@ -17,10 +17,10 @@ from django_pgbus.execution.timeouts import HARD_MARGIN_SECONDS, Aborted, Timeou
 from django_pgbus.models import EntryException
 from django_pgbus.streams import logs
 from django_pgbus.worker.lost_runs import LostRuns
-from tests.queueing import COMMITTED, claim_one
-from tests.running import a_worker
-from tests.sessions import execute, until
-from tests.streams.following import a_group, a_stream, empty_registries
+from tests.support.following import a_group, a_stream, empty_registries
+from tests.support.queueing import COMMITTED, claim_one
+from tests.support.running import a_worker
+from tests.support.sessions import execute, until
 
 pytestmark = COMMITTED
 

@@ -18,9 +18,9 @@ from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkItem
 from django_pgbus.worker.pools import threads
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests import jobs
-from tests.queueing import COMMITTED, claim_one, make_due, state
-from tests.running import a_plan, a_worker
-from tests.sessions import TIMEOUT_SECONDS, until
+from tests.support.queueing import COMMITTED, claim_one, make_due, state
+from tests.support.running import a_plan, a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED
 

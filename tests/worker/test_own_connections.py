@@ -14,7 +14,7 @@ from django_pgbus.postgres import Statement
 from django_pgbus.postgres.listen import Listener
 from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs
-from tests.sessions import execute, sessions, until
+from tests.support.sessions import execute, sessions, until
 
 pytestmark = [
     pytest.mark.django_db(transaction=True, databases=["default", "other"]),

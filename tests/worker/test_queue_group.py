@@ -12,7 +12,7 @@ from django_pgbus.worker.pools import queue_group as queue_group_module
 from django_pgbus.worker.pools.queue_group import BUFFER_STALE_SECONDS, QueueGroup
 from django_pgbus.worker.pools.throttle import Throttle
 from django_pgbus.worker.recycling import JobBudget
-from tests.running import a_plan
+from tests.support.running import a_plan
 
 
 class Stuck:

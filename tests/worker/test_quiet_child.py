@@ -11,7 +11,7 @@ import pytest
 from django_pgbus.execution import shortages
 from django_pgbus.queues.message import Delivery, ProgressReport
 from django_pgbus.worker.pools import child, processes
-from tests.factories import DeliveryFactory
+from tests.support.factories import DeliveryFactory
 
 
 def received(channel):

@@ -14,10 +14,10 @@ from django_pgbus.worker import sql as worker_sql
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
 from django_pgbus.worker.supervisor.reported_state import HeldJob, TimedOut
-from tests.factories import RunningMessageFactory, from_now
 from tests.jobs import noop
-from tests.limits.constrained import enqueue, one, parked
-from tests.races.guards import skipping_promotion_check
+from tests.support.constrained import enqueue, one, parked
+from tests.support.factories import RunningMessageFactory, from_now
+from tests.support.guards import skipping_promotion_check
 
 pytestmark = pytest.mark.django_db(transaction=True)
 

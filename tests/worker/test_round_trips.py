@@ -13,9 +13,9 @@ from psycopg.pq import TransactionStatus
 from django_pgbus import enqueue_many, ensures_uniqueness, limits_concurrency, limits_rate, task, workflows
 from django_pgbus.isolation import interception
 from django_pgbus.models import Archived
-from tests.queueing import COMMITTED
-from tests.running import a_worker
-from tests.sessions import execute, until
+from tests.support.queueing import COMMITTED
+from tests.support.running import a_worker
+from tests.support.sessions import execute, until
 
 pytestmark = COMMITTED
 JOBS = 6

@@ -13,8 +13,8 @@ from django_pgbus import signals, task
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.worker.pools.threads import ThreadPool
 from tests import jobs
-from tests.running import a_worker, run_burst
-from tests.sessions import until
+from tests.support.running import a_worker, run_burst
+from tests.support.sessions import until
 
 pytestmark = pytest.mark.django_db(transaction=True)
 

@@ -20,10 +20,10 @@ from django_pgbus.streams import logs, partitions, sweeps
 from django_pgbus.testing import fire_schedules
 from django_pgbus.worker import sequences
 from tests.jobs import noop
-from tests.queueing import claim, complete, put
 from tests.schedules.rows import no_schedules_in_code
-from tests.sessions import execute, sessions
 from tests.streams.logs import age, declared, made, numbers, payloads  # noqa: F401
+from tests.support.queueing import claim, complete, put
+from tests.support.sessions import execute, sessions
 
 pytestmark = [
     pytest.mark.django_db(transaction=True),

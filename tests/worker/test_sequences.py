@@ -18,10 +18,10 @@ from django_pgbus.streams import logs
 from django_pgbus.worker import sequences
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from django_pgbus.workflows import chain, get_chain
-from tests.factories import SubscriptionFactory
-from tests.queueing import claim, complete, put
-from tests.sessions import execute, sessions
 from tests.streams.logs import declared, group, made, payloads  # noqa: F401
+from tests.support.factories import SubscriptionFactory
+from tests.support.queueing import claim, complete, put
+from tests.support.sessions import execute, sessions
 from tests.workflows.chained import add
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]

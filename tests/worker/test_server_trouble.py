@@ -8,10 +8,10 @@ from django_pgbus.execution import shortages
 from django_pgbus.jobs import operations
 from django_pgbus.limits import acquiring
 from django_pgbus.reporting.health import health_report
-from tests.limits.constrained import enqueue, one
-from tests.queueing import COMMITTED, state
-from tests.running import a_worker, run_burst
-from tests.sessions import execute, until
+from tests.support.constrained import enqueue, one
+from tests.support.queueing import COMMITTED, state
+from tests.support.running import a_worker, run_burst
+from tests.support.sessions import execute, until
 
 pytestmark = [COMMITTED]
 

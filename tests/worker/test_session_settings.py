@@ -9,8 +9,8 @@ import pytest
 from django.db import connections, transaction
 
 from django_pgbus.plugins.loops import ConnectedLoop
-from tests.queueing import COMMITTED
-from tests.sessions import execute
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute
 
 pytestmark = COMMITTED
 

@@ -21,8 +21,8 @@ from django_pgbus.execution.scope import Scope, thread_state
 from django_pgbus.isolation import helper_threads, interception
 from django_pgbus.postgres import cleanup
 from django_pgbus.queues.message import current_job
-from tests.queueing import COMMITTED
-from tests.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import TIMEOUT_SECONDS, execute, until
 
 pytestmark = [COMMITTED, pytest.mark.needs_session("a transaction pooler keeps no session state")]
 

@@ -26,11 +26,11 @@ from django_pgbus.worker import stats
 from django_pgbus.worker.loops import completer
 from django_pgbus.worker.pools import throttle
 from django_pgbus.workflows import step
-from tests.queueing import COMMITTED, state
-from tests.running import a_worker
-from tests.sessions import TIMEOUT_SECONDS, execute, until
-from tests.streams.following import a_group, a_stream
 from tests.streams.test_consuming import FOLLOW, _only_these, failed  # noqa: F401
+from tests.support.following import a_group, a_stream
+from tests.support.queueing import COMMITTED, state
+from tests.support.running import a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, execute, until
 from tests.worker.test_kept_sessions import configure  # noqa: F401
 
 pytestmark = [COMMITTED, pytest.mark.needs_session("the tests limit the sessions of a role")]

@@ -18,9 +18,9 @@ from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.worker.loops import listener
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
-from tests.queueing import COMMITTED
-from tests.running import a_worker
-from tests.sessions import execute, sessions, until
+from tests.support.queueing import COMMITTED
+from tests.support.running import a_worker
+from tests.support.sessions import execute, sessions, until
 from tests.worker.proxy import Proxy
 
 pytestmark = [COMMITTED, pytest.mark.needs_session("it tells connections apart by their sessions")]

@@ -24,8 +24,8 @@ from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 from django_pgbus.worker.supervisor import exit_codes
 from django_pgbus.worker.supervisor.http_health import HealthServer, SupervisorStatus
 from django_pgbus.worker.supervisor.reported_state import ReportedState
-from tests.queueing import COMMITTED
-from tests.sessions import execute
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute
 from tests.worker.test_http_health import FINE, slot
 
 

@@ -10,8 +10,8 @@ import pytest
 from django_pgbus.models import Worker
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health
-from tests.admin import rows
-from tests.factories import ElectionFactory, WorkerFactory
+from tests.support import rows
+from tests.support.factories import ElectionFactory, WorkerFactory
 
 pytestmark = pytest.mark.django_db
 

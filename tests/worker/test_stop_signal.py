@@ -12,7 +12,7 @@ from django_pgbus.execution.programs import Programs
 from django_pgbus.isolation.cleanup import adopt_thread, reset_thread
 from django_pgbus.queues.message import current_job, handler_job
 from django_pgbus.worker.shutdown import ShutdownRequests
-from tests.factories import DeliveryFactory
+from tests.support.factories import DeliveryFactory
 
 
 @pytest.mark.parametrize("is_signalled", [True, False])

@@ -26,10 +26,10 @@ from django_pgbus.models import EntryException
 from django_pgbus.postgres import cancelling
 from django_pgbus.streams import logs
 from django_pgbus.worker.pools.queue_group import QueueGroup
-from tests.queueing import COMMITTED
-from tests.running import a_plan, a_worker
-from tests.sessions import TIMEOUT_SECONDS, execute, until
-from tests.streams.following import a_group, a_stream, empty_registries
+from tests.support.following import a_group, a_stream, empty_registries
+from tests.support.queueing import COMMITTED
+from tests.support.running import a_plan, a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, execute, until
 from tests.worker.test_coroutines import CoroutineDeliveryFactory
 
 pytestmark = [

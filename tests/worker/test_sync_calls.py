@@ -13,9 +13,9 @@ from django.db import ProgrammingError, connections
 from django_pgbus import task
 from django_pgbus.execution import awaiting
 from django_pgbus.execution.executor import Requeued
-from tests.queueing import state
-from tests.running import a_worker
-from tests.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.queueing import state
+from tests.support.running import a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, execute, until
 from tests.worker.test_coroutines import CoroutineDeliveryFactory, outcomes, pool, put  # noqa: F401
 
 inside, gate, awaited = threading.Event(), threading.Event(), threading.Event()

@@ -21,10 +21,10 @@ from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.worker.claiming import cancellations
 from django_pgbus.worker.loops.consumer import Consumer
 from django_pgbus.worker.reports import Reporter
-from tests.architecture.plans import explained
-from tests.queueing import COMMITTED, claim, expire_leases, insert, long_server_uptime, work  # noqa: F401
-from tests.running import a_plan
-from tests.sessions import execute, sessions
+from tests.support.plans import explained
+from tests.support.queueing import COMMITTED, claim, expire_leases, insert, long_server_uptime, work  # noqa: F401
+from tests.support.running import a_plan
+from tests.support.sessions import execute, sessions
 from tests.worker.test_calm_notifications import clock, run_for_a_while  # noqa: F401
 from tests.worker.test_consumer import Shelf, unpaced  # noqa: F401
 

@@ -7,9 +7,9 @@ import threading
 from django_pgbus import task
 from django_pgbus.exceptions import TaskSuperseded
 from django_pgbus.queues import leases
-from tests.queueing import COMMITTED
-from tests.running import a_worker
-from tests.sessions import TIMEOUT_SECONDS, until
+from tests.support.queueing import COMMITTED
+from tests.support.running import a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED
 

@@ -26,9 +26,9 @@ from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs import end, recover
 from django_pgbus.jobs.outcomes import StoredOutcome
 from django_pgbus.workflows import history, patience, store
-from tests.limits.constrained import claim_and_pick_up
-from tests.queueing import requeue
-from tests.sessions import execute
+from tests.support.constrained import claim_and_pick_up
+from tests.support.queueing import requeue
+from tests.support.sessions import execute
 from tests.workflows import scripted
 
 CRASH, LOST_LEASE, STOP, FORCED_STOP, TIMEOUT = KINDS = ("crash", "lost lease", "stop", "forced stop", "timeout")

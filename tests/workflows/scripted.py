@@ -10,8 +10,8 @@ from django_pgbus import task, workflows
 from django_pgbus.execution.executor import Executor
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.testing import run_enqueued
-from tests.queueing import make_due
-from tests.sessions import execute
+from tests.support.queueing import make_due
+from tests.support.sessions import execute
 
 
 def script(*args):

@@ -8,9 +8,9 @@ import threading
 import pytest
 
 from django_pgbus import cancel, task, workflows
-from tests.queueing import COMMITTED
-from tests.running import a_worker
-from tests.sessions import until
+from tests.support.queueing import COMMITTED
+from tests.support.running import a_worker
+from tests.support.sessions import until
 from tests.workflows.families import SCRIPT, echo, script, state_of  # noqa: F401
 
 pytestmark = [COMMITTED, pytest.mark.usefixtures("script")]

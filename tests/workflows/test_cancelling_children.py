@@ -16,10 +16,10 @@ from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import lifecycle
 from django_pgbus.workflows import hooks, stats
 from django_pgbus.workflows.sweeps import ChildCanceller
-from tests.cli.terminal import pgbus
-from tests.factories import BlockedExecutionFactory
-from tests.queueing import COMMITTED, claim, claim_one, dead_letter, make_due, put
-from tests.sessions import execute
+from tests.support.factories import BlockedExecutionFactory
+from tests.support.queueing import COMMITTED, claim, claim_one, dead_letter, make_due, put
+from tests.support.sessions import execute
+from tests.support.terminal import pgbus
 from tests.workflows.families import (
     adds_a_job,
     children_of,

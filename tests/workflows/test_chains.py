@@ -26,9 +26,9 @@ from django_pgbus.tasks import lifecycle, tracing
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import advancing, chain, get_chain, ignore_previous
 from django_pgbus.workflows.chains import MAX_LINKS
-from tests import queueing
-from tests.running import a_worker, run_burst
-from tests.sessions import execute
+from tests.support import queueing
+from tests.support.running import a_worker, run_burst
+from tests.support.sessions import execute
 from tests.workflows import chained
 from tests.workflows.chained import add, echo, fragile, same
 

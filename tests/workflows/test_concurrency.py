@@ -20,8 +20,8 @@ from django_pgbus import Snooze, TryLater, workflows
 from django_pgbus.queues.message import current_job
 from django_pgbus.testing import run_enqueued, run_workflow
 from django_pgbus.workflows import history, mailbox, patience, scheduling, store
-from tests.queueing import make_due
-from tests.sessions import TIMEOUT_SECONDS, execute
+from tests.support.queueing import make_due
+from tests.support.sessions import TIMEOUT_SECONDS, execute
 from tests.workflows.scripted import (
     ascripted,
     effects,

@@ -20,7 +20,7 @@ from django_pgbus.exceptions import WorkflowError
 from django_pgbus.queues.message import current_job
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
-from tests.factories import CustomerFactory, OrderFactory, UserFactory
+from tests.support.factories import CustomerFactory, OrderFactory, UserFactory
 from tests.workflows.scripted import ascripted, error_classes, run_to_end, running, scripted
 
 pytestmark = pytest.mark.django_db

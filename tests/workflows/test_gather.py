@@ -38,10 +38,10 @@ from django_pgbus.testing import run_workflow
 from django_pgbus.workflows import ChildFailed, WorkflowError, gathering, history, waking
 from django_pgbus.workflows.calls import checked_call
 from django_pgbus.workflows.sweeps import ChildCanceller
-from tests.limits import constrained
-from tests.queueing import COMMITTED, claim, complete, make_due
-from tests.running import a_worker
-from tests.sessions import execute, until
+from tests.support import constrained
+from tests.support.queueing import COMMITTED, claim, complete, make_due
+from tests.support.running import a_worker
+from tests.support.sessions import execute, until
 from tests.workflows.families import (
     SCRIPT,
     adds_a_job,

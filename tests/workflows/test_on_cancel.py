@@ -23,9 +23,9 @@ from django_pgbus.reporting.job import read_job
 from django_pgbus.tasks import create, redriving
 from django_pgbus.testing import run_workflow
 from django_pgbus.workflows import WorkflowError, compensations
-from tests import queueing
-from tests.queueing import COMMITTED
-from tests.sessions import execute
+from tests.support import queueing
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute
 from tests.workflows.families import SCRIPT, error_of, limited_parent, parent, run, script, start, state_of  # noqa: F401
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("script")]

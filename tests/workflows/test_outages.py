@@ -12,8 +12,8 @@ from django.db.models import QuerySet
 from django_pgbus import workflows
 from django_pgbus.models import Message
 from django_pgbus.workflows import compensations, mailbox, store
-from tests.queueing import COMMITTED, claim_one
-from tests.sessions import execute
+from tests.support.queueing import COMMITTED, claim_one
+from tests.support.sessions import execute
 from tests.workflows.scripted import ascripted, error_classes, outcome_of, run_to_end, running, scripted, stored
 
 pytestmark = COMMITTED

@@ -15,8 +15,8 @@ from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits.acquiring import acquire
 from django_pgbus.models import Message
 from django_pgbus.testing import run_enqueued
-from tests.queueing import claim, claim_one
-from tests.sessions import execute
+from tests.support.queueing import claim, claim_one
+from tests.support.sessions import execute
 from tests.workflows.scripted import outcome_of, run_to_end, running, scripted
 from tests.workflows.waiting import let_time_pass, sleeper
 

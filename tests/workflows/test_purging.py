@@ -12,8 +12,8 @@ from django_pgbus import GiveUp, workflows
 from django_pgbus.models import Archived, StoredStep, WorkflowWait
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from django_pgbus.workflows import sweeps
-from tests.factories import BlockedExecutionFactory, WorkflowWaitFactory
-from tests.sessions import execute
+from tests.support.factories import BlockedExecutionFactory, WorkflowWaitFactory
+from tests.support.sessions import execute
 from tests.workflows.scripted import run_to_end, scripted, stored
 
 pytestmark = pytest.mark.django_db

@@ -8,9 +8,9 @@ from django_pgbus import cancel, workflows
 from django_pgbus.models import DeadLetter
 from django_pgbus.queues.sweeps import purge_archive
 from django_pgbus.tasks import lifecycle
-from tests.cli.terminal import pgbus
-from tests.queueing import COMMITTED
-from tests.sessions import execute
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute
+from tests.support.terminal import pgbus
 from tests.workflows.families import SCRIPT, children_of, echo, run, script, start, state_of, tree  # noqa: F401
 
 pytestmark = [COMMITTED, pytest.mark.usefixtures("script")]

@@ -33,11 +33,11 @@ from django_pgbus.models import Compensation, DeadLetter, Message
 from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_workflow
 from django_pgbus.workflows import WorkflowError, advancing
-from tests.limits import constrained
-from tests.queueing import COMMITTED
-from tests.running import a_worker
 from tests.schedules.support import HOURLY, at, clock, fire  # noqa: F401
-from tests.sessions import execute, until
+from tests.support import constrained
+from tests.support.queueing import COMMITTED
+from tests.support.running import a_worker
+from tests.support.sessions import execute, until
 from tests.workflows.families import SCRIPT, echo, error_of, run, script, start, state_of  # noqa: F401
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("script")]

@@ -13,9 +13,9 @@ from django_pgbus.formats.payload import decode_result
 from django_pgbus.worker import sql as worker_sql
 from django_pgbus.workflows import mailbox, stats
 from django_pgbus.workflows.models import WorkflowMessageId
-from tests.queueing import COMMITTED
-from tests.races.guards import outcome_of
-from tests.sessions import execute, sessions
+from tests.support.guards import outcome_of
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute, sessions
 from tests.workflows.waiting import receives, result, run_next, unread
 
 

@@ -24,8 +24,8 @@ from django_pgbus.queues.message import current_job
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import run as run_module
-from tests.queueing import claim_one, requeue
-from tests.sessions import execute
+from tests.support.queueing import claim_one, requeue
+from tests.support.sessions import execute
 from tests.workflows.scripted import (
     ascripted,
     effects,

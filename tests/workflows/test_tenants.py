@@ -21,10 +21,10 @@ from django_pgbus.models import DeadLetter, Message, StoredStep, WorkflowMessage
 from django_pgbus.tasks import redriving
 from django_pgbus.tasks.middleware import TenantAware
 from django_pgbus.workflows import waking
-from tests import queueing
 from tests.brokers import inbox_tasks
 from tests.events.sample_handlers import claim_event, pick_up, picked_up, publish_once
-from tests.queueing import state
+from tests.support import queueing
+from tests.support.queueing import state
 from tests.workflows.waiting import dying_after_commit, receives, result, run_next, sleeper, unread
 
 pytestmark = queueing.COMMITTED

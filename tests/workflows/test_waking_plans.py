@@ -9,9 +9,9 @@ from django_pgbus.postgres import Statement
 from django_pgbus.postgres.own_connection import BY_INDEX, PIN_PLANS
 from django_pgbus.worker import sql as worker_sql
 from django_pgbus.workflows import children_sql, mailbox_sql, sql, stats_sql
-from tests.architecture.plans import explained
-from tests.queueing import COMMITTED
-from tests.sessions import sessions
+from tests.support.plans import explained
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import sessions
 
 STATEMENTS = {
     name: value

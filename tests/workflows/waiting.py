@@ -13,9 +13,9 @@ from django_pgbus.jobs.outcomes import AwaitedStep, Rescheduled
 from django_pgbus.testing.inline import _InlineExecutor
 from django_pgbus.workflows import store, waking
 from django_pgbus.workflows.models import WorkflowMessage, WorkflowWait
-from tests.limits.constrained import claim_and_pick_up
-from tests.queueing import make_due, state
-from tests.sessions import execute
+from tests.support.constrained import claim_and_pick_up
+from tests.support.queueing import make_due, state
+from tests.support.sessions import execute
 
 
 @task

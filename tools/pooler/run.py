@@ -5,7 +5,7 @@ Run the core of the suite through PgBouncer in transaction mode:
     python tools/pooler/run.py --listen direct     workers' own sessions go past the pooler (LISTEN_DATABASE)
     python tools/pooler/run.py --listen none       everything goes through it: the worker is deaf, and polls
     python tools/pooler/run.py --listen none --short        what the suite runs itself, in a minute
-    python tools/pooler/run.py --listen none tests/races -k slots -x       any of pytest's arguments
+    python tools/pooler/run.py --listen none tests/concurrency -k slots -x    any of pytest's arguments
 
 Starts a PostgreSQL and a PgBouncer of its own. Ends with pytest's exit code. To be quicker, start it once for each of
 several folders: xdist's processes share the server, and a transaction of one holds back what tests of streams wait for.
@@ -26,10 +26,14 @@ FOLDERS = (
     "jobs",
     "tasks",
     "limits",
+    "uniqueness",
+    "concurrency",
     "batches",
     "events",
     "streams",
-    "races",
+    "insights/races",
+    "schedules/races",
+    "workflows/races",
     "worker",
     "doctor",
     "postgres",
@@ -56,7 +60,9 @@ SHORT = {
     "direct": ["tools/pooler/through.py"],
     "none": [
         "tools/pooler/through.py",
-        *(f"tests/races/test_{name}.py" for name in ("fencing", "slots", "ranges")),
+        "tests/queues/races/test_fencing.py",
+        "tests/concurrency/races/test_slots.py",
+        "tests/streams/races/test_ranges.py",
         "tests/processes/test_killed.py",
     ],
 }

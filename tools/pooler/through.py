@@ -21,9 +21,9 @@ from django_pgbus.postgres import Statement
 from django_pgbus.postgres.listen import Listener
 from django_pgbus.postgres.own_connection import PIN_PLANS, STATEMENT_TIMEOUT, close, own_connection, prepare_statements
 from tests import jobs
-from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401  (a fixture for all tests here)
-from tests.running import a_worker
-from tests.sessions import execute, until
+from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401  (a fixture for all tests here)
+from tests.support.running import a_worker
+from tests.support.sessions import execute, until
 from tools.pooler.plugin import LISTEN
 
 pytestmark = COMMITTED

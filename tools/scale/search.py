@@ -97,7 +97,7 @@ def seed(rows: int) -> None:
     from django.core.management import call_command
     from django.db import connection
 
-    from tests.admin.rows import TRACEBACK
+    from tests.support.rows import TRACEBACK
 
     call_command("migrate", verbosity=0)
     with connection.cursor() as cursor:

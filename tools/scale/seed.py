@@ -13,15 +13,15 @@ from django.db import connection, transaction
 
 from django_pgbus.models import StreamLog
 from django_pgbus.streams import partitions
-from tests.admin.rows import GONE, HANDLER, TASK, TRACEBACK, now
-from tests.admin.stream_rows import a_stream
-from tests.factories import (
+from tests.support.factories import (
     ConsumerGroupFactory,
     DeadEntryFactory,
     EntryExceptionFactory,
     FailedEntryFactory,
     SubscriptionFactory,
 )
+from tests.support.rows import GONE, HANDLER, TASK, TRACEBACK, now
+from tests.support.stream_rows import a_stream
 
 QUEUES: Final = 100
 WORKERS: Final = 20

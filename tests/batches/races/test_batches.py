@@ -21,10 +21,10 @@ from django_pgbus.models import BatchCount, Message, UniquenessKey
 from django_pgbus.tasks import lifecycle
 from tests.batches.tasks import CALLBACKS, called
 from tests.jobs import noop
-from tests.mutations import fails_if, without, without_code
-from tests.queueing import COMMITTED, claim, complete, dead_letter
-from tests.races.guards import outcome_of, run_without_blocking, skipping_promotion_check, without_promotion_check
-from tests.sessions import execute, repeatable_read_session, sessions, until
+from tests.support.guards import outcome_of, run_without_blocking, skipping_promotion_check, without_promotion_check
+from tests.support.mutations import fails_if, without, without_code
+from tests.support.queueing import COMMITTED, claim, complete, dead_letter
+from tests.support.sessions import execute, repeatable_read_session, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

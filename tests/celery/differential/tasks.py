@@ -15,7 +15,7 @@ from celery.utils.log import get_task_logger
 from tests.celery.differential import journal
 from tests.celery.differential.app import app
 from tests.celery.differential.journal import effect
-from tests.waiting import poll
+from tests.support.waiting import poll
 
 journal.connect()
 

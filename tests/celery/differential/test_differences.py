@@ -14,9 +14,9 @@ import celery
 import pytest
 from django.db import connection
 
-from tests.docs.pages import text_of
 from tests.processes.harness import ROOT, subprocess_database_settings
-from tests.redis_server import redis_server
+from tests.support.pages import text_of
+from tests.support.redis_server import redis_server
 
 
 class Difference(NamedTuple):

@@ -12,12 +12,12 @@ from django_pgbus.concurrency import operations as slot_operations
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import promoting
 from django_pgbus.models import Semaphore, Slot
-from tests.factories import SemaphoreFactory
-from tests.limits.constrained import enqueue, one, one_or_error, parked, slots, two
-from tests.mutations import fails_if, without, without_code
-from tests.queueing import COMMITTED, claim_one, complete, state
-from tests.races.guards import run_without_blocking, skipping_promotion_check, started, waits
-from tests.sessions import execute, sessions
+from tests.support.constrained import enqueue, one, one_or_error, parked, slots, two
+from tests.support.factories import SemaphoreFactory
+from tests.support.guards import run_without_blocking, skipping_promotion_check, started, waits
+from tests.support.mutations import fails_if, without, without_code
+from tests.support.queueing import COMMITTED, claim_one, complete, state
+from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

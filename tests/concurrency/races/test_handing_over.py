@@ -17,7 +17,7 @@ from django_pgbus.limits import promoting
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
 from django_pgbus.queues import leases, queue
 from django_pgbus.queues.message import Level
-from tests.limits.constrained import (
+from tests.support.constrained import (
     alone,
     as_first_worker_without,
     claim_and_pick_up,
@@ -30,10 +30,10 @@ from tests.limits.constrained import (
     two,
     unique_in_line,
 )
-from tests.mutations import fails_if, without
-from tests.queueing import COMMITTED, LEASE, SAME_OUTCOME, complete, expire_leases, holding, put, release, state
-from tests.races.guards import run_without_blocking, skipping_promotion_check, started, waits
-from tests.sessions import execute, sessions
+from tests.support.guards import run_without_blocking, skipping_promotion_check, started, waits
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import COMMITTED, LEASE, SAME_OUTCOME, complete, expire_leases, holding, put, release, state
+from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -23,9 +23,8 @@ from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.sweeps import SWEEPS
-from tests.factories import SemaphoreFactory, SlotFactory, UniquenessKeyFactory
-from tests.limits import constrained
-from tests.limits.constrained import (
+from tests.support import constrained
+from tests.support.constrained import (
     alone,
     alone_and_one,
     claim_and_pick_up,
@@ -42,16 +41,17 @@ from tests.limits.constrained import (
     unique_and_one,
     unique_or_error,
 )
-from tests.mutations import fails_if, without
-from tests.queueing import COMMITTED, claim_one, complete, dead_letter, snooze, state
-from tests.races.guards import (
+from tests.support.factories import SemaphoreFactory, SlotFactory, UniquenessKeyFactory
+from tests.support.guards import (
     long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
     run_without_blocking,
     skipping_promotion_check,
     started,
     without_promotion_check,
 )
-from tests.sessions import sessions
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import COMMITTED, claim_one, complete, dead_letter, snooze, state
+from tests.support.sessions import sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -20,9 +20,8 @@ from django_pgbus.limits.sweeps import SemaphoreReaper as Forgetter
 from django_pgbus.models import DeadLetter, Semaphore
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.tasks import lifecycle
-from tests.factories import SemaphoreFactory
-from tests.limits import constrained
-from tests.limits.constrained import (
+from tests.support import constrained
+from tests.support.constrained import (
     claim_and_pick_up,
     enqueue,
     keys,
@@ -35,9 +34,8 @@ from tests.limits.constrained import (
     two,
     unique_or_error,
 )
-from tests.mutations import fails_if, mutated_statement, without
-from tests.queueing import COMMITTED, complete, dead_letter, state
-from tests.races.guards import (
+from tests.support.factories import SemaphoreFactory
+from tests.support.guards import (
     outcome_of,
     run_without_blocking,
     skipping_promotion_check,
@@ -45,7 +43,9 @@ from tests.races.guards import (
     waits,
     without_promotion_check,
 )
-from tests.sessions import execute, repeatable_read_session, sessions
+from tests.support.mutations import fails_if, mutated_statement, without
+from tests.support.queueing import COMMITTED, complete, dead_letter, state
+from tests.support.sessions import execute, repeatable_read_session, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -15,10 +15,8 @@ from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.models import Delayed, Slot
 from django_pgbus.queues import leases
-from tests.limits.constrained import claim_and_pick_up, enqueue, one, parked, slots
-from tests.mutations import fails_if, without
-from tests.queueing import COMMITTED, LEASE, SAME_HELD, claim, claim_one, complete, fail, holding, make_due, state
-from tests.races.guards import (
+from tests.support.constrained import claim_and_pick_up, enqueue, one, parked, slots
+from tests.support.guards import (
     outcome_of,
     run_without_blocking,
     skipping_promotion_check,
@@ -26,7 +24,20 @@ from tests.races.guards import (
     waits,
     without_promotion_check,
 )
-from tests.sessions import sessions
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import (
+    COMMITTED,
+    LEASE,
+    SAME_HELD,
+    claim,
+    claim_one,
+    complete,
+    fail,
+    holding,
+    make_due,
+    state,
+)
+from tests.support.sessions import sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -16,8 +16,7 @@ from django_pgbus.limits import promoting
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import leases
-from tests.factories import SlotFactory
-from tests.limits.constrained import (
+from tests.support.constrained import (
     alone_and_one,
     claim_and_pick_up,
     enqueue,
@@ -28,8 +27,10 @@ from tests.limits.constrained import (
     slots,
     two,
 )
-from tests.mutations import fails_if, mutated_statement, resolve_statement, without
-from tests.queueing import (
+from tests.support.factories import SlotFactory
+from tests.support.guards import run_without_blocking, skipping_promotion_check, started, waits
+from tests.support.mutations import fails_if, mutated_statement, resolve_statement, without
+from tests.support.queueing import (
     COMMITTED,
     LEASE,
     SAME_HELD,
@@ -46,8 +47,7 @@ from tests.queueing import (
     snooze,
     state,
 )
-from tests.races.guards import run_without_blocking, skipping_promotion_check, started, waits
-from tests.sessions import execute, sessions
+from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -16,9 +16,9 @@ from django_pgbus.queues import leases
 from django_pgbus.tasks import lifecycle
 from tests.events.sample_handlers import ONCE, claim_events, pick_up, picked_up, publish_once
 from tests.jobs import noop
-from tests.queueing import COMMITTED, LEASE, complete, holding, long_server_uptime, state  # noqa: F401
-from tests.running import a_worker
-from tests.sessions import execute, sessions, until
+from tests.support.queueing import COMMITTED, LEASE, complete, holding, long_server_uptime, state  # noqa: F401
+from tests.support.running import a_worker
+from tests.support.sessions import execute, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -11,10 +11,10 @@ from django_pgbus.insights import sweeps
 from django_pgbus.insights.recording import RunOutcome, Tally
 from django_pgbus.insights.stats import Window, overall, totals
 from django_pgbus.models import RunCount
-from tests.factories import TimedDeliveryFactory
 from tests.insights.rows import a_row, in_spans, in_totals, rows, write
-from tests.queueing import COMMITTED
-from tests.sessions import TIMEOUT_SECONDS, sessions
+from tests.support.factories import TimedDeliveryFactory
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import TIMEOUT_SECONDS, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from django_pgbus import task
-from tests.sessions import execute
+from tests.support.sessions import execute
 
 calls: list[Any] = []
 on_call: list[Callable[[int], None]] = []  # Each job calls these with its call number, after its write.

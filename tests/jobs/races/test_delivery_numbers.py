@@ -9,8 +9,8 @@ import pytest
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.tasks import lifecycle
-from tests.mutations import fails_if, without
-from tests.queueing import (
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import (
     COMMITTED,
     claim_one,
     dead_letter,

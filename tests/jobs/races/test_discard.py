@@ -15,8 +15,8 @@ from django_pgbus.queues import claim_sql, leases
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
 from tests import jobs
-from tests.mutations import mutated_statement, resolve_statement
-from tests.queueing import (
+from tests.support.mutations import mutated_statement, resolve_statement
+from tests.support.queueing import (
     COMMITTED,
     DEFAULT,
     LEASE,
@@ -34,8 +34,8 @@ from tests.queueing import (
     snooze,
     state,
 )
-from tests.running import a_worker
-from tests.sessions import TIMEOUT_SECONDS, sessions, until
+from tests.support.running import a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

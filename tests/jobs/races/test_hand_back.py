@@ -11,8 +11,9 @@ from django_pgbus.models import Message, Slot
 from django_pgbus.queues import leases
 from django_pgbus.tasks import lifecycle
 from tests import jobs
-from tests.limits.constrained import enqueue, one
-from tests.queueing import (
+from tests.support.constrained import enqueue, one
+from tests.support.guards import patch_lifecycle
+from tests.support.queueing import (
     COMMITTED,
     LEASE,
     claim,
@@ -27,9 +28,8 @@ from tests.queueing import (
     snooze,
     state,
 )
-from tests.races.guards import patch_lifecycle
-from tests.running import a_worker
-from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.support.running import a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -23,8 +23,8 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.reports import Reporter
 from tests.insights.rows import NUMBERS
-from tests.mutations import fails_if, resolve_statement, without_code
-from tests.queueing import (
+from tests.support.mutations import fails_if, resolve_statement, without_code
+from tests.support.queueing import (
     COMMITTED,
     ERROR,
     claim,
@@ -38,7 +38,7 @@ from tests.queueing import (
     requeue,
     state,
 )
-from tests.sessions import sessions
+from tests.support.sessions import sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

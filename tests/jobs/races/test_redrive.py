@@ -6,9 +6,9 @@ import pytest
 
 from django_pgbus.models import DeadLetter, Message
 from django_pgbus.tasks import lifecycle
-from tests.mutations import resolve_statement
-from tests.queueing import COMMITTED, claim_one, complete, dead_letter, put, state
-from tests.sessions import TIMEOUT_SECONDS, sessions
+from tests.support.mutations import resolve_statement
+from tests.support.queueing import COMMITTED, claim_one, complete, dead_letter, put, state
+from tests.support.sessions import TIMEOUT_SECONDS, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

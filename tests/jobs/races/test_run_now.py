@@ -12,8 +12,8 @@ from django_pgbus.models import BlockedExecution, Delayed, Message, Slot
 from django_pgbus.queues import queue, wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from tests.limits.constrained import enqueue, make_parked_due, one
-from tests.queueing import (
+from tests.support.constrained import enqueue, make_parked_due, one
+from tests.support.queueing import (
     COMMITTED,
     claim,
     claim_one,
@@ -26,8 +26,8 @@ from tests.queueing import (
     state,
     work,
 )
-from tests.running import a_worker
-from tests.sessions import TIMEOUT_SECONDS, sessions, until
+from tests.support.running import a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -15,8 +15,8 @@ from django_pgbus.jobs.outcomes import NewJob
 from django_pgbus.models import Level, Message
 from django_pgbus.queues import wake
 from django_pgbus.tasks import lifecycle
-from tests.queueing import COMMITTED, claim, insert, put
-from tests.sessions import execute, sessions
+from tests.support.queueing import COMMITTED, claim, insert, put
+from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -16,8 +16,8 @@ from django_pgbus.jobs.outcomes import DeadLettered, HeldMessage
 from django_pgbus.models import Message
 from django_pgbus.queues import leases
 from django_pgbus.queues.claimer import Claimer
-from tests.mutations import fails_if, without
-from tests.queueing import (
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import (
     COMMITTED,
     DEFAULT,
     LEASE,

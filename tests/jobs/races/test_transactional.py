@@ -16,8 +16,9 @@ from django_pgbus.models import Archived
 from django_pgbus.postgres import Statement
 from django_pgbus.queues import leases
 from tests.events.test_publishing import heard
-from tests.mutations import fails_if, without_code
-from tests.queueing import (
+from tests.jobs.races import effects
+from tests.support.mutations import fails_if, without_code
+from tests.support.queueing import (
     COMMITTED,
     LEASE,
     claim_one,
@@ -30,8 +31,7 @@ from tests.queueing import (
     requeue,
     state,
 )
-from tests.races import effects
-from tests.sessions import TIMEOUT_SECONDS, execute, repeatable_read_session, sessions
+from tests.support.sessions import TIMEOUT_SECONDS, execute, repeatable_read_session, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -168,7 +168,7 @@ def test_a_hook_that_fails_after_the_commit_changes_nothing(job, hook):
     said, _kept = heard(signals.loop_failed)
     assert type(run(delivery)) is Committed
     assert (effects.calls, values(), state(id)) == ([7], [7], "succeeded")
-    assert [one["part"] for one in said] == ["on_commit() of tests.races.effects.effect"]
+    assert [one["part"] for one in said] == ["on_commit() of tests.jobs.races.effects.effect"]
 
 
 def test_a_hook_that_outlasts_the_hard_limit_is_stuck():

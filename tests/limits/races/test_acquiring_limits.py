@@ -18,12 +18,23 @@ from django_pgbus.queues import queue
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.claiming.requeuer import Requeuer
 from tests import jobs
-from tests.limits.constrained import alone, alone_and_one, alone_or_none, enqueue, keys, one, parked, slots, two, unique
-from tests.mutations import fails_if, without
-from tests.queueing import COMMITTED, claim, complete, expire_leases, put, release, state
-from tests.races.guards import patch_lifecycle, skipping_promotion_check, started
-from tests.running import a_worker
-from tests.sessions import execute, sessions, until
+from tests.support.constrained import (
+    alone,
+    alone_and_one,
+    alone_or_none,
+    enqueue,
+    keys,
+    one,
+    parked,
+    slots,
+    two,
+    unique,
+)
+from tests.support.guards import patch_lifecycle, skipping_promotion_check, started
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import COMMITTED, claim, complete, expire_leases, put, release, state
+from tests.support.running import a_worker
+from tests.support.sessions import execute, sessions, until
 from tests.worker.test_consumer import worker  # noqa: F401  (a fixture)
 
 pytestmark = [COMMITTED, pytest.mark.races]

@@ -8,11 +8,11 @@ from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique
 from django_pgbus.jobs.outcomes import KeyConflict, LimitReached
 from django_pgbus.models import DeadLetter
 from django_pgbus.tasks import lifecycle
-from tests.limits.constrained import enqueue, keys, one, one_or_error, parked, run, slots, unique, unique_and_one
-from tests.mutations import combined_mutations, fails_if, without
-from tests.queueing import COMMITTED, complete, dead_letter, state
-from tests.races.guards import outcome_of, run_without_blocking, started, waits
-from tests.sessions import sessions
+from tests.support.constrained import enqueue, keys, one, one_or_error, parked, run, slots, unique, unique_and_one
+from tests.support.guards import outcome_of, run_without_blocking, started, waits
+from tests.support.mutations import combined_mutations, fails_if, without
+from tests.support.queueing import COMMITTED, complete, dead_letter, state
+from tests.support.sessions import sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -6,8 +6,8 @@ import pytest
 
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.tools import TOOLS
-from tests.admin import rows
-from tests.factories import DeadLetterFactory, DelayedFactory
+from tests.support import rows
+from tests.support.factories import DeadLetterFactory, DelayedFactory
 
 pytestmark = pytest.mark.django_db
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from django_pgbus.observability.mcp import server
-from tests.factories import MessageFactory
 from tests.observability.mcp.asking import ask, refusal
+from tests.support.factories import MessageFactory
 
 IDS: list[Any] = [
     0,

@@ -15,10 +15,10 @@ from django_pgbus.observability.mcp.server import reading
 from django_pgbus.observability.mcp.tool import Tool
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.tasks import lifecycle
-from tests.factories import MessageFactory
 from tests.observability.mcp.asking import ask, refusal
-from tests.queueing import COMMITTED
-from tests.sessions import execute, until
+from tests.support.factories import MessageFactory
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute, until
 
 pytestmark = COMMITTED
 

@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from django_pgbus.observability.mcp.tools import TOOLS
-from tests.admin import rows
-from tests.admin.stream_rows import a_stream, append
-from tests.factories import (
+from tests.observability.mcp.asking import ask
+from tests.support import rows
+from tests.support.factories import (
     ArchivedFactory,
     BatchFactory,
     BlockedExecutionFactory,
@@ -27,7 +27,7 @@ from tests.factories import (
     RunningMessageFactory,
     WorkerFactory,
 )
-from tests.observability.mcp.asking import ask
+from tests.support.stream_rows import a_stream, append
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("mcp_on_test_connection")]
 

@@ -12,11 +12,11 @@ from django_pgbus.observability.mcp.payloads import MASK, REDACTED
 from django_pgbus.observability.mcp.tools import TOOLS
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.testing import fire_schedules
-from tests.factories import ScheduleFactory
 from tests.jobs import noop
 from tests.observability.mcp.asking import ask, refusal
 from tests.observability.secretive import CORE, SECRET, waits
 from tests.schedules.rows import no_schedules_in_code
+from tests.support.factories import ScheduleFactory
 
 pytestmark = pytest.mark.django_db(transaction=True)
 

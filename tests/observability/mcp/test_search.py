@@ -6,10 +6,10 @@ from datetime import timedelta
 
 import pytest
 
-from tests.admin import rows
-from tests.factories import DeadLetterFactory
 from tests.observability.mcp.asking import ask, refusal
-from tests.queueing import COMMITTED
+from tests.support import rows
+from tests.support.factories import DeadLetterFactory
+from tests.support.queueing import COMMITTED
 
 pytestmark = COMMITTED
 

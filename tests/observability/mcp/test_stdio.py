@@ -24,12 +24,12 @@ from mcp.client.stdio import StdioServerParameters, stdio_client
 from django_pgbus.observability import mcp
 from django_pgbus.observability.mcp import asgi
 from django_pgbus.observability.mcp.tools import TOOLS
-from tests.admin import rows
 from tests.admin.conftest import Places
-from tests.factories import MessageFactory
 from tests.observability.mcp.test_tools import questions
 from tests.processes.harness import MANAGE, ROOT, TIMEOUT_SECONDS, subprocess_database_settings
-from tests.queueing import COMMITTED
+from tests.support import rows
+from tests.support.factories import MessageFactory
+from tests.support.queueing import COMMITTED
 
 pytestmark = [COMMITTED, pytest.mark.processes]
 

@@ -13,8 +13,9 @@ from django_pgbus.models import DeadLetter, Message, UniquenessKey
 from django_pgbus.observability.mcp.tools import why as mcp_actions
 from django_pgbus.reporting import job_status
 from django_pgbus.tasks import lifecycle
-from tests.admin import rows
-from tests.factories import (
+from tests.observability.mcp.asking import ask
+from tests.support import rows
+from tests.support.factories import (
     ArchivedFactory,
     BatchFactory,
     BlockedExecutionFactory,
@@ -28,9 +29,8 @@ from tests.factories import (
     UniquenessKeyFactory,
     WorkerFactory,
 )
-from tests.observability.mcp.asking import ask
-from tests.queueing import COMMITTED
-from tests.sessions import sessions
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import sessions
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("mcp_on_test_connection")]
 

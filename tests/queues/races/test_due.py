@@ -12,9 +12,9 @@ from django_pgbus.jobs import recover
 from django_pgbus.models import Archived, Delayed, Message
 from django_pgbus.queues import insert_sql, sweeps, wake
 from django_pgbus.queues import queue as delayed
-from tests.queueing import COMMITTED, claim, claim_one, fail, insert, insert_many, make_due, put, state, work
-from tests.running import a_worker
-from tests.sessions import execute, sessions, until
+from tests.support.queueing import COMMITTED, claim, claim_one, fail, insert, insert_many, make_due, put, state, work
+from tests.support.running import a_worker
+from tests.support.sessions import execute, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -7,8 +7,8 @@ import pytest
 from django_pgbus.models import Message
 from django_pgbus.queues import leases
 from django_pgbus.queues.claimer import Claimer
-from tests.mutations import fails_if, without
-from tests.queueing import (
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import (
     COMMITTED,
     DEFAULT,
     LEASE,
@@ -26,7 +26,7 @@ from tests.queueing import (
     snooze,
     state,
 )
-from tests.sessions import execute, sessions, until
+from tests.support.sessions import execute, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -12,8 +12,8 @@ from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.models import Message
 from django_pgbus.queues import leases
 from tests import jobs
-from tests.mutations import mutated_statement, resolve_statement
-from tests.queueing import (
+from tests.support.mutations import mutated_statement, resolve_statement
+from tests.support.queueing import (
     COMMITTED,
     LEASE,
     SAME_HELD,
@@ -30,7 +30,7 @@ from tests.queueing import (
     requeue,
     snooze,
 )
-from tests.sessions import sessions
+from tests.support.sessions import sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -9,9 +9,9 @@ from django.db import connection, transaction
 
 from django_pgbus.models import Message
 from django_pgbus.queues import leases
-from tests.mutations import fails_if, without
-from tests.queueing import COMMITTED, LEASE, claim, claim_one, complete, holding, leased_for, put
-from tests.sessions import execute, sessions
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import COMMITTED, LEASE, claim, claim_one, complete, holding, leased_for, put
+from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -12,9 +12,9 @@ import pytest
 from django_pgbus.queues import claimer as line_module
 from django_pgbus.queues.claimer import FLOOR_DELAY_SECONDS, Claimer
 from django_pgbus.queues.message import Level
-from tests.mutations import fails_if, without_code
-from tests.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, complete, put
-from tests.sessions import sessions, until
+from tests.support.mutations import fails_if, without_code
+from tests.support.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, complete, put
+from tests.support.sessions import sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

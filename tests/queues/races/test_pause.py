@@ -11,9 +11,9 @@ from django_pgbus.queues import queue
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
 from tests import jobs
-from tests.queueing import COMMITTED, DEFAULT, LEASE, claim_one, complete, insert, put, work
-from tests.running import a_worker
-from tests.sessions import sessions, until
+from tests.support.queueing import COMMITTED, DEFAULT, LEASE, claim_one, complete, insert, put, work
+from tests.support.running import a_worker
+from tests.support.sessions import sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

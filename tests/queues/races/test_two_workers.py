@@ -11,9 +11,9 @@ from django_pgbus.jobs import recover
 from django_pgbus.models import Archived, Message
 from django_pgbus.queues import claim_sql
 from django_pgbus.queues.claimer import Claimer
-from tests.mutations import mutated_statement
-from tests.queueing import COMMITTED, DEFAULT, LEASE, Level, claim, claim_one, complete, put
-from tests.sessions import TIMEOUT_SECONDS, execute, sessions
+from tests.support.mutations import mutated_statement
+from tests.support.queueing import COMMITTED, DEFAULT, LEASE, Level, claim, claim_one, complete, put
+from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

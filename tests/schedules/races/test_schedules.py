@@ -8,9 +8,6 @@ from django.db import Error, OperationalError, connection
 from django_pgbus import pause_schedule, recurring, run_schedule, schedule, unschedule
 from django_pgbus.schedules import firing, sweeps
 from django_pgbus.schedules.deploys import CodeVersion
-from tests.architecture.statements import LockGuard
-from tests.mutations import fails_if, without
-from tests.queueing import COMMITTED
 from tests.schedules.support import (  # noqa: F401
     at,
     clock,
@@ -22,7 +19,10 @@ from tests.schedules.support import (  # noqa: F401
     row,
     unique_reject,
 )
-from tests.sessions import execute, sessions
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute, sessions
+from tests.support.statements import LockGuard
 
 pytestmark = [COMMITTED, pytest.mark.usefixtures("clock")]
 

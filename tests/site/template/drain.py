@@ -5,7 +5,7 @@ import sys
 
 from celery import Celery
 
-from tests.waiting import poll
+from tests.support.waiting import poll
 
 TIMEOUT_SECONDS = 60
 

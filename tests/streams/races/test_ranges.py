@@ -19,12 +19,12 @@ from django_pgbus.postgres import Statement
 from django_pgbus.streams import group_sql, groups
 from django_pgbus.streams.consuming import handling, leases
 from django_pgbus.streams.consuming.leases import EntryFailure
-from tests.mutations import fails_if, without
-from tests.queueing import COMMITTED
-from tests.races.guards import run_without_blocking, waits
-from tests.sessions import execute, sessions
-from tests.streams.following import Claimer, a_group, a_stream, empty_registries, positions
 from tests.streams.producing import append_in_vain, cursor, lapse_ranges, log_of, polls
+from tests.support.following import Claimer, a_group, a_stream, empty_registries, positions
+from tests.support.guards import run_without_blocking, waits
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -10,11 +10,6 @@ from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.streams import groups, routing_sql
 from django_pgbus.streams.consumers import Consumer, consumers
 from django_pgbus.streams.consuming import routing
-from tests.mutations import fails_if, without
-from tests.queueing import COMMITTED
-from tests.races.guards import waits
-from tests.sessions import execute, sessions
-from tests.streams.following import Claimer, a_group, a_stream, empty_registries, wait_for_other_transactions
 from tests.streams.producing import (
     TRIES,
     append,
@@ -25,6 +20,11 @@ from tests.streams.producing import (
     two_producers,
     undisturbed,
 )
+from tests.support.following import Claimer, a_group, a_stream, empty_registries, wait_for_other_transactions
+from tests.support.guards import waits
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

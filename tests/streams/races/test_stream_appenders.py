@@ -11,12 +11,12 @@ from django_pgbus.live import positions
 from django_pgbus.streams import claiming_sql, logs, stats
 from django_pgbus.streams.consuming import group_runner
 from django_pgbus.streams.consuming.fence import Fence
-from tests.mutations import fails_if, mutated_statement, without, without_code
 from tests.processes.server import SETTINGS, own_server
-from tests.queueing import COMMITTED
-from tests.sessions import execute, sessions
-from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import append, append_in_vain, begin_to_append, cursor, followed, polls, take_id
+from tests.support.following import Claimer, a_group, a_stream, empty_registries
+from tests.support.mutations import fails_if, mutated_statement, without, without_code
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

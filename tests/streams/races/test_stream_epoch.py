@@ -15,11 +15,11 @@ from django_pgbus.streams import groups, logs, sql
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.fence import check_session
 from django_pgbus.streams.logs_sql import log_table
-from tests.mutations import combined_mutations, fails_if, without
-from tests.queueing import COMMITTED
-from tests.sessions import execute, sessions
-from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import append, append_in_vain, cursor, followed, polls, polls_by_new_workers, take_id
+from tests.support.following import Claimer, a_group, a_stream, empty_registries
+from tests.support.mutations import combined_mutations, fails_if, without
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -14,10 +14,6 @@ from django.db import connection, connections
 from django_pgbus.postgres.own_connection import PIN_PLANS, own_connection, prepare_statements
 from django_pgbus.streams import partitions
 from django_pgbus.streams.consuming.fence import Fence
-from tests.mutations import combined_mutations, fails_if, without
-from tests.queueing import COMMITTED
-from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
-from tests.streams.following import Claimer, a_group, a_stream, empty_registries, positions
 from tests.streams.producing import (
     append,
     append_in_vain,
@@ -28,6 +24,10 @@ from tests.streams.producing import (
     polls_by_new_workers,
     take_id,
 )
+from tests.support.following import Claimer, a_group, a_stream, empty_registries, positions
+from tests.support.mutations import combined_mutations, fails_if, without
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -16,12 +16,12 @@ from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import handling, keys, leases, retries
 from django_pgbus.streams.consuming.handling import RangeOutcome
 from django_pgbus.streams.consuming.leases import Range
-from tests.mutations import fails_if, without
-from tests.queueing import COMMITTED
-from tests.races.guards import waits
-from tests.sessions import execute, sessions
-from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import lapse_ranges
+from tests.support.following import Claimer, a_group, a_stream, empty_registries
+from tests.support.guards import waits
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

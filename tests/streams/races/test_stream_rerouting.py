@@ -16,12 +16,12 @@ from django_pgbus.streams import groups
 from django_pgbus.streams.consumers import Consumer, consume, consumers
 from django_pgbus.streams.consuming import leases, routing
 from django_pgbus.testing import consume_stream, deliver_published
-from tests.mutations import fails_if, without
-from tests.queueing import COMMITTED
-from tests.races.guards import waits
-from tests.sessions import sessions
-from tests.streams.following import Claimer, a_group, a_stream, empty_registries, positions
 from tests.streams.producing import append, cursor, lapse_ranges
+from tests.support.following import Claimer, a_group, a_stream, empty_registries, positions
+from tests.support.guards import waits
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

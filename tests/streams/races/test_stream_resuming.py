@@ -9,11 +9,11 @@ import pytest
 
 from django_pgbus.streams import groups, resuming, sweeps
 from django_pgbus.streams.logs_sql import log_table
-from tests.mutations import fails_if, without
-from tests.queueing import COMMITTED
-from tests.sessions import execute, sessions
-from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import append, append_in_vain, cursor, followed, polls
+from tests.support.following import Claimer, a_group, a_stream, empty_registries
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -19,10 +19,6 @@ from django_pgbus.queues.models import JsonDocument
 from django_pgbus.streams import logs, partitions
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.logs_sql import log_table
-from tests.mutations import fails_if, without
-from tests.queueing import COMMITTED
-from tests.sessions import execute, sessions
-from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import (
     TRIES,
     append,
@@ -34,6 +30,10 @@ from tests.streams.producing import (
     two_producers,
     undisturbed,
 )
+from tests.support.following import Claimer, a_group, a_stream, empty_registries
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

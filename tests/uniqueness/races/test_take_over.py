@@ -19,7 +19,7 @@ from django_pgbus.limits import promoting
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import leases
-from tests.limits.constrained import (
+from tests.support.constrained import (
     alone,
     alone_and_one,
     alone_or_none,
@@ -33,8 +33,15 @@ from tests.limits.constrained import (
     slots,
     unique,
 )
-from tests.mutations import combined_mutations, fails_if, mutated_statement, resolve_statement, without
-from tests.queueing import (
+from tests.support.guards import (
+    long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
+    run_without_blocking,
+    skipping_promotion_check,
+    started,
+    waits,
+)
+from tests.support.mutations import combined_mutations, fails_if, mutated_statement, resolve_statement, without
+from tests.support.queueing import (
     COMMITTED,
     LEASE,
     SAME_OUTCOME,
@@ -51,14 +58,7 @@ from tests.queueing import (
     snooze,
     state,
 )
-from tests.races.guards import (
-    long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
-    run_without_blocking,
-    skipping_promotion_check,
-    started,
-    waits,
-)
-from tests.sessions import execute, sessions
+from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

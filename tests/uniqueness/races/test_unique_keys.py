@@ -23,8 +23,8 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.uniqueness import keys as sweeps
 from django_pgbus.uniqueness import keys as unique_keys
 from django_pgbus.uniqueness.keys import discard_lock
-from tests.factories import UniquenessKeyFactory
-from tests.limits.constrained import (
+from tests.jobs.races.test_lost_replies import completer, death, retry, success, superseded  # noqa: F401  (fixtures)
+from tests.support.constrained import (
     alone_and_one,
     enqueue,
     keys,
@@ -37,11 +37,11 @@ from tests.limits.constrained import (
     unique_or_none,
     unique_within,
 )
-from tests.mutations import fails_if, without
-from tests.queueing import COMMITTED, complete, dead_letter, requeue, state
-from tests.races.guards import outcome_of, run_without_blocking, started, waits
-from tests.races.test_lost_replies import completer, death, retry, success, superseded  # noqa: F401  (fixtures)
-from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.support.factories import UniquenessKeyFactory
+from tests.support.guards import outcome_of, run_without_blocking, started, waits
+from tests.support.mutations import fails_if, without
+from tests.support.queueing import COMMITTED, complete, dead_letter, requeue, state
+from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -13,9 +13,9 @@ from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.workflows import children
 from django_pgbus.workflows.run import WorkflowRun
-from tests.queueing import COMMITTED, claim_one, complete
-from tests.races.guards import waits
-from tests.sessions import TIMEOUT_SECONDS, sessions
+from tests.support.guards import waits
+from tests.support.queueing import COMMITTED, claim_one, complete
+from tests.support.sessions import TIMEOUT_SECONDS, sessions
 from tests.workflows.families import SCRIPT, children_of, echo, finished, run, start, state_of
 
 pytestmark = [COMMITTED, pytest.mark.races]

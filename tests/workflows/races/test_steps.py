@@ -19,10 +19,10 @@ from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import Compensation, Delayed
 from django_pgbus.queues.leases import renew
 from django_pgbus.workflows import sql, store
-from tests.architecture.statements import LockGuard
-from tests.queueing import COMMITTED, LEASE, claim_one, expire_leases, holding, release, requeue, state
-from tests.running import a_worker
-from tests.sessions import TIMEOUT_SECONDS, execute, repeatable_read_session, sessions, until
+from tests.support.queueing import COMMITTED, LEASE, claim_one, expire_leases, holding, release, requeue, state
+from tests.support.running import a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, execute, repeatable_read_session, sessions, until
+from tests.support.statements import LockGuard
 from tests.workflows.scripted import (
     ascripted,
     effects,

@@ -17,12 +17,12 @@ from django_pgbus.workflows import mailbox, waking
 from django_pgbus.workflows.models import WorkflowWait
 from django_pgbus.workflows.run import WorkflowRun
 from django_pgbus.workflows.waiting import _take_message
-from tests.architecture.statements import LockGuard
-from tests.limits.constrained import enqueue, keys, slots
-from tests.queueing import COMMITTED, claim, fail, put, requeue, state
-from tests.races.guards import outcome_of, run_without_blocking
-from tests.running import a_worker
-from tests.sessions import repeatable_read_session, sessions, until
+from tests.support.constrained import enqueue, keys, slots
+from tests.support.guards import outcome_of, run_without_blocking
+from tests.support.queueing import COMMITTED, claim, fail, put, requeue, state
+from tests.support.running import a_worker
+from tests.support.sessions import repeatable_read_session, sessions, until
+from tests.support.statements import LockGuard
 from tests.workflows.waiting import (
     dying_after_commit,
     execute_only,

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from tests.waiting import poll
+from tests.support.waiting import poll
 from tools.chaos.deploys.database import Database
 from tools.chaos.deploys.records import Shift
 
