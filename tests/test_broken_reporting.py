@@ -18,8 +18,10 @@ from django_pgbus.execution.failures import rewritten_copy
 from django_pgbus.signals import report_error
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.events.examples import tells_secrets  # noqa: F401
-from tests.streams.test_consuming import _only_these, follow, pytestmark  # noqa: F401
+from tests.support.consumer_groups import COMMITTED_WITH_AUTH, _only_these, follow  # noqa: F401
 from tests.support.following import a_group, a_stream
+
+pytestmark = COMMITTED_WITH_AUTH
 
 SECRET = uuid.uuid4().hex  # A mail quotes source lines, so the secret must not be in one.
 OURS, DJANGOS, DISPATCH = logging.getLogger("django_pgbus"), task_signals.logger, logging.getLogger("django.dispatch")

@@ -17,11 +17,11 @@ from django_pgbus.compat import task_signals
 from django_pgbus.testing import deliver_published, run_enqueued
 from django_pgbus.worker.config import make_plan
 from django_pgbus.worker.console import announce_start, log_to_stderr
-from tests.docs.test_tracing import recording_sentry, sent
 from tests.observability import secretive
 from tests.observability.secretive import CORE, SECRET
 from tests.support.queueing import COMMITTED
 from tests.support.running import run_burst
+from tests.support.sentry import recording_sentry, sent
 from tests.tasks import troubled
 
 pytestmark = [pytest.mark.django_db]

@@ -19,7 +19,7 @@ from django_pgbus.admin.jobs import tabs as job_tabs
 from django_pgbus.jobs import stats
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from tests.admin.conftest import Login, Places
-from tests.admin.test_bounds import seed
+from tests.admin.seeding import seed
 from tests.support import rows
 from tests.support.factories import (
     ArchivedFactory,

@@ -13,7 +13,7 @@ from django_pgbus.reporting.job import MAX_NEIGHBOURS
 from django_pgbus.reporting.search import JobFilter, find
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import chain, ignore_previous
-from tests.admin.test_everything_is_escaped import EVIL
+from tests.admin.hostile import EVIL
 from tests.support.sessions import execute
 from tests.support.terminal import pgbus
 from tests.workflows.chained import add, call_api, echo, log_in, repeat

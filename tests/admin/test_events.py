@@ -29,10 +29,8 @@ from django_pgbus.reporting import job_status
 from django_pgbus.tasks.masking import MASK
 from tests.admin import handlers  # noqa: F401  (the handlers are declared)
 from tests.admin.conftest import Login
-from tests.admin.test_lists import found, states
-from tests.admin.test_locks import answer, ask, logged
-from tests.admin.test_markup import EVIL, SHORT, harmless
-from tests.admin.test_redrive_and_discard import decide, told
+from tests.admin.hostile import SHORT
+from tests.admin.job_lists import decide, found, states, told
 from tests.events import sample_handlers
 from tests.events.sample_handlers import ONCE
 from tests.support import rows
@@ -49,7 +47,8 @@ from tests.support.factories import (
     SubscriptionFactory,
     WorkerFactory,
 )
-from tests.support.markup import listed_ids, outcomes
+from tests.support.locks_page import answer, ask, logged
+from tests.support.markup import EVIL, harmless, listed_ids, outcomes
 from tests.support.queueing import complete
 from tools.scale.measure import visit
 from tools.scale.pages import Page

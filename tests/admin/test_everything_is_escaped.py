@@ -19,6 +19,7 @@ from django.db.models import F
 from django.test import Client
 
 from django_pgbus.models import StreamLog
+from tests.admin.hostile import CONTROLS, EVIL
 from tests.support.factories import SuperuserFactory
 from tests.support.markup import ESCAPED, harmless
 from tests.support.rows import now
@@ -30,8 +31,6 @@ pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300)]
 
 ROWS: Final = 200
 ANN: Final = """<b title="'a&b">"""  # a person, who is named on every page
-CONTROLS: Final = "\x1b\x9b\u202e"  # C0, C1 and a bidirectional override
-EVIL: Final = CONTROLS + """"'><script>alert(1)</script><img src=x onerror=alert(2)>&amp"""
 SENT_BACK: Final = re.compile(r'<(?:input|option|button)\b[^>]*? value="[^"]*"')  # A form must not change a key.
 HALF: Final = {"task", "handler"}  # the others can be imported, so that their arguments are shown
 WITHOUT_ID: Final = {"pgbus_unbindings", "pgbus_processed_events", "pgbus_compensations"}

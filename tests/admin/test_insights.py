@@ -15,9 +15,9 @@ from django.utils import translation
 from django.utils.safestring import mark_safe
 
 from tests.admin.conftest import Login
-from tests.admin.test_markup import EVIL, harmless
 from tests.support import rows
 from tests.support.factories import RunCountFactory
+from tests.support.markup import EVIL, harmless
 
 pytestmark = pytest.mark.django_db
 CHARGE = "tests.admin.tasks.charge"

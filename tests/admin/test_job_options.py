@@ -12,7 +12,7 @@ from django_pgbus import cancel
 from django_pgbus.admin.jobs.labels import JOB_EXPIRED
 from django_pgbus.models import Message
 from django_pgbus.testing import run_enqueued
-from tests.tasks.test_job_options import plain
+from tests.tasks.acting import plain
 
 pytestmark = pytest.mark.django_db
 

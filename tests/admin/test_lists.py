@@ -16,6 +16,7 @@ from django.utils.html import strip_tags
 from django_pgbus.admin.common import limits
 from django_pgbus.reporting import job_status
 from tests.admin.conftest import Login, Places
+from tests.admin.job_lists import found, listed, states
 from tests.support import rows, terminal
 from tests.support.factories import (
     ArchivedFactory,
@@ -31,24 +32,6 @@ from tests.support.factories import (
 )
 
 pytestmark = pytest.mark.django_db
-
-
-def listed(client: Client, model: str, **query: Any) -> Any:
-    """Return the context of the job list that a table's list URL leads to."""
-    if model == "message" and query.keys() <= {"q"}:
-        query["state"] = "ready,running"
-    response = client.get(reverse(f"admin:pgbus_{model}_changelist", query=query), follow=True)
-    assert response.status_code == 200
-    assert response.request["PATH_INFO"] == reverse("admin:pgbus_message_changelist")
-    return response.context
-
-
-def found(client: Client, model: str, **query: Any) -> list[int]:
-    return list(states(client, model, **query))
-
-
-def states(client: Client, model: str, **query: Any) -> dict[int, str]:
-    return {int(row["id"]): str(row["standing"].state) for row in listed(client, model, **query)["rows"]}
 
 
 def test_jobs_are_listed_newest_first(admin_client: Client) -> None:

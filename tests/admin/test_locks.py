@@ -20,27 +20,25 @@ from tests.admin.conftest import Login
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.support.constrained import alone, claim_and_pick_up, enqueue, keys, one, parked, run, slots, two, unique
 from tests.support.factories import BlockedExecutionFactory, UniquenessKeyFactory
+from tests.support.locks_page import (
+    PAGE,
+    address,
+    answer,
+    ask,
+    confirm,
+    levels,
+    limited,
+    logged,
+    shown,
+    told,
+    unique_rows,
+)
 from tests.support.markup import listed_ids
 from tests.support.queueing import complete, expire_leases, long_server_uptime, snooze, state  # noqa: F401
 from tests.support.sessions import sessions
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("stats_long_up")]
-PAGE = "admin:pgbus_semaphore_changelist"
 ODD = ["a/b?c#d&e=f", "x\ny\r\nz", "'\"<b>", " %2F ", "Ümläut 💿", "k" * 300]
-
-
-def shown(client: Client, **query: Any) -> Any:
-    response = client.get(reverse(PAGE, query=query))
-    assert response.status_code == 200
-    return response.context
-
-
-def limited(client: Client, **query: Any) -> dict[str, dict[str, Any]]:
-    return {row["key"]: row for row in shown(client, **query)["limited"]["rows"]}
-
-
-def unique_rows(client: Client, **query: Any) -> dict[str, dict[str, Any]]:
-    return {row["key"]: row for row in shown(client, **query)["unique"]["rows"]}
 
 
 def leases(client: Client, key: str = "a") -> list[str]:
@@ -52,42 +50,7 @@ def cut(key: str) -> str:
     return key if len(key) <= 120 else f"{key[:120]}…"
 
 
-def address(decision: str, **query: Any) -> str:
-    return reverse(f"admin:pgbus_semaphore_{decision}", query=query)
-
-
-def ask(client: Client, url: str) -> Any:
-    response = client.get(url)
-    assert response.status_code == 200
-    return response
-
-
-def confirm(client: Client, url: str) -> Any:
-    """Post what the confirmation holds, as a browser would."""
-    return answer(client, url, ask(client, url))
-
-
-def answer(client: Client, url: str, asked: Any) -> Any:
-    hidden = dict(asked.context["hidden"]) if "hidden" in asked.context else {}
-    return client.post(url, {**hidden, "post": "yes"}, follow=True)
-
-
-def told(response: Any) -> list[str]:
-    return [str(message) for message in response.context["messages"]]
-
-
-def logged() -> list[tuple[str, str, str]]:
-    return [
-        (entry.content_type.model, entry.object_id, entry.get_change_message())
-        for entry in LogEntry.objects.order_by("pk").select_related("content_type")
-    ]
-
-
 # --- the page -----------------------------------------------------------------------------------------
-
-
-def levels(response: Any) -> list[str]:
-    return [message.level_tag for message in response.context["messages"]]
 
 
 def test_the_concurrency_section_shows_holders_and_parked_jobs(admin_client: Client) -> None:

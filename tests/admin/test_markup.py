@@ -13,6 +13,7 @@ from django.urls import reverse
 from django.utils.safestring import mark_safe
 
 from django_pgbus.jobs.outcomes import NewJob
+from tests.admin.hostile import SHORT
 from tests.support import rows
 from tests.support.factories import (
     ArchivedFactory,
@@ -32,8 +33,6 @@ from tests.support.markup import EVIL, harmless
 from tests.support.queueing import insert
 
 pytestmark = pytest.mark.django_db
-
-SHORT = "<script>x</script>"
 
 
 @pytest.fixture

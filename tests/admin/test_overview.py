@@ -23,7 +23,6 @@ from django_pgbus.postgres.stats import TableStats
 from django_pgbus.reporting import health
 from django_pgbus.reporting.health import OpenTransaction
 from tests.admin.conftest import Login, Places
-from tests.admin.test_markup import EVIL, harmless
 from tests.support import rows
 from tests.support.factories import (
     BlockedExecutionFactory,
@@ -39,6 +38,7 @@ from tests.support.factories import (
     SubscriptionFactory,
     WorkerFactory,
 )
+from tests.support.markup import EVIL, harmless
 from tests.support.sessions import exceed_statement_timeout, sessions
 from tests.support.stream_rows import a_stream
 

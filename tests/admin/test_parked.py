@@ -15,8 +15,7 @@ from django.urls import reverse
 from django_pgbus.jobs.constraints import texts_for
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Message
 from tests.admin.conftest import Places
-from tests.admin.test_lists import found, listed, states
-from tests.admin.test_redrive_and_discard import decide, select, told
+from tests.admin.job_lists import decide, found, listed, select, states, told
 from tests.support import rows
 from tests.support.constrained import enqueue, one, one_or_error, run, unique
 from tests.support.factories import (

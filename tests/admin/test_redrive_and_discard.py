@@ -27,6 +27,7 @@ from django_pgbus.reporting.errors import error_groups
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.tasks import lifecycle
 from tests.admin.conftest import Login, Places
+from tests.admin.job_lists import decide, select, told
 from tests.support import rows
 from tests.support.factories import (
     BlockedExecutionFactory,
@@ -44,23 +45,6 @@ from tests.workflows import families
 from tests.workflows.families import script  # noqa: F401
 
 pytestmark = [pytest.mark.django_db]
-
-
-def told(response: Any) -> list[str]:
-    return [str(message) for message in response.context["messages"]]
-
-
-def decide(client: Client, job: Any, decision: str) -> Any:
-    return client.post(
-        reverse(f"admin:pgbus_{job._meta.model_name}_{decision}", args=[job.pk]), {"post": "yes"}, follow=True
-    )
-
-
-def select(client: Client, model: str, decision: str, jobs: Any = (), *, query: str = "", **data: Any) -> Any:
-    path = reverse(f"admin:pgbus_{model}_changelist") + query
-    return client.post(
-        path, {"action": decision, "_selected_action": [job.pk for job in jobs] or "0", **data}, follow=True
-    )
 
 
 def logged() -> list[tuple[str, str, str]]:

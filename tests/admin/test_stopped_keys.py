@@ -8,38 +8,30 @@ import pytest
 from django.contrib.admin.models import LogEntry
 from django.urls import reverse
 
-from django_pgbus import Limit, Rate, circuit_breaker, set_concurrency_limit, set_rate_limit, task
+from django_pgbus import Limit, circuit_breaker, set_concurrency_limit, set_rate_limit, task
 from django_pgbus.exceptions import TryLater
 from django_pgbus.limits import stats
 from django_pgbus.models import BlockedExecution, LimitOverride, Message, Semaphore, Slot
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.reporting.health import Status, health_report
 from django_pgbus.tasks.masking import MASK
-from tests.admin.test_locks import address, limited, shown
+from tests.admin.key_tasks import TOKEN, secretive
 from tests.observability.mcp.asking import ask
+from tests.support.locks_page import address, limited, shown
 from tests.support.markup import listed_ids
 from tests.support.queueing import claim_one, dead_letter
 from tests.support.running import run_burst
 from tests.support.terminal import document, pgbus
 
 pytestmark = [pytest.mark.django_db(transaction=True)]
-TOKEN = "s3cr3t-t0ken"
 
 
 @task(limit=Limit(to=2, key=lambda key: key))
 def render(key): ...
 
 
-@task(rate=Rate(to=100, per=60, key=lambda key: key))
-def call(key): ...
-
-
 @task(limit=Limit(to=1, key=lambda key: key, ordered=True, on_dead_letter="halt"))
 def push(key): ...
-
-
-@task(sensitive=("token",), limit=Limit(to=1, key=lambda token: f"api-{token}"))
-def secretive(token): ...
 
 
 @circuit_breaker(on=ConnectionError)

@@ -27,8 +27,7 @@ from django_pgbus.streams.stats import GroupState, HaltReason, HeldByEntry, Held
 from django_pgbus.tasks.masking import MASK
 from tests.admin import consumers  # noqa: F401  (the consumers are declared)
 from tests.admin.conftest import Login
-from tests.admin.test_locks import ask, confirm, logged, told
-from tests.admin.test_markup import EVIL, SHORT, harmless
+from tests.admin.hostile import SHORT
 from tests.support import rows
 from tests.support.factories import (
     ConsumerGroupFactory,
@@ -40,6 +39,8 @@ from tests.support.factories import (
     StreamLogFactory,
     WorkerFactory,
 )
+from tests.support.locks_page import ask, confirm, logged, told
+from tests.support.markup import EVIL, harmless
 from tests.support.sessions import exceed_statement_timeout, sessions
 from tests.support.stream_rows import (
     GONE_CONSUMER,

@@ -20,7 +20,7 @@ from django_pgbus.tasks.masking import MASK
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import doctor, stats
 from django_pgbus.workflows.models import StoredStep, WorkflowMessage
-from tests.admin.test_everything_is_escaped import EVIL
+from tests.admin.hostile import EVIL
 from tests.admin.workflow_jobs import (
     CARD,
     SESSION,

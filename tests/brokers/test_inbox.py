@@ -29,6 +29,7 @@ from django_pgbus.tasks import lifecycle, middleware
 from django_pgbus.testing import run_enqueued
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import SUBJECT, inbox_settings, job, message
+from tests.brokers.inboxes import receive
 from tests.events import sample_handlers
 from tests.support.sessions import execute, sessions
 
@@ -61,14 +62,6 @@ def documents(table="pgbus_messages"):
 
 def arguments(table="pgbus_messages"):
     return [json.loads(text)["args"] for text in documents(table)]
-
-
-def receive(timeout=0.0):
-    """Fetch, store and acknowledge one batch of the default inbox, without a worker."""
-    config, broker = get_config().inboxes["default"], get_transport()
-    batch = receiving.store(config, broker.fetch(config.subscription, receiving.BATCH_SIZE, timeout))
-    broker.acknowledge(batch.stored)
-    return batch
 
 
 def shown(letter):

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-import threading
-from contextlib import contextmanager
-
 import pytest
 from django.core.exceptions import ImproperlyConfigured
 
 from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
 from django_pgbus.brokers.inbox import state
-from django_pgbus.brokers.inbox.loop import SHORT_FETCH_SECONDS, Fetcher, InboxLoop
+from django_pgbus.brokers.inbox.loop import SHORT_FETCH_SECONDS, Fetcher
 from django_pgbus.brokers.models import ReceivedMessage
 from django_pgbus.brokers.transports import BrokerUnavailable, Outgoing, get_transport
 from django_pgbus.models import InboxState, Message
 from django_pgbus.worker.config import make_plan
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import SUBJECT, inbox_settings, job
+from tests.brokers.inboxes import running, signals_logged
 from tests.support.sessions import execute, until
 
 committed = pytest.mark.django_db(transaction=True)
@@ -26,23 +24,6 @@ committed = pytest.mark.django_db(transaction=True)
 def broker(settings):
     settings.PGBUS = inbox_settings({"TRANSPORT": MEMORY_TRANSPORT})
     return get_transport()
-
-
-@contextmanager
-def running():
-    loop = InboxLoop(make_plan(burst=True).process, lambda: None)
-    threading.Thread(target=loop.run, name="pgbus-inbox").start()
-    try:
-        yield loop
-        loop.drain()
-        until(lambda: loop.drained)
-    finally:
-        loop.stop()
-        until(lambda: not any(thread.name.startswith("pgbus-inbox") for thread in threading.enumerate()))
-
-
-def signals_logged(caplog):
-    return [record.pgbus["signal"] for record in caplog.records if hasattr(record, "pgbus")]
 
 
 @pytest.mark.parametrize(("option", "names"), [(None, ("default",)), ("*", ("default",)), ("", ())])

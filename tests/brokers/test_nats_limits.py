@@ -12,9 +12,8 @@ from types import SimpleNamespace
 import pytest
 
 from django_pgbus.brokers.transports import BrokerUnavailable, jetstream, nats_connection
+from tests.brokers.clients import Client, ids, retried, until
 from tests.brokers.nats_files import wait_until_consumers_are_saved
-from tests.brokers.test_nats_transport import retried
-from tests.brokers.test_transport_contract import Client, ids, until
 from tools.brokers.cluster import HOST, NatsCluster
 
 pytestmark = [pytest.mark.usefixtures("nats_installed")]

@@ -13,8 +13,8 @@ from django_pgbus.brokers.transports import Outgoing, close_transports, get_tran
 from django_pgbus.plugins.findings import Grade
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import inbox_settings, job
+from tests.brokers.inboxes import running, signals_logged
 from tests.brokers.nats_files import wait_until_consumers_are_saved
-from tests.brokers.test_inbox_loop import running, signals_logged
 from tests.support.sessions import until
 from tools.brokers.cluster import NatsCluster
 

@@ -16,7 +16,7 @@ import pytest
 from nats.aio.client import Client as NatsClient
 
 from django_pgbus.brokers.transports import BrokerUnavailable
-from tests.brokers.test_transport_contract import Client, ids, until
+from tests.brokers.clients import Client, ids, retried, until
 from tools.brokers import cluster
 from tools.brokers.cluster import HOST, NatsCluster, NatsServerMissing
 
@@ -30,19 +30,6 @@ def broker(settings, nats_broker):
 def own_server(nats_installed):
     with NatsCluster() as server:
         yield server
-
-
-def retried(call):
-    """Return the result of the first call that finds the broker available."""
-    results = []
-
-    def attempt():
-        with contextlib.suppress(BrokerUnavailable):
-            results.append(call())
-        return results
-
-    until(attempt)
-    return results[0]
 
 
 def test_an_existing_stream_is_not_changed_and_its_limits_are_reported(broker, api):

@@ -7,7 +7,7 @@ The pages are read from the URL patterns (`tools/scale/pages.py`), so a new page
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from itertools import islice
 from typing import Any
 from wsgiref.simple_server import WSGIRequestHandler, WSGIServer
@@ -20,9 +20,9 @@ from django.urls import include, path
 
 from django_pgbus import admin as ours
 from tests.browser.checks import NARROW, faults, hidden_sideways, keep
-from tests.support.rows import TASK
-from tools.scale.pages import MONITORS, Page, every_page
-from tools.scale.seed import seed
+from tests.browser.visiting import each as each
+from tests.browser.visiting import gathered, name_of
+from tools.scale.pages import Page
 
 pytestmark = [
     pytest.mark.browser,
@@ -30,7 +30,6 @@ pytestmark = [
     pytest.mark.django_db(transaction=True, databases="__all__"),
 ]
 
-ROWS = 200
 PARTS = 3  # so that xdist can spread the pages over its processes
 PREFIX = "/tools"
 MOST_STOPS = 80  # of the tabulator that are made on one page: lists have fifty rows of one kind
@@ -64,31 +63,6 @@ ENGLISH = (
 site = admin.AdminSite(name="office")
 ours.register(site)
 urlpatterns = [path("office/", site.urls), path("pgbus/", include("django_pgbus.observability.urls"))]
-
-
-@pytest.fixture
-def each(admin_user: Any, settings: Any) -> Iterator[Page]:
-    """One page of each pattern, over a database that has one of everything."""
-    seed(ROWS)
-    settings.PGBUS = {**getattr(settings, "PGBUS", {}), "SCHEDULABLE_TASKS": [TASK]}
-    seen: set[str] = set()
-    found = []
-    for page in every_page():
-        pattern = page.name.split()[0]
-        if page.status == 200 and pattern not in seen and not page.name.startswith(MONITORS):
-            seen.add(pattern)
-            found.append(page)
-    assert len(found) > 40
-    return iter(found)
-
-
-def name_of(page: Page) -> str:
-    return page.name.split()[0].replace("pgbus_", "").replace("/", "-")
-
-
-def gathered(pages: Iterator[Page], visit: Callable[[Page], list[str]]) -> dict[str, list[str]]:
-    """Return the faults of all pages: whoever mends one wants to know of the others."""
-    return {page.name: found for page in pages if (found := visit(page))}
 
 
 @pytest.mark.parametrize("part", range(PARTS))

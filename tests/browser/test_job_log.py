@@ -11,7 +11,7 @@ from django_pgbus import task
 from django_pgbus.models import Message, StoredLog
 from tests.browser import states
 from tests.browser.checks import faults, keep
-from tests.browser.test_on_call import Operator
+from tests.browser.on_call import Operator
 from tests.support.factories import ArchivedFactory
 from tests.support.running import a_worker, run_burst
 from tests.support.waiting import poll

@@ -10,8 +10,8 @@ from django.db import connection
 from shop.models import Export, Order
 
 from tests.browser.checks import keep
-from tests.example.test_exports import create_orders
 from tests.processes.harness import started
+from tests.support.shop import create_orders
 
 # All databases: the live server's requests close the connections that earlier tests left open.
 pytestmark = [

@@ -2,18 +2,12 @@
 
 from __future__ import annotations
 
-from concurrent.futures import ThreadPoolExecutor
-from typing import Any
-
 import pytest
-from django.db import connections
 from playwright.sync_api import expect
-from shop.rows import BrokenRowError
-from shop.streams import ledger
 
-from django_pgbus.testing import run_enqueued
 from tests.browser.checks import keep
-from tests.example.test_uploads import HEADER
+from tests.browser.shop_import import import_until_the_invalid_row, run_jobs
+from tests.support.shop import HEADER
 
 # All databases: the live server's requests close the connections that earlier tests left open.
 pytestmark = [
@@ -23,27 +17,6 @@ pytestmark = [
 ]
 
 TIMEOUT_MILLISECONDS = 30_000
-
-
-def run_jobs(*queues: str) -> None:
-    """Run the jobs in another thread, because each would open its own connection beside Playwright's event loop."""
-    with ThreadPoolExecutor(1) as thread:
-        try:
-            thread.submit(run_enqueued, queues).result()
-        finally:
-            thread.submit(connections.close_all)
-
-
-def import_until_the_invalid_row(page: Any, text: str) -> None:
-    """Upload a file, and run its jobs up to the first that fails."""
-    ledger.ensure()  # The suite's flush removes it.
-    page.get_by_label("Order file").set_input_files(
-        {"name": "new-orders.csv", "mimeType": "text/csv", "buffer": text.encode()}
-    )
-    page.get_by_role("button", name="Import").click()
-    page.wait_for_url("**/imports/*/")
-    with pytest.raises(BrokenRowError):
-        run_jobs("orders", "imports")
 
 
 def test_the_bar_reaches_100_percent_and_the_orders_arrive(strict, opened):

@@ -13,7 +13,7 @@ from django.conf import settings
 
 from django_pgbus.models import DeadLetter
 from tests.browser.checks import keep
-from tests.browser.test_every_page import each, gathered, name_of  # noqa: F401
+from tests.browser.visiting import each, gathered, name_of  # noqa: F401
 from tools.scale.pages import Page
 
 pytestmark = [pytest.mark.browser, pytest.mark.timeout(600)]

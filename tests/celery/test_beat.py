@@ -25,13 +25,14 @@ from django_pgbus.schedules import doctor
 from django_pgbus.schedules.registry import registry
 from django_pgbus.testing import fire_schedules, run_enqueued
 from tests.celery import tasks
+from tests.celery.beat_schedule import NOON
+from tests.celery.beat_schedule import entries as entries
 from tests.processes import harness
 from tests.processes.harness import execute, until
 from tests.settings import CELERY_APPS, WORKER_APPS
 
 pytestmark = pytest.mark.filterwarnings("ignore:datetime.datetime.utcnow:DeprecationWarning")  # Celery 5.3 calls it.
 
-NOON = datetime(2127, 1, 1, 12, tzinfo=UTC)
 HOUR = timedelta(hours=1)
 HOURLY = {"task": "send-email", "schedule": HOUR}
 BEAT_APP = "tests.celery.beat_app"
@@ -48,21 +49,6 @@ def retried(self):
     slots_seen.append((self.request.retries, current_slot()))
     if not self.request.retries:
         raise self.retry(countdown=0)
-
-
-@pytest.fixture
-def entries(settings, monkeypatch, celery_app, celery_conf):
-    """Return a function that replaces `beat_schedule`, as a deploy would."""
-    settings.PGBUS = {**settings.PGBUS, "CELERY_BEAT": True}
-    monkeypatch.setattr("django_pgbus.tasks.lookup.autodiscover", lambda *args, **kwargs: {})
-
-    def deploy(entries, zone="UTC", **conf):
-        monkeypatch.setattr(registry, "declarations", {})
-        monkeypatch.setattr(schedules, "_entries", {})
-        monkeypatch.setattr(celery_app, "timezone", ZoneInfo(zone))
-        celery_conf(**{"beat_schedule": entries, "result_expires": None, **conf})
-
-    return deploy
 
 
 def problems():

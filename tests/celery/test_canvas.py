@@ -10,8 +10,8 @@ from celery.exceptions import ChordError
 
 from django_pgbus.testing import run_enqueued
 from tests.celery import run_tasks as tasks
+from tests.celery.running import listen, run_all, seen  # noqa: F401
 from tests.celery.tasks import add
-from tests.celery.test_running import listen, run_all, seen  # noqa: F401
 
 pytestmark = pytest.mark.django_db
 

@@ -15,8 +15,8 @@ from django_pgbus.queues.models import Archived, DeadLetter
 from django_pgbus.reporting import external, search
 from django_pgbus.reporting.job import read_job
 from django_pgbus.testing import enqueued, run_enqueued
+from tests.celery.commands import pgbus
 from tests.celery.tasks import add, echo
-from tests.celery.test_display import pgbus
 
 pytestmark = pytest.mark.django_db
 

@@ -14,12 +14,14 @@ from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs.outcomes import Cancelled
 from django_pgbus.queues.claimer import Children
 from tests.celery import run_tasks as tasks
+from tests.celery.running import job_of
+from tests.celery.start_marks import flags, w  # noqa: F401
 from tests.celery.tasks import add
-from tests.celery.test_running import job_of
-from tests.celery.test_start_marks import flags, w  # noqa: F401
 from tests.processes.harness import runs, until, until_equal, value
-from tests.worker.test_calm_notifications import clock  # noqa: F401
-from tests.worker.test_two_pools import pools  # noqa: F401
+from tests.support.consumer import (
+    clock,  # noqa: F401
+    pools,  # noqa: F401
+)
 
 pytestmark = pytest.mark.django_db(transaction=True)
 

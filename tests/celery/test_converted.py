@@ -16,9 +16,9 @@ from django_pgbus.models import Archived, Message
 from django_pgbus.tasks import redriving
 from tests.celery import run_tasks as tasks
 from tests.celery.app import app
+from tests.celery.converted import invert
+from tests.celery.running import ended, job_of, run_all, seen  # noqa: F401
 from tests.celery.tasks import add
-from tests.celery.test_running import job_of, run_all, seen  # noqa: F401
-from tests.celery.test_workers import ended
 from tests.processes.harness import execute
 
 pytestmark = pytest.mark.django_db
@@ -29,11 +29,6 @@ def pay():
     id = int(current_job().id)
     transaction.on_commit(lambda: tasks.seen.append(operations.find(id).state))
     return 1
-
-
-@task(max_attempts=1)
-def invert(x):
-    return 1 / x
 
 
 @task(expires=60, max_attempts=1)

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import json
-from io import StringIO
 from uuid import UUID
 
 import pytest
-from django.core.management import call_command
 from django.urls import reverse
 
 from django_pgbus.observability.mcp.tools.jobs import pgbus_job
@@ -17,14 +15,10 @@ from django_pgbus.reporting import search
 from django_pgbus.reporting.search import JobFilter
 from django_pgbus.testing import enqueued, run_enqueued
 from tests.celery import tasks
+from tests.celery.commands import pgbus
 from tests.celery.send_tasks import log_in
 
 pytestmark = pytest.mark.django_db
-
-
-def pgbus(*arguments):
-    call_command("pgbus", *arguments, "--json", stdout=(out := StringIO()), stderr=StringIO())
-    return json.loads(out.getvalue())
 
 
 def test_the_tools_accept_a_celery_id():

@@ -13,8 +13,8 @@ from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_enqueued
 from tests.celery import run_tasks as tasks
 from tests.celery.app import app
+from tests.celery.running import job_of, run_all, seen  # noqa: F401
 from tests.celery.tasks import add
-from tests.celery.test_running import job_of, run_all, seen  # noqa: F401
 from tests.processes.harness import execute, value
 
 pytestmark = pytest.mark.django_db

@@ -23,9 +23,9 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from django_pgbus.worker import stages
 from tests.celery import finish_tasks as own
+from tests.celery.finishing import backend, committing, during, fail, lose_lease, redis_url, seen  # noqa: F401
+from tests.celery.running import job_of, run_all
 from tests.celery.tasks import add
-from tests.celery.test_finishing import backend, committing, during, fail, lose_lease, redis_url, seen  # noqa: F401
-from tests.celery.test_running import job_of, run_all
 from tests.processes.harness import execute, runs, until, value
 
 pytestmark = pytest.mark.django_db

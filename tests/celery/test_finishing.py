@@ -20,7 +20,7 @@ from sentry_sdk.integrations.logging import LoggingIntegration
 from django_pgbus.contrib.celery import hooks
 from django_pgbus.exceptions import InvalidPayload, WorkerLost
 from django_pgbus.execution import timeouts
-from django_pgbus.jobs import end, recover
+from django_pgbus.jobs import end
 from django_pgbus.queues.message import current_job
 from django_pgbus.tasks.policy import Policy
 from django_pgbus.testing import run_enqueued
@@ -31,48 +31,20 @@ from tests.celery import finish_tasks as own
 from tests.celery import run_tasks as tasks
 from tests.celery.app import app
 from tests.celery.conftest import PGBUS
+from tests.celery.finishing import backend as backend
+from tests.celery.finishing import committing, fail, lose_lease
+from tests.celery.finishing import during as during
+from tests.celery.finishing import redis_url as redis_url
+from tests.celery.finishing import seen as seen
+from tests.celery.running import job_of, run_all
 from tests.celery.tasks import add
-from tests.celery.test_running import job_of, run_all
 from tests.processes.conftest import runworker_there, server  # noqa: F401
 from tests.processes.harness import count, execute, runs, until, value
 from tests.settings import CELERY_APPS, WORKER_APPS
-from tests.support.redis_server import redis_server
 from tests.support.running import a_worker
-from tests.test_failure_reports import recording_sentry, sent
+from tests.support.sentry import recording_sentry, sent
 
 pytestmark = pytest.mark.django_db
-committing = pytest.mark.django_db(transaction=True)
-
-
-@pytest.fixture(autouse=True)
-def seen():
-    tasks.seen.clear()
-    return tasks.seen
-
-
-@pytest.fixture(autouse=True)
-def during():
-    own.during.clear()
-    return own.during
-
-
-@pytest.fixture(scope="module")
-def redis_url():
-    with redis_server() as url:
-        yield url
-
-
-@pytest.fixture(params=["django-db", "redis"])
-def backend(request, monkeypatch):
-    if request.param == "redis":
-        redis = RedisBackend(app=app, url=request.getfixturevalue("redis_url"))
-        monkeypatch.setattr(type(app), "backend", redis)
-    yield app.backend
-    if request.param == "redis":
-        # An open socket would fail whichever test collects it. A collected result would reconnect to unsubscribe.
-        redis.result_consumer.cancel_for = lambda task_id: None
-        redis.result_consumer.stop()
-        redis.client.connection_pool.disconnect()
 
 
 def interrupt_once(monkeypatch, name, how, *, afterwards=False):
@@ -95,16 +67,6 @@ def disconnect(*args):
 
 def crash():
     raise SystemExit
-
-
-def fail(task):
-    raise ValueError("no")
-
-
-def lose_lease(task=None):
-    execute("UPDATE pgbus_messages SET leased_until = now() - interval '1 hour' WHERE leased_until IS NOT NULL")
-    assert recover.requeue_expired([current_job.get().id], 0)
-    current_job.get().superseded = True
 
 
 @committing

@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import os
 import signal
 import subprocess
 import sys
-from datetime import UTC, datetime
+from datetime import datetime
 from decimal import Decimal
-from unittest import mock
 
 import pytest
-from celery.bin.celery import celery
 from celery.contrib.migrate import migrate_tasks, move
-from click.testing import CliRunner
 from django.db import connection, transaction
 from kombu import Connection, Consumer, Exchange, Queue
 
@@ -25,8 +21,9 @@ from django_pgbus.contrib.celery.models import CeleryId
 from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.testing import run_enqueued
-from tests.celery import control_tasks, test_converted
+from tests.celery import control_tasks, converted
 from tests.celery.app import app
+from tests.celery.commands import FAR, jobs, migrate
 from tests.celery.conftest import PGBUS
 from tests.celery.tasks import add, echo
 from tests.processes.harness import ROOT, subprocess_database_settings, value
@@ -35,27 +32,12 @@ from tests.support.redis_server import redis_server
 from tests.support.waiting import poll
 
 pytestmark = pytest.mark.django_db
-FAR = datetime(2100, 1, 1, tzinfo=UTC)
 
 
 @pytest.fixture
 def redis():
     with redis_server() as url:
         yield url
-
-
-def migrate(*arguments):
-    vars(app).pop("amqp", None)  # As in a new process, the app must not know the queues that the test has sent to.
-    # Celery's command leaves its own connections open until the process exits.
-    with (
-        contextlib.ExitStack() as opened,
-        mock.patch("celery.bin.migrate.Connection", lambda url: opened.enter_context(Connection(url))),
-    ):
-        return CliRunner().invoke(celery, ["-A", "tests.celery.app", "migrate", *arguments], catch_exceptions=False)
-
-
-def jobs():
-    return [job for model in (Message, Delayed, BlockedExecution) for job in model.objects.order_by("id")]
 
 
 def waiting_in(url, queue="celery"):
@@ -126,8 +108,8 @@ def test_a_job_leaves_with_its_own_due_time_and_retries(redis):
 def test_jobs_that_another_broker_would_lose_or_wrongly_run_stay(redis):
     add.delay(1, "dead")
     run_enqueued(raise_failures=False)
-    test_converted.invert.using(queue_name="celery").enqueue(1)
-    app.send_task(test_converted.invert.module_path, [1])
+    converted.invert.using(queue_name="celery").enqueue(1)
+    app.send_task(converted.invert.module_path, [1])
     add.delay(1, 2).revoke()
     app.control.revoke(["revoked", "revoked link"])
     add.apply_async([1, 2], task_id="revoked")

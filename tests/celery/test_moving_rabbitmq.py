@@ -11,8 +11,8 @@ from kombu import Connection, Consumer, Exchange, Queue
 from django_pgbus.models import Delayed
 from django_pgbus.testing import run_enqueued
 from tests.celery.app import app
+from tests.celery.commands import FAR, jobs, migrate
 from tests.celery.tasks import add, echo
-from tests.celery.test_moving import FAR, jobs, migrate
 from tests.support.rabbitmq_server import rabbitmq_server
 from tests.support.waiting import poll
 

@@ -19,7 +19,7 @@ from django_pgbus.management.commands import runworker
 from django_pgbus.worker import config
 from tests.celery.conftest import PGBUS
 from tests.celery.tasks import add
-from tests.worker.test_commands import planned  # noqa: F401
+from tests.support.runworker import planned  # noqa: F401
 
 # ruff: noqa: F811
 

@@ -12,9 +12,8 @@ import django
 import pytest
 
 from django_pgbus.management.cli import celery_check
-from tests.cli.test_reading import fields
 from tests.processes.harness import ROOT
-from tests.support.terminal import pgbus
+from tests.support.terminal import fields, pgbus
 
 pytestmark = pytest.mark.processes
 

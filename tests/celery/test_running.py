@@ -21,39 +21,13 @@ from django_pgbus.tasks import redriving
 from django_pgbus.testing import run_enqueued
 from tests.celery import run_tasks as tasks
 from tests.celery.app import app
+from tests.celery.running import job_of, run_all
+from tests.celery.running import listen as listen
+from tests.celery.running import seen as seen
 from tests.celery.tasks import add
 from tests.processes.harness import count, execute, value
 
 pytestmark = pytest.mark.django_db
-
-
-@pytest.fixture(autouse=True)
-def seen():
-    tasks.seen.clear()
-    return tasks.seen
-
-
-@pytest.fixture
-def listen():
-    """Return a function that returns a list of the arguments with which a Celery signal is sent."""
-    connected = []
-
-    def connect(signal):
-        calls = []
-        connected.append((signal, signal.connect(lambda **named: calls.append(named), weak=False)))
-        return calls
-
-    yield connect
-    for signal, receiver in connected:
-        signal.disconnect(receiver)
-
-
-def run_all():
-    return run_enqueued(include_delayed=True, raise_failures=False)
-
-
-def job_of(result):
-    return operations.find(value("SELECT max(job_id) FROM pgbus_celery_ids WHERE task_id = %s", result.id))
 
 
 def test_the_request_is_complete():

@@ -10,10 +10,18 @@ from django.db import connection
 from django_pgbus.contrib.celery import running
 from django_pgbus.execution import shortages
 from tests.celery.app import app
-from tests.celery.test_running import job_of
+from tests.celery.running import job_of
 from tests.support.sessions import until
-from tests.worker.test_kept_sessions import configure  # noqa: F401
-from tests.worker.test_shortages import _short_waits, calls, limit, limited_worker, role, shortage, work  # noqa: F401
+from tests.support.shortages import (  # noqa: F401
+    _short_waits,
+    calls,
+    configure,
+    limit,
+    limited_worker,
+    role,
+    shortage,
+    work,
+)
 
 pytestmark = [
     pytest.mark.django_db(transaction=True),

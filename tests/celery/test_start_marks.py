@@ -13,7 +13,6 @@ from django.db import OperationalError, connections
 from django_pgbus.contrib.celery import sql
 from django_pgbus.jobs import recover
 from django_pgbus.postgres import Statement
-from django_pgbus.queues import start_marks
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Level
 from django_pgbus.queues.requirements import UNBOUND_RULES, UNREGISTERED_WORKER
@@ -22,29 +21,20 @@ from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair
 from django_pgbus.worker.supervisor.reported_state import ReportedState
 from tests.celery import run_tasks as tasks
+from tests.celery.running import job_of
+from tests.celery.start_marks import flags
+from tests.celery.start_marks import w as w
 from tests.celery.tasks import add
-from tests.celery.test_running import job_of
 from tests.processes import pool_tasks
 from tests.processes.harness import finished, runs, until, value
+from tests.support.consumer import (
+    clock,  # noqa: F401
+    pools,  # noqa: F401
+)
 from tests.support.queueing import claim, expire_leases, long_server_uptime  # noqa: F401
 from tests.support.sessions import execute, sessions
-from tests.worker.test_calm_notifications import clock  # noqa: F401
-from tests.worker.test_two_pools import pools  # noqa: F401
 
 pytestmark = pytest.mark.django_db(transaction=True)
-
-
-@pytest.fixture
-def w(pools, celery_app):  # noqa: F811
-    celery_app.finalize()
-    w = pools(children=4, queue="celery", process_tasks=[add.name, tasks.holds_late.name])
-    w.child.ready_children = 4
-    return w
-
-
-def flags(w):
-    w.settle()
-    return [(start_marks.is_checked(job), start_marks.is_marked(job)) for job in w.child.buffer]
 
 
 def claim_as_a_thread():

@@ -23,19 +23,14 @@ from django_pgbus.worker.supervisor.supervisor import SHUTDOWN_MARGIN_SECONDS
 from tests.celery import control_tasks
 from tests.celery import run_tasks as tasks
 from tests.celery.conftest import PGBUS
+from tests.celery.running import ended, job_of
 from tests.celery.tasks import add
-from tests.celery.test_running import job_of
 from tests.processes.conftest import runworker_there, server  # noqa: F401
 from tests.processes.harness import DRAINING, alive, archived, finished, runs, until, value
 from tests.settings import CELERY_APPS, WORKER_APPS
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True)]
 THREADS = {"CELERY_WORKER_POOL": "threads"}
-
-
-def ended(result):
-    until(result.ready)
-    return result.result
 
 
 def sent_signals(folder):

@@ -24,7 +24,7 @@ from tests.events import sample_handlers
 from tests.support import constrained, queueing
 from tests.support.factories import ArchivedFactory, IdleWorkerFactory
 from tests.support.sessions import execute
-from tests.support.terminal import dead, document, listed, pgbus
+from tests.support.terminal import dead, document, fields, listed, pgbus
 
 pytestmark = pytest.mark.django_db
 
@@ -198,14 +198,6 @@ execute_from_command_line(["manage.py", "pgbus", "schedules", "--json", "--no-co
             [sys.executable, "-c", script], stdout=closed, stderr=subprocess.PIPE, text=True, cwd=ROOT, check=False
         )
     assert (done.returncode, "Traceback" in done.stderr, "Exception" in done.stderr) == (code, False, False)
-
-
-def fields(value):
-    if isinstance(value, list):
-        return {name for item in value for name in fields(item)}
-    if not isinstance(value, dict) or set(value) in ({"number", "more"}, {"args", "kwargs"}):
-        return set()
-    return set(value) | fields(list(value.values()))
 
 
 def test_the_guide_lists_every_json_field(django_capture_on_commit_callbacks):

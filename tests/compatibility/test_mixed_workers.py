@@ -8,54 +8,26 @@ from contextlib import contextmanager
 
 import pytest
 
-from django_pgbus import __version__
 from tests.compatibility.database import (
     HERE,
-    RELEASES,
     ROOT,
-    configured_server,
     connect,
-    empty_database,
     environment,
     run_program,
 )
 from tests.processes.harness import until
+from tests.support.previous_release import PREVIOUS
+from tests.support.previous_release import database as database
+from tests.support.previous_release import released as released
 
 pytestmark = pytest.mark.processes
 
-PREVIOUS = [release for release in RELEASES if release != __version__][-1]
 SETTINGS_OF = "0.2.0"  # Every old worker can load this release's apps and settings.
 KINDS = ("slot", "key", "rate")
 AT_ONCE = {"slot": 2, "key": 1}
 STARTS_PER_SECOND = 10
 CALL_LAG = 0.25  # seconds from a worker's decision to start a job to the task's first line, on a busy machine
 RUNS = "CREATE TABLE app_runs (id bigint, kind text, source text, began float8, ended float8)"
-
-
-def has_full_history():
-    is_shallow = ["git", "rev-parse", "--is-shallow-repository"]
-    return (ROOT / ".git").exists() and subprocess.check_output(is_shallow, cwd=ROOT, text=True).strip() == "false"
-
-
-@pytest.fixture
-def released(request, tmp_path):
-    """Return a folder with the package of the release in the parameter, taken from the repository's history."""
-    commit = RELEASES[request.param]
-    archive = subprocess.run(["git", "archive", commit, "django_pgbus"], cwd=ROOT, capture_output=True)
-    if archive.returncode and not has_full_history():
-        pytest.skip(f"Needs a clone that contains commit {commit}: {archive.stderr.decode()}")
-    assert archive.returncode == 0, archive.stderr.decode()
-    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive.stdout, check=True)
-    # This hides the entry points of the installed version, which name modules that the release lacks.
-    (metadata := tmp_path / f"django_pgbus-{request.param}.dist-info").mkdir()
-    (metadata / "METADATA").write_text(f"Name: django-pgbus\nVersion: {request.param}\n")
-    return tmp_path.resolve()
-
-
-@pytest.fixture
-def database():
-    with empty_database(configured_server()) as database:
-        yield database
 
 
 @contextmanager

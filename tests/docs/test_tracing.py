@@ -9,7 +9,6 @@ import logging.config
 import re
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import fields
 from types import ModuleType
 from typing import Any
@@ -17,9 +16,7 @@ from typing import Any
 import pytest
 import sentry_sdk
 from opentelemetry import trace
-from sentry_sdk.envelope import Envelope
 from sentry_sdk.integrations.logging import LoggingIntegration
-from sentry_sdk.transport import Transport
 
 from django_pgbus import publish
 from django_pgbus.observability import opentelemetry
@@ -27,6 +24,7 @@ from django_pgbus.tasks import tracing
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.observability import traced
 from tests.support.pages import Block, blocks_of, text_of
+from tests.support.sentry import Kept, recording_sentry, sent
 from tests.support.sessions import execute as execute_sql
 
 pytestmark = pytest.mark.django_db
@@ -89,39 +87,11 @@ def test_the_documented_hook_fields_match_the_code(name, kind):
 # --- Sentry -------------------------------------------------------------------------------------------
 
 
-class Kept(Transport):
-    """What would be sent, as (type, body)."""
-
-    items: list[tuple[str, Any]] = []
-
-    def capture_envelope(self, envelope: Envelope) -> None:
-        self.items += [(item.type, item.payload.json) for item in envelope.items]
-
-
-@contextmanager
-def recording_sentry(**options) -> Iterator[None]:
-    """Run a Sentry client whose items `sent()` returns."""
-    Kept.items = []
-    # The other integrations would patch Django and threading for the remaining tests.
-    only = {"default_integrations": False, "auto_enabling_integrations": False}
-    sentry_sdk.init(dsn="https://key@sentry.invalid/1", transport=Kept, **options, **only)
-    try:
-        yield
-    finally:
-        sentry_sdk.get_client().close()  # Its threads would outlive the test.
-        sentry_sdk.init(**only)
-
-
 @pytest.fixture
 def sentry() -> Iterator[None]:
     written("mysite/sentry.py")
     with recording_sentry(traces_sample_rate=1.0, integrations=[LoggingIntegration(event_level=logging.ERROR)]):
         yield
-
-
-def sent(kind: str) -> list[Any]:
-    sentry_sdk.flush()
-    return [body for type, body in Kept.items if type == kind]
 
 
 def spans(op: str) -> list[Any]:

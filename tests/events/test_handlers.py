@@ -27,10 +27,10 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.masking import masked_by_key
 from tests.events import examples
 from tests.events.examples import Notes, ends, nobody_subscribed, note, path_of, run, run_all, seen, take  # noqa: F401
-from tests.events.test_publishing import heard
 from tests.support.queueing import long_server_uptime, make_due  # noqa: F401
 from tests.support.running import run_burst
 from tests.support.sessions import execute
+from tests.support.signals import heard
 
 pytestmark = pytest.mark.django_db
 

@@ -28,19 +28,9 @@ from tests.events import examples
 from tests.events.examples import a_handler, many_handlers, nobody_subscribed, run_all, seen, take  # noqa: F401
 from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.support.sessions import execute, sessions
+from tests.support.signals import heard
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("nobody_subscribed")]
-
-
-def heard(signal):
-    """Return a list to which the signal's arguments are added, and what has to be kept for that."""
-    calls = []
-
-    def hear(*, sender, signal, **kwargs):
-        calls.append(kwargs)
-
-    signal.connect(hear)
-    return calls, hear
 
 
 def payload(row):

@@ -20,11 +20,11 @@ from django_pgbus.models import Message, Subscription
 from tests import jobs
 from tests.events import examples, sample_handlers
 from tests.events.examples import a_handler, many_handlers, nobody_subscribed, path_of  # noqa: F401
-from tests.events.test_publishing import heard
 from tests.support.factories import SubscriptionFactory
 from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.support.running import run_burst
 from tests.support.sessions import sessions
+from tests.support.signals import heard
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("nobody_subscribed")]
 

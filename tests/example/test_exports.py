@@ -15,14 +15,10 @@ from shop.models import Export, Order
 from django_pgbus import cancel, get_progress
 from django_pgbus.models import Archived, DeadLetter
 from django_pgbus.testing import run_enqueued
-from tests.support.factories import CustomerFactory, OrderFactory, PaymentFactory, UserFactory
+from tests.support.factories import PaymentFactory, UserFactory
+from tests.support.shop import create_orders
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls("config.urls")]
-
-
-def create_orders(count):
-    customer = CustomerFactory(customer_id=7)
-    Order.objects.bulk_create(OrderFactory.build(order_id=number, customer=customer) for number in range(1, count + 1))
 
 
 def state(export):

@@ -11,10 +11,10 @@ from shop.models import Order
 from django_pgbus.models import Batch
 from django_pgbus.testing import run_enqueued
 from tests.support.factories import UserFactory
+from tests.support.shop import HEADER
 
 pytestmark = [pytest.mark.django_db, pytest.mark.urls("config.urls")]
 
-HEADER = "order_id,customer_id,placed_on,quantity,amount\n"
 ROW = "17,3,2024-06-17,2,9.90\n"
 
 

@@ -22,9 +22,9 @@ from django_pgbus.jobs import operations, recover
 from django_pgbus.tasks import redriving
 from tests.brokers.inbox_tasks import inbox_settings
 from tests.jobs import option_tasks as tasks
-from tests.jobs import orders, test_every_way
+from tests.jobs import orders, ways
 from tests.jobs.option_tasks import OPTIONS, SECRET
-from tests.jobs.test_every_way import REFUSED, assert_applies, left_behind, result_of
+from tests.jobs.ways import REFUSED, assert_applies, left_behind, result_of
 from tests.processes.harness import TIMEOUT_SECONDS, started, value
 from tests.support import constrained, queueing
 from tests.support.sessions import execute
@@ -130,11 +130,11 @@ def by_redrive(job):
 
 
 def by_schedule(job):
-    test_every_way.by_schedule(job.task)
+    ways.by_schedule(job.task)
     unschedule("every-way")
 
 
-WAYS = {name: lambda job, way=way: way(job.task) for name, way in test_every_way.WAYS.items()} | {
+WAYS = {name: lambda job, way=way: way(job.task) for name, way in ways.WAYS.items()} | {
     "callback": as_callback,
     "later_link": as_later_link,
     "child": lambda job: tasks.parent_of.enqueue(job.option),
@@ -224,7 +224,7 @@ def lose_lease_and_succeed(job):
 
 def purge(job):
     job.snooze()
-    test_every_way.purge(job.id)
+    ways.purge(job.id)
     job.reaches("discarded")
 
 

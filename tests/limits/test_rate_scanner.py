@@ -13,7 +13,7 @@ from django_pgbus.jobs import operations
 from django_pgbus.limits.rate import pacing, scanner, tokens
 from django_pgbus.limits.rate.backlog import Backlog
 from django_pgbus.releases import known
-from tests.limits.test_rates import claim_waiting, hourly, let_pass
+from tests.limits.rated import claim_waiting, hourly, let_pass
 from tests.support.sessions import execute, sessions
 
 pytestmark = pytest.mark.django_db(transaction=True)

@@ -10,7 +10,7 @@ import pytest
 from django_pgbus import enqueue_many, limits_rate, pause_queue, resume_queue, task
 from django_pgbus.execution.scope import running_job
 from django_pgbus.models import Archived
-from tests.limits.test_rates import let_pass
+from tests.limits.rated import let_pass
 from tests.support.running import a_worker
 from tests.support.sessions import until
 

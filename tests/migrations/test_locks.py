@@ -20,13 +20,13 @@ from django_pgbus.migrations import _base
 from django_pgbus.migrations._base import OnlineMigration
 from django_pgbus.models import StreamLog
 from django_pgbus.postgres import schema_changes
+from tests.migrations.ours import OURS
 from tests.support.following import a_stream, empty_registries
 from tests.support.sessions import POOLED, execute, sessions
 from tools.pooler.bouncer import Bouncer, is_installed
 
 pytestmark = pytest.mark.skipif(POOLED, reason="these tests change session settings")
 
-OURS = [found for (app, _), found in sorted(MigrationLoader(None).disk_migrations.items()) if app == "pgbus"]
 TABLES = "SELECT tablename FROM pg_tables WHERE schemaname = 'scratch' AND tablename ~ '^pgbus_' ORDER BY 1"
 SCHEMA = """
     SELECT concat_ws(' ', table_name, column_name, data_type, column_default)

@@ -33,9 +33,9 @@ from django_pgbus.streams import logs
 from django_pgbus.testing import consume_stream, run_enqueued
 from tests.admin.workflow_jobs import races
 from tests.jobs import noop
-from tests.migrations.test_locks import OURS
-from tests.queues.test_requirements import requiring
+from tests.migrations.ours import OURS
 from tests.support.following import a_stream, empty_registries
+from tests.support.requirements import requiring
 from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db

@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 import inspect
-import sys
 from dataclasses import replace
-from types import ModuleType
-from typing import Any
 
 import pytest
 
@@ -16,6 +13,8 @@ from django_pgbus.observability.metrics import SECTIONS
 from django_pgbus.plugins import families
 from django_pgbus.plugins.families import Metric, MetricKind, Readings, Section
 from tests.insights.rows import a_row
+from tests.observability.appsignal_probe import Minute
+from tests.observability.appsignal_probe import minute as minute
 from tests.observability.reading import Scraped
 from tests.support.factories import DeadLetterFactory, DelayedFactory, MessageFactory, WorkerFactory
 from tests.support.queueing import COMMITTED
@@ -24,37 +23,6 @@ from tests.support.sessions import execute
 pytestmark = COMMITTED
 
 RUNS = Metric("pgbus_things_total", "Things.", ("task",), MetricKind.COUNTER)
-
-
-class Minute:
-    """What AppSignal was told since somebody looked."""
-
-    def __init__(self) -> None:
-        self.gauges: dict[tuple[Any, ...], float] = {}
-        self.counters: dict[tuple[Any, ...], float] = {}
-        self.probes: dict[str, Any] = {}
-
-    def set_gauge(self, name: str, value: float, tags: dict[str, Any] | None = None) -> None:
-        self.gauges[name, *(tags or {}).values()] = value
-
-    def increment_counter(self, name: str, value: float, tags: dict[str, Any] | None = None) -> None:
-        key = (name, *(tags or {}).values())
-        self.counters[key] = self.counters.get(key, 0) + value
-
-    def register(self, name: str, probe: Any) -> None:
-        self.probes[name] = probe
-
-
-@pytest.fixture
-def minute(monkeypatch: pytest.MonkeyPatch) -> Minute:
-    """The part of the package that we call, in its place."""
-    told = Minute()
-    package, probes = ModuleType("appsignal"), ModuleType("appsignal.probes")
-    package.set_gauge, package.increment_counter, package.probes = told.set_gauge, told.increment_counter, probes  # type: ignore[attr-defined]
-    probes.register = told.register  # type: ignore[attr-defined]
-    monkeypatch.setitem(sys.modules, "appsignal", package)
-    monkeypatch.setitem(sys.modules, "appsignal.probes", probes)
-    return told
 
 
 @pytest.fixture

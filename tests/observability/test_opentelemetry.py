@@ -14,9 +14,8 @@ import pytest
 from asgiref.sync import async_to_sync
 from django.test import override_settings
 from opentelemetry import baggage, context, propagate, trace
-from opentelemetry.sdk.trace import ReadableSpan, SpanProcessor, TracerProvider
+from opentelemetry.sdk.trace import ReadableSpan, SpanProcessor
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor, SpanExporter
-from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from opentelemetry.trace import SpanKind, StatusCode
 
 from django_pgbus import Batch, JobNotUnique, enqueue_many, publish, publish_many, signals
@@ -26,6 +25,8 @@ from django_pgbus.streams.consumers import consume
 from django_pgbus.tasks import lifecycle, tracing
 from django_pgbus.testing import consume_stream, deliver_published, run_enqueued
 from tests.observability import traced
+from tests.observability.spans import spans as spans
+from tests.observability.spans import told
 from tests.support import constrained
 from tests.support.following import a_stream, empty_registries
 from tests.support.running import run_burst
@@ -36,51 +37,12 @@ pytestmark = pytest.mark.django_db
 COMMITTED = pytest.mark.django_db(transaction=True)
 
 
-class Spans:
-    """What was exported, and a tracer for what is not ours."""
-
-    def __init__(self) -> None:
-        self.exporter = InMemorySpanExporter()
-        self.provider = TracerProvider()
-        self.provider.add_span_processor(SimpleSpanProcessor(self.exporter))
-        self.tracer = self.provider.get_tracer("web")
-
-    def request(self) -> Any:
-        return self.tracer.start_as_current_span("GET /")
-
-    def all(self) -> list[ReadableSpan]:
-        return list(self.exporter.get_finished_spans())
-
-    def named(self, name: str) -> list[ReadableSpan]:
-        return [span for span in self.all() if span.name == name]
-
-    def the(self, name: str) -> ReadableSpan:
-        (span,) = self.named(name)
-        return span
-
-
-@pytest.fixture
-def spans() -> Iterator[Spans]:
-    traced.seen.clear()
-    spans = Spans()
-    opentelemetry.instrument(spans.provider)
-    try:
-        yield spans
-    finally:
-        opentelemetry.uninstrument()
-
-
 def is_child(span: ReadableSpan, of: ReadableSpan) -> bool:
     return span.parent is not None and span.parent.span_id == of.context.span_id and same_trace(span, of)
 
 
 def same_trace(*spans: ReadableSpan) -> bool:
     return len({span.context.trace_id for span in spans}) == 1
-
-
-def told(spans: list[ReadableSpan]) -> str:
-    """Return everything that spans tell."""
-    return "".join(span.to_json() for span in spans)
 
 
 # --- one trace ----------------------------------------------------------------------------------------

@@ -35,14 +35,14 @@ from django_pgbus.observability import appsignal
 from django_pgbus.observability.mcp.tools import TOOLS
 from django_pgbus.testing import consume_stream
 from tests.observability import secretive
+from tests.observability.appsignal_probe import Minute
+from tests.observability.appsignal_probe import minute as minute
 from tests.observability.mcp.asking import ask
 from tests.observability.reading import METRICS, TOKEN
 from tests.observability.secretive import CORE, NESTED, SECRET
-from tests.observability.test_appsignal import Minute
-from tests.observability.test_appsignal import minute as minute
-from tests.observability.test_opentelemetry import Spans
-from tests.observability.test_opentelemetry import spans as spans
-from tests.observability.test_opentelemetry import told as told_by_spans
+from tests.observability.spans import Spans
+from tests.observability.spans import spans as spans
+from tests.observability.spans import told as told_by_spans
 from tests.support.factories import SuperuserFactory
 from tests.support.running import run_burst
 

@@ -26,7 +26,7 @@ from tests.processes.harness import (
     value,
     when,
 )
-from tests.processes.test_stopping import warm_up
+from tests.processes.workers import warm_up
 
 pytestmark = pytest.mark.processes
 COMMITTED = pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])

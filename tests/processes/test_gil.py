@@ -5,8 +5,8 @@ import pytest
 from django_pgbus import Stream, publish
 from tests.processes.busy import tasks
 from tests.processes.harness import alive, archived, dead, execute, finished, is_dead, runs, until, value
+from tests.processes.stream_state import _nothing_is_remembered  # noqa: F401
 from tests.processes.tasks import record
-from tests.processes.test_streams import _nothing_is_remembered  # noqa: F401
 from tests.settings import WORKER_APPS
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]

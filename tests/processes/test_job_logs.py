@@ -7,7 +7,7 @@ from django_pgbus.models import DeadLetter
 from tests.processes.harness import is_dead, until
 from tests.processes.talking import tasks
 from tests.settings import WORKER_APPS
-from tests.tasks.test_job_logs import messages
+from tests.support.job_logs import messages
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

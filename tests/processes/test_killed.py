@@ -26,14 +26,9 @@ from tests.processes.harness import (
     value,
     when,
 )
-from tests.processes.test_stopping import warm_up
+from tests.processes.workers import reported, warm_up
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
-
-
-def reported(name: str) -> None:
-    """Wait until the start of a job has been told to the supervisor, which takes a moment after it."""
-    until(lambda: runs(name, "began") and database_time() - when(name, "began", "max") > 0.1)
 
 
 def test_jobs_of_a_killed_process_are_requeued_at_once_and_the_process_is_replaced(runworker):

@@ -21,18 +21,13 @@ from tests.processes.harness import (
     value,
     when,
 )
+from tests.processes.workers import warm_up
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
 
 def leased() -> int:
     return value("SELECT count(*) FROM pgbus_messages WHERE leased_until IS NOT NULL")
-
-
-def warm_up(number: int = 20) -> None:
-    """Let a worker learn that jobs are short, so that it buffers."""
-    enqueue_many(tasks.nothing, [((n,), {}) for n in range(number)])
-    until(lambda: count("pgbus_archive") == number)
 
 
 def test_on_stop_a_running_job_finishes_and_buffered_jobs_are_requeued_without_an_attempt(runworker, holding):

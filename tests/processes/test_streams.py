@@ -9,10 +9,10 @@ import time
 import pytest
 
 from django_pgbus import Stream
-from django_pgbus.streams import groups, logs
+from django_pgbus.streams import groups
 from tests.processes.harness import alive, database_time, execute, runs, suspend, until, value, when
+from tests.processes.stream_state import _nothing_is_remembered as _nothing_is_remembered
 from tests.settings import WORKER_APPS
-from tests.support.following import empty_registries
 
 pytestmark = pytest.mark.processes
 COMMITTED = pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])
@@ -29,14 +29,6 @@ EXPIRE_ENTRY = """
       AND until > clock_timestamp()
       AND until < %s + make_interval(secs => %s)
 """
-
-
-@pytest.fixture(autouse=True)
-def _nothing_is_remembered():
-    with empty_registries():
-        logs.forget()
-        yield
-        logs.forget()
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ import pytest
 
 from tests.processes import tasks
 from tests.processes.harness import alive, archived, dead, finished, is_archived, is_dead, runs, until
-from tests.processes.test_killed import reported
+from tests.processes.workers import reported
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

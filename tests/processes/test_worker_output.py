@@ -10,7 +10,7 @@ import sys
 import pytest
 
 from tests.processes.harness import ROOT
-from tests.processes.test_projects import Project
+from tests.processes.projects import Project
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True)]
 

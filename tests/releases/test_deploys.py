@@ -3,7 +3,7 @@
 import pytest
 
 from tests.compatibility.database import ROOT, configured_server, empty_database
-from tests.compatibility.test_mixed_workers import released  # noqa: F401
+from tests.support.previous_release import released  # noqa: F401
 from tools.chaos.deploys.changes import NEW, OLD
 from tools.chaos.deploys.plan import draw
 from tools.chaos.deploys.scenario import Deploy

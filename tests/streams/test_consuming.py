@@ -20,74 +20,34 @@ from django.db import transaction
 from django.test import override_settings
 
 from django_pgbus import Entry, signals
-from django_pgbus.execution import runnable
 from django_pgbus.models import Archived, Cursor, DeadLetter, EntryException, Message, RangeLease
 from django_pgbus.queues import wake
-from django_pgbus.streams import groups, logs, retry_entries
+from django_pgbus.streams import groups, retry_entries
 from django_pgbus.streams.consuming import claiming, group_runner
 from django_pgbus.streams.consuming import loop as loop_streams
 from django_pgbus.streams.consuming.results import ResultWriter
-from tests.events.test_publishing import heard
-from tests.support.following import Claimer, a_group, a_stream, empty_registries
+from tests.support.consumer_groups import (
+    COMMITTED_WITH_AUTH,
+    FOLLOW,
+    all_done,
+    at_once,
+    cursor,
+    effects,
+    failed,
+    follow,
+    numbers,
+    top,
+)
+from tests.support.consumer_groups import _only_these as _only_these
+from tests.support.following import Claimer, a_group, a_stream
 from tests.support.queueing import long_server_uptime  # noqa: F401
 from tests.support.running import a_plan, a_worker, run_burst
 from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.support.signals import heard
 
-pytestmark = [
-    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"]),
-]
+pytestmark = COMMITTED_WITH_AUTH
 
-FOLLOW: dict[str, Any] = {"streams": ("*",), "poll": 0.05}
 UNREADABLE = "1" * 5000  # JSON, and longer than a number that Python reads
-
-
-@pytest.fixture(autouse=True)
-def _only_these():
-    with empty_registries():
-        logs.forget()
-        runnable.forget()
-        yield
-        runnable.forget()
-        logs.forget()
-
-
-def follow() -> int | None:
-    """Let a worker follow everything until it has caught up."""
-    return run_burst(**FOLLOW)
-
-
-def at_once(exception: BaseException, entry: Entry) -> float:
-    return 0.0
-
-
-def top(function: Any) -> Any:
-    """Return a function as if it stood at the top level of this module."""
-    function.__qualname__ = function.__name__
-    return function
-
-
-def numbers(entries: Any) -> list[int]:
-    return [entry.payload["n"] for entry in entries]
-
-
-def failed(**which: Any) -> list[EntryException]:
-    return list(EntryException.objects.filter(**which).order_by("position"))
-
-
-def cursor() -> tuple[int, int]:
-    found = Cursor.objects.get()
-    return found.claimed, found.committed
-
-
-def all_done(upto: int) -> None:
-    """Nothing is open, and the cursor stands at the end."""
-    assert cursor() == (upto, upto)
-    assert not RangeLease.objects.exists()
-    assert not failed()
-
-
-def effects() -> list[int]:
-    return sorted(int(name) for name in Group.objects.values_list("name", flat=True))
 
 
 # --- what a handler is given ----------------------------------------------------------------------------

@@ -10,10 +10,10 @@ import pytest
 from django_pgbus import StreamDoesNotExist, signals
 from django_pgbus.models import Cursor
 from django_pgbus.streams import groups
-from tests.events.test_publishing import heard
 from tests.streams.logs import declared  # noqa: F401
 from tests.support.following import a_group, a_stream, empty_registries
 from tests.support.running import run_burst
+from tests.support.signals import heard
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
 

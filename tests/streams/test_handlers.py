@@ -18,9 +18,11 @@ from django_pgbus import GiveUp
 from django_pgbus.streams import groups, sweeps
 from tests.streams.logs import age
 from tests.streams.producing import followed
-from tests.streams.test_consuming import _only_these, effects, failed, follow, pytestmark  # noqa: F401
+from tests.support.consumer_groups import COMMITTED_WITH_AUTH, _only_these, effects, failed, follow  # noqa: F401
 from tests.support.following import a_group, a_stream
 from tests.support.sessions import TIMEOUT_SECONDS, execute, until
+
+pytestmark = COMMITTED_WITH_AUTH
 
 seen = []
 gate = threading.Event()

@@ -12,9 +12,9 @@ from django_pgbus import signals
 from django_pgbus.models import StreamLog
 from django_pgbus.streams import appending, logs, partitions, sweeps
 from django_pgbus.streams.logs_sql import log_table
-from tests.events.test_publishing import heard
 from tests.streams.logs import declared, made, numbers, payloads, tables  # noqa: F401
 from tests.support.sessions import execute, sessions
+from tests.support.signals import heard
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
 

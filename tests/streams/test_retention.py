@@ -15,10 +15,10 @@ from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
 from django_pgbus.streams import partitions, sweeps
 from django_pgbus.streams.logs_sql import log_table
-from tests.events.test_publishing import heard
 from tests.streams.logs import age, declared, group, made, numbers, payloads, tables  # noqa: F401
 from tests.support.factories import EntryExceptionFactory, StreamLogFactory
 from tests.support.sessions import execute, sessions, until
+from tests.support.signals import heard
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import threading
 from datetime import timedelta
 
@@ -12,7 +11,7 @@ from django.contrib.auth.models import Group
 
 from django_pgbus import TryLater, signals, task
 from django_pgbus.execution import backoff
-from django_pgbus.models import ConsumerGroup, Delayed, EntryException, RangeLease
+from django_pgbus.models import Delayed, EntryException, RangeLease
 from django_pgbus.observability.mcp.tools import streams as mcp_streams
 from django_pgbus.plugins.findings import Grade
 from django_pgbus.reporting.job_status import read_snapshot
@@ -20,17 +19,8 @@ from django_pgbus.reporting.streams import GroupStatus, blockers, status_of
 from django_pgbus.streams import doctor, groups, metrics, stats
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from django_pgbus.testing import consume_stream
-from tests.streams.test_consuming import (
-    FOLLOW,
-    _only_these,  # noqa: F401
-    all_done,
-    at_once,
-    effects,
-    failed,
-    follow,
-    numbers,
-    top,
-)
+from tests.streams.backoffs import HOUR, heard, pass_the_wait, stored
+from tests.support.consumer_groups import FOLLOW, _only_these, all_done, at_once, effects, failed, follow, numbers, top  # noqa: F401
 from tests.support.factories import WorkerFactory
 from tests.support.following import a_group, a_stream
 from tests.support.running import a_worker, run_burst
@@ -39,30 +29,6 @@ from tests.support.sessions import TIMEOUT_SECONDS, execute, until
 pytestmark = [
     pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"]),
 ]
-
-HOUR = 3600
-
-
-@contextlib.contextmanager
-def heard(signal):
-    calls = []
-
-    def hear(**kwargs):
-        calls.append(kwargs)
-
-    signal.connect(hear)
-    try:
-        yield calls
-    finally:
-        signal.disconnect(hear)
-
-
-def stored() -> ConsumerGroup:
-    return ConsumerGroup.objects.get()
-
-
-def pass_the_wait() -> None:
-    execute("UPDATE pgbus_stream_groups SET backoff_until = statement_timestamp() WHERE backoff_until IS NOT NULL")
 
 
 class Service:

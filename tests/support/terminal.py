@@ -58,3 +58,11 @@ def dead(task: Any, *args: Any) -> int:
     id = int(task.enqueue(*args).id)
     queueing.dead_letter(queueing.claim_one())
     return id
+
+
+def fields(value):
+    if isinstance(value, list):
+        return {name for item in value for name in fields(item)}
+    if not isinstance(value, dict) or set(value) in ({"number", "more"}, {"args", "kwargs"}):
+        return set()
+    return set(value) | fields(list(value.values()))

@@ -8,7 +8,6 @@ import gc
 import io
 import json
 import logging
-import re
 import sys
 import threading
 import weakref
@@ -31,6 +30,7 @@ from django_pgbus.models import StoredLog
 from django_pgbus.queues.message import current_job
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.testing import run_enqueued
+from tests.support.job_logs import messages
 from tests.support.queueing import COMMITTED, claim_one, complete, dead_letter, fail, put
 from tests.support.running import a_worker, run_burst
 from tests.support.sessions import TIMEOUT_SECONDS, execute, until
@@ -43,10 +43,6 @@ logger.setLevel(logging.INFO)
 may_finish = threading.Event()
 actions = []
 SECRET = "QZXJ-QZXJ-QZXJ-QZXJ-QZXJ"
-
-
-def messages(job):
-    return [re.findall(r"shop\.quiet: (.*)", f"{log.head}\n{log.tail}") for log in logs_of(int(job.id))]
 
 
 def log_from_threads(name):

@@ -17,7 +17,6 @@ from django_pgbus import (
     InvalidSchedule,
     JobExpired,
     Limit,
-    Snooze,
     TaskTimeout,
     Unique,
     enqueue_many,
@@ -43,30 +42,14 @@ from django_pgbus.testing import deliver_published, run_enqueued
 from tests.support.mutations import fails_if, without_code
 from tests.support.queueing import LEASE, claim, holding
 from tests.support.running import run_burst
+from tests.tasks.acting import act, plain, ran
 
 pytestmark = pytest.mark.django_db
-ran = []
-ERRORS = {"key": KeyError(), "index": IndexError(), "value": ValueError(), "timeout": TaskTimeout()}
 
 
 @pytest.fixture(autouse=True)
 def _nothing_ran():
     ran.clear()
-
-
-def act(what):
-    ran.append(what)
-    if what == "give up":
-        raise GiveUp("The card was declined.")
-    if isinstance(what, int):
-        raise Snooze(what)
-    if what in ERRORS:
-        raise type(ERRORS[what])
-
-
-@task(max_attempts=3)
-def plain(what="", **kwargs):
-    act(what)
 
 
 @task(max_attempts=3, retry_on=LookupError, no_retry_on=(KeyError,))

@@ -22,20 +22,11 @@ from hypothesis import strategies as st
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
 from django_pgbus.formats import payload
 from django_pgbus.formats.payload import decode, decode_result, encode, encode_result
+from tests.tasks.writers import writer as writer
 
 text = st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\x00"))
 leaves = st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | text
 values = st.recursive(leaves, lambda inner: st.lists(inner) | st.dictionaries(text, inner), max_leaves=20)
-
-
-@pytest.fixture(params=["orjson", "json"])
-def writer(request, monkeypatch):
-    """Both ways to write: with orjson and without."""
-    if request.param == "json":
-        monkeypatch.setattr(payload, "orjson", None)
-    elif payload.orjson is None:
-        pytest.skip("orjson is not installed")
-    return request.param
 
 
 def without_orjson(call, *args):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.tools.test_chaos_checks import at, claims, ends, enters, fault, records, red, returns, run
+from tests.tools.chaos_records import at, claims, ends, enters, fault, records, red, returns, run
 from tools.chaos.records import Call, Cancel, Deadline, Ending, Records, Sent
 
 pytestmark = pytest.mark.release

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.tools.test_chaos_checks import ONE, TWO, claims, ends, enters, fault, returns, run
+from tests.tools.chaos_records import ONE, TWO, claims, ends, enters, fault, returns, run
 from tools.chaos import usage
 from tools.chaos.checks import CHECKS
 from tools.chaos.records import Records, Sent

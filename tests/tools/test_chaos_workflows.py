@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.tools.test_chaos_checks import at
+from tests.tools.chaos_records import at
 from tools.chaos.workflows.checks import (
     ATOMIC_STEPS,
     CHILD_FAILED,

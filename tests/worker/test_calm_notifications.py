@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from types import SimpleNamespace
 
 import pytest
 from django.db import OperationalError, connection
@@ -11,22 +10,17 @@ from django.db import OperationalError, connection
 from django_pgbus.postgres.listen import CHANNEL, Calm, Listener, decode, encode
 from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer
-from django_pgbus.worker.claiming import cancellations, fast_poll
+from django_pgbus.worker.claiming import cancellations
+from tests.support.consumer import clock as clock
+from tests.support.consumer import (
+    run_for_a_while,
+    worker,  # noqa: F401
+)
 from tests.support.queueing import COMMITTED, long_server_uptime, put  # noqa: F401
 from tests.support.running import a_worker
 from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
-from tests.worker.test_consumer import worker  # noqa: F401
 
 pytestmark = COMMITTED
-
-
-@pytest.fixture
-def clock(monkeypatch):
-    """Stop the time for the producer and for the fast-poll window."""
-    clock = SimpleNamespace(now=1000.0, monotonic=lambda: clock.now)
-    monkeypatch.setattr(fast_poll, "time", clock)
-    monkeypatch.setattr(wake, "time", clock)
-    return clock
 
 
 @pytest.fixture
@@ -50,12 +44,6 @@ def start(worker, clock, monkeypatch):  # noqa: F811
         return w
 
     return make
-
-
-def run_for_a_while(w, clock):
-    for _ in range(4):
-        w.step()
-        clock.now += 0.03
 
 
 def test_each_job_costs_one_claim(start, clock):

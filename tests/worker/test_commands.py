@@ -19,23 +19,9 @@ from django.test import override_settings
 from django_pgbus import conf, signals
 from django_pgbus.worker import migration_wait, run
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
+from tests.support.runworker import RUN_WORKER
+from tests.support.runworker import planned as planned
 from tests.support.sessions import execute, until
-
-RUN_WORKER = "django_pgbus.management.commands.runworker"
-
-
-@pytest.fixture
-def planned(monkeypatch):
-    """Return what `runworker` with the given options would do."""
-    plans = []
-    monkeypatch.setattr(f"{RUN_WORKER}.work", lambda plan: plans.append(plan) or 0)
-    monkeypatch.setattr(f"{RUN_WORKER}.log_to_stderr", lambda level: None)
-
-    def call(*args, command="runworker", **options):
-        call_command(command, *args, skip_checks=True, **options)
-        return plans[-1]
-
-    return call
 
 
 @pytest.fixture

@@ -12,13 +12,9 @@ from django.test import override_settings
 from django_pgbus import task
 from django_pgbus.compat import InvalidTask
 from django_pgbus.management.commands import runworker
-from django_pgbus.worker.config import ProcessPlan, QueueGroupSpec, WorkerPlan, make_plan, parse_queues
+from django_pgbus.worker.config import QueueGroupSpec, WorkerPlan, make_plan, parse_queues
 from tests.jobs import noop
-
-
-def process_plan(**given):
-    plan = {"database": "default", "lease": 30.0, "beat": 10.0, "poll": 1.0, "grace": 30.0}
-    return ProcessPlan(**{"queue_groups": parse_queues("*", threads=10), **plan, **given})
+from tests.worker.plans import process_plan
 
 
 def test_queue_groups_are_declared_with_their_threads():

@@ -5,10 +5,8 @@ from __future__ import annotations
 import asyncio
 import threading
 import time
-import uuid
 
 import pytest
-from asgiref.sync import SyncToAsync
 
 from django_pgbus import signals, task
 from django_pgbus.compat import task_finished, task_started
@@ -16,11 +14,12 @@ from django_pgbus.execution import deciding
 from django_pgbus.execution.executor import Executor, Requeued, Success
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
-from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests.processes.harness import until
-from tests.support.factories import DeliveryFactory
 from tests.support.running import a_plan
+from tests.worker.coroutines import CoroutineDeliveryFactory, put
+from tests.worker.coroutines import outcomes as outcomes
+from tests.worker.coroutines import pool as pool
 
 EXITS = {"SystemExit": SystemExit, "KeyboardInterrupt": KeyboardInterrupt}
 
@@ -46,37 +45,6 @@ async def leaves_behind(kind):
 async def stops_the_loop():
     asyncio.get_running_loop().stop()
     await asyncio.sleep(0)
-
-
-class CoroutineDeliveryFactory(DeliveryFactory):
-    task = "tests.jobs.anote"
-    payload = '{"args": [1], "kwargs": {}}'
-
-
-@pytest.fixture
-def outcomes():
-    return []
-
-
-@pytest.fixture
-def pool(outcomes):
-    executor = Executor(worker=str(uuid.uuid4()), watch=TimeoutWatch())
-
-    async def run(prepared):
-        outcomes.append(await executor.arun(prepared))
-
-    pool = CoroutinePool(run, "test")
-    pool.executor = executor
-    yield pool
-    until(lambda: not asyncio.all_tasks(pool._loop))  # A run cleans up after it has reported its outcome.
-    SyncToAsync.single_thread_executor.submit(int).result(30)
-    pool.stop()
-    until(lambda: not pool._loop.is_running())
-    pool._loop.close()
-
-
-def put(pool, job):
-    pool.put(job, pool.executor.prepare(job))
 
 
 def test_a_run_that_is_cancelled_before_its_first_step_is_handed_back(pool, outcomes):

@@ -13,10 +13,7 @@ import pytest
 from django_pgbus.worker.shutdown import ShutdownStage
 from django_pgbus.worker.supervisor import http_health
 from django_pgbus.worker.supervisor.http_health import MAX_ITERATION_SECONDS, HealthServer, SupervisorStatus
-from django_pgbus.worker.supervisor.reported_state import ReportedState
-
-FINE = SupervisorStatus(not_live=[], not_ready=[], processes=[])
-NOW = 1000.0
+from tests.worker.health import FINE, NOW, slot
 
 
 @pytest.fixture(autouse=True)
@@ -49,22 +46,6 @@ def ask(server, path, method="GET"):
         return response.status, response.read(), response.headers
     finally:
         connection.close()
-
-
-def slot(state=None, *, stalled=False, failures=0, heard=0.0, is_replaced=False):
-    child = None
-    if state is not None:
-        ledger = ReportedState()
-        if state:
-            ledger.enter(("state", state))
-        child = SimpleNamespace(reported=ledger, pid=7, reported_at=NOW - heard)
-    return SimpleNamespace(
-        name="w",
-        supervised=child,
-        failures=failures,
-        watchdog=SimpleNamespace(stalled=stalled),
-        is_replaced=is_replaced,
-    )
 
 
 def status(*slots, level=ShutdownStage.RUN, turned=0.0, lost=0):

@@ -30,6 +30,7 @@ from django_pgbus.worker.pools.threads import ThreadPool
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
 from tests.support.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.shortages import configure as configure
 from tests.worker.proxy import Proxy
 
 pytestmark = [
@@ -38,7 +39,6 @@ pytestmark = [
 ]
 
 LONG = 600
-DEFAULTS = {"CONN_MAX_AGE": 0, "CONN_HEALTH_CHECKS": False}
 
 
 @task(max_attempts=1)
@@ -63,25 +63,6 @@ def is_open(backend):
 def kill(backend):
     execute(f"SELECT pg_terminate_backend({backend})")
     until(lambda: not is_open(backend))
-
-
-@pytest.fixture(autouse=True)
-def configure(monkeypatch):
-    """Return a function that changes the database settings of the job threads."""
-
-    def change(**settings):
-        monkeypatch.setitem(connections.settings, "default", {**connections.settings["default"], **settings})
-
-    def forget_connection():
-        connections["default"].close()
-        del connections["default"]
-
-    SyncToAsync.single_thread_executor.submit(forget_connection).result(TIMEOUT_SECONDS)
-    change(**DEFAULTS, OPTIONS={**connection.settings_dict["OPTIONS"], "pool": False})
-    yield change
-    SyncToAsync.single_thread_executor.submit(forget_connection).result(TIMEOUT_SECONDS)
-    if pool := DatabaseWrapper._connection_pools.pop("default", None):
-        pool.close()
 
 
 class Job:

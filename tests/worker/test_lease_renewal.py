@@ -14,8 +14,7 @@ from django_pgbus.worker.shared_memory import Vitals
 from django_pgbus.worker.supervisor.lease_renewal import Prober
 from django_pgbus.worker.supervisor.reported_state import HeldJob, ReportedState, TimedOut
 from tests.support.factories import DeliveryFactory
-
-from .test_supervisor import _light_children, eventually, running  # noqa: F401
+from tests.worker.supervising import _light_children, eventually, running  # noqa: F401
 
 LEASE = 30.0
 

@@ -13,8 +13,7 @@ import pytest
 
 from django_pgbus.worker.shutdown import ShutdownStage
 from tests.processes.harness import ROOT, alive
-
-from .test_supervisor import Recorder, _light_children, eventually, running  # noqa: F401
+from tests.worker.supervising import Recorder, _light_children, eventually, running  # noqa: F401
 
 pytestmark = pytest.mark.processes
 

@@ -8,8 +8,7 @@ import pytest
 
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.worker.recycling import JobBudget, reason_to_recycle, resident_memory
-
-from .test_config import process_plan
+from tests.worker.plans import process_plan
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import threading
 from queue import SimpleQueue
@@ -16,36 +15,39 @@ from django_pgbus import publish, task
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import subscribe
 from django_pgbus.exceptions import GiveUp
-from django_pgbus.execution import backoff, shortages
+from django_pgbus.execution import shortages
 from django_pgbus.execution.shortages import Shortage
 from django_pgbus.jobs import end, operations
 from django_pgbus.models import DeadLetter, Delayed, Message
 from django_pgbus.reporting.health import SHORTAGES, health_report
 from django_pgbus.streams.consuming import backing_off
-from django_pgbus.worker import stats
 from django_pgbus.worker.loops import completer
 from django_pgbus.worker.pools import throttle
 from django_pgbus.workflows import step
-from tests.streams.test_consuming import FOLLOW, _only_these, failed  # noqa: F401
+from tests.support.consumer_groups import FOLLOW, _only_these, failed  # noqa: F401
 from tests.support.following import a_group, a_stream
 from tests.support.queueing import COMMITTED, state
 from tests.support.running import a_worker
 from tests.support.sessions import TIMEOUT_SECONDS, execute, until
-from tests.worker.test_kept_sessions import configure  # noqa: F401
+from tests.support.shortages import (
+    OWN_CONNECTIONS,
+    ROLE,
+    calls,
+    configure,  # noqa: F401
+    limit,
+    limited_worker,
+    sessions,
+    shortage,
+    work,
+)
+from tests.support.shortages import _short_waits as _short_waits
+from tests.support.shortages import role as role
 
 pytestmark = [COMMITTED, pytest.mark.needs_session("the tests limit the sessions of a role")]
 
-ROLE = f"pgbus_limited_{os.getpid()}"
-OWN_CONNECTIONS = 5
 DISK_FULL = "DO $$ BEGIN RAISE SQLSTATE '53100'; END $$"
 WRITE = "DELETE FROM pgbus_election WHERE false"
-calls = []
 bodies = SimpleQueue()
-
-
-def work(statement="SELECT 1"):
-    calls.append(statement)
-    execute(statement)
 
 
 @task(max_attempts=1)
@@ -81,49 +83,6 @@ def supplied():
 
 def handler(event):
     work()
-
-
-@pytest.fixture(autouse=True)
-def _short_waits(monkeypatch):
-    calls.clear()
-    backing_off._first_excused_at.cache_clear()
-    monkeypatch.setattr(shortages, "RETRY_SECONDS", 0.02)
-    monkeypatch.setattr(shortages, "delay_after", lambda excuses: 0.1)
-    monkeypatch.setattr(backoff, "TRY_LATER_SECONDS", (0.1,))
-    monkeypatch.setattr(shortages.Demand, "anyone", 0.0)
-    monkeypatch.setattr(shortages.Demand, "worker", 0.0)
-
-
-@pytest.fixture
-def role(transactional_db, configure):  # noqa: F811
-    """Make the worker's threads log in as a role that can be limited."""
-    execute(f"CREATE ROLE {ROLE} LOGIN PASSWORD 'secret' IN ROLE pg_read_all_data, pg_write_all_data")
-    configure(USER=ROLE, PASSWORD="secret")
-    yield
-    execute(f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{ROLE}'")
-    execute(f"DROP ROLE {ROLE}")
-
-
-def sessions(name="pgbus %"):
-    found = execute("SELECT pid FROM pg_stat_activity WHERE usename = %s AND application_name LIKE %s", [ROLE, name])
-    return [pid for (pid,) in found]
-
-
-def limit(number):
-    execute(f"ALTER ROLE {ROLE} CONNECTION LIMIT {number}")
-
-
-@contextlib.contextmanager
-def limited_worker(*args, spare=0, own=OWN_CONNECTIONS, **options):
-    """Run a worker that has its own connections, and can open `spare` more."""
-    with a_worker(*args, **options) as worker:
-        until(lambda: len(sessions()) >= own)
-        limit(len(sessions()) + spare)
-        yield worker
-
-
-def shortage():
-    return next((worker.shortage for worker in stats.workers()), None)
 
 
 def assert_first_attempt_succeeds(id):

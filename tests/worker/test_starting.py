@@ -26,7 +26,7 @@ from django_pgbus.worker.supervisor.http_health import HealthServer, SupervisorS
 from django_pgbus.worker.supervisor.reported_state import ReportedState
 from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute
-from tests.worker.test_http_health import FINE, slot
+from tests.worker.health import FINE, slot
 
 
 @pytest.fixture

@@ -30,7 +30,7 @@ from tests.support.following import a_group, a_stream, empty_registries
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_plan, a_worker
 from tests.support.sessions import TIMEOUT_SECONDS, execute, until
-from tests.worker.test_coroutines import CoroutineDeliveryFactory
+from tests.worker.coroutines import CoroutineDeliveryFactory
 
 pytestmark = [
     COMMITTED,

@@ -7,19 +7,16 @@ import signal
 import subprocess
 import sys
 import textwrap
-import threading
 import time
 from contextlib import closing, contextmanager
-from dataclasses import dataclass, field
 from multiprocessing import heap
 from pathlib import Path
 from unittest import mock
 
 import pytest
-from django.db import OperationalError
 
 from django_pgbus import signals
-from django_pgbus.worker.config import QueueGroupSpec, WorkerPlan
+from django_pgbus.worker.config import WorkerPlan
 from django_pgbus.worker.shutdown import SAME_REQUEST_SECONDS, ShutdownRequests, ShutdownStage
 from django_pgbus.worker.supervisor import supervisor as supervisor_module
 from django_pgbus.worker.supervisor import watchdog
@@ -27,125 +24,14 @@ from django_pgbus.worker.supervisor.exit_codes import StartFailures
 from django_pgbus.worker.supervisor.reported_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.supervisor import Supervisor
 from tests.processes.harness import alive
-
-from .test_config import process_plan
+from tests.worker.plans import process_plan
+from tests.worker.supervising import Recorder, eventually, running
+from tests.worker.supervising import _light_children as _light_children
 
 HELD = [HeldJob(1, 3, True, False), HeldJob(2, 1, False, True)]
 
 
 pytestmark = pytest.mark.processes
-
-
-@pytest.fixture(autouse=True)
-def _light_children(monkeypatch):
-    monkeypatch.setenv("DJANGO_SETTINGS_MODULE", "tests.worker.child_settings")
-
-
-def eventually(condition, seconds=60.0):
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, "It did not happen."
-        time.sleep(0.005)
-    return result
-
-
-@dataclass
-class Recorder:
-    """Stands for the database; what was done to whose jobs."""
-
-    calls: list[tuple] = field(default_factory=list)
-    away: int = 0  # so many calls find no database
-    broken: bool = False
-
-    def _record(self, *call):
-        if self.broken:
-            raise ValueError("a bug")
-        if self.away:
-            self.away -= 1
-            raise OperationalError("the database is away")
-        self.calls.append(call)
-
-    def reap(self, held):
-        self._record("reap", list(held))
-
-    def hand_back(self, held):
-        self._record("hand_back", list(held))
-
-    def fail_timed_out(self, held, timed_out, worker):
-        self._record("fail_timed_out", held, timed_out)
-
-    def release_ranges(self, worker, *, stopped):
-        pass
-
-    def unregister_and_promote(self, worker): ...
-
-    def hand_back_unreported(self, worker, last_claimed_at):
-        pass
-
-    def rest(self):
-        pass
-
-
-class Running:
-    """A supervisor in a thread of the test."""
-
-    def __init__(self, main, *, argument="x", processes=1, **given):
-        self.ends, self.starts, self.stalls, self.renewals = [], [], [], []
-        self.recorder = given.pop("recorder", Recorder())
-        self.wishes = ShutdownRequests()
-        queue_groups = (QueueGroupSpec(queues=(argument,), threads=1),)
-        plan = process_plan(**{"queue_groups": queue_groups, "grace": 30.0, **given})
-        self.supervisor = Supervisor(
-            WorkerPlan(process=plan, name="w", processes=processes),
-            wishes=self.wishes,
-            repairer=self.recorder,
-            renew=self.renewals.append,
-            main=f"tests.worker.{main}" if "." in main else f"tests.worker.children.{main}",
-        )
-        self.code = None
-        self.thread = threading.Thread(target=self._run, name="supervisor")
-
-    def _run(self):
-        self.code = self.supervisor.run()
-
-    def wait(self, seconds=60.0):
-        self.thread.join(seconds)
-        assert not self.thread.is_alive(), "The supervisor goes on."
-        return self.code
-
-    @property
-    def children(self):
-        return [child for slot in self.supervisor.slots if (child := slot.supervised) is not None]
-
-    def child(self, phase="running"):
-        """Return the first child, once it works."""
-        return eventually(lambda: next((c for c in self.children if c.reported.phase == phase), None))
-
-    def stop(self, level=ShutdownStage.DRAIN):
-        self.wishes.ask(level)
-        return self.wait()
-
-
-@contextmanager
-def running(main, **given):
-    run = Running(main, **given)
-    hooks = {
-        signals.process_started: lambda **said: run.starts.append(said),
-        signals.process_ended: lambda **said: run.ends.append(said),
-        signals.worker_stalled: lambda **said: run.stalls.append(said),
-    }
-    for hook, receiver in hooks.items():
-        hook.connect(receiver)
-    run.thread.start()
-    try:
-        yield run
-    finally:
-        run.wishes.ask(ShutdownStage.KILL)
-        run.thread.join(20)
-        for hook, receiver in hooks.items():
-            hook.disconnect(receiver)
-        run.wishes.close()
-    assert not run.thread.is_alive()
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Other systems need a temporary file.")
@@ -518,8 +404,8 @@ def script(tmp_path, main, argument, before="", then=""):
     from django_pgbus.worker.config import QueueGroupSpec, WorkerPlan
     from django_pgbus.worker.shutdown import shutdown_requests
     from django_pgbus.worker.supervisor.supervisor import Supervisor
-    from tests.worker.test_config import process_plan
-    from tests.worker.test_supervisor import Recorder
+    from tests.worker.plans import process_plan
+    from tests.worker.supervising import Recorder
 
     def say(kind):
         def receiver(**said):

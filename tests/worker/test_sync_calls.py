@@ -16,7 +16,7 @@ from django_pgbus.execution.executor import Requeued
 from tests.support.queueing import state
 from tests.support.running import a_worker
 from tests.support.sessions import TIMEOUT_SECONDS, execute, until
-from tests.worker.test_coroutines import CoroutineDeliveryFactory, outcomes, pool, put  # noqa: F401
+from tests.worker.coroutines import CoroutineDeliveryFactory, outcomes, pool, put  # noqa: F401
 
 inside, gate, awaited = threading.Event(), threading.Event(), threading.Event()
 timed_out = []

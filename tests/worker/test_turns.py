@@ -14,10 +14,10 @@ from django_pgbus.postgres.listen import Calm, decode, encode
 from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.worker.claiming import cancellations, due_times, fast_poll, suspects, turns
+from tests.support.consumer import worker  # noqa: F401
 from tests.support.queueing import COMMITTED, long_server_uptime, put  # noqa: F401
 from tests.support.running import a_worker
 from tests.support.sessions import execute, until
-from tests.worker.test_consumer import worker  # noqa: F401
 
 pytestmark = COMMITTED
 

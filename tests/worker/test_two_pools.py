@@ -5,93 +5,28 @@ from __future__ import annotations
 import re
 import sys
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
 from django.db import connections
 
 from django_pgbus import enqueue_many, limits_rate, task
 from django_pgbus.postgres import Statement, pooler
-from django_pgbus.postgres.listen import decode, encode
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.statement import MAX_CACHED_CHARACTERS
-from django_pgbus.queues import claim_sql, claimer, wake
-from django_pgbus.queues.leases import HeldDeliveries
-from django_pgbus.queues.requirements import UNREGISTERED_WORKER
-from django_pgbus.worker.claiming import cancellations
-from django_pgbus.worker.loops.consumer import Consumer
-from django_pgbus.worker.reports import Reporter
+from django_pgbus.queues import claim_sql
+from tests.support.consumer import (  # noqa: F401
+    clock,
+    run_for_a_while,
+    unpaced,
+)
+from tests.support.consumer import pools as pools
 from tests.support.plans import explained
 from tests.support.queueing import COMMITTED, claim, expire_leases, insert, long_server_uptime, work  # noqa: F401
-from tests.support.running import a_plan
 from tests.support.sessions import execute, sessions
-from tests.worker.test_calm_notifications import clock, run_for_a_while  # noqa: F401
-from tests.worker.test_consumer import Shelf, unpaced  # noqa: F401
 
 pytestmark = COMMITTED
 
 BACKLOG = 6000  # more than a rescan reads
-
-
-class ChildShelf(Shelf):
-    has_children = True
-    ready_children = 0
-
-    def offer_children(self, reserved):
-        return claimer.Children(free=self.size, ready=self.ready_children)
-
-
-@pytest.fixture
-def pools(monkeypatch, clock):  # noqa: F811
-    """Yield a function that makes an idle consumer with both pools. `claims` has each claim's SQL and parameters."""
-    monkeypatch.setattr(cancellations, "POLL_SECONDS", 60.0)
-    monkeypatch.setattr(claimer, "FLOOR_DELAY_SECONDS", 0.0)
-    run, claims, loops = Statement._run, [], []
-
-    def counted(statement, params, read):
-        if "for_children" in statement.sql:
-            claims.append((statement.sql, params))
-        return run(statement, params, read)
-
-    def make(threads=2, children=2, process_tasks=("child",), queue="default", **options):
-        execute(
-            "INSERT INTO pgbus_levels (queue, priority, suspect) VALUES (%s, 0, false) ON CONFLICT DO NOTHING", [queue]
-        )
-        plan = a_plan(queue, poll=60.0, process_tasks=frozenset(process_tasks), **options)
-        [spec], held = plan.queue_groups, HeldDeliveries()
-        first, second = Shelf(spec, threads), ChildShelf(spec, children)
-        first.sibling, second.sibling = second, first
-        loop = Consumer(
-            plan=plan,
-            worker=UNREGISTERED_WORKER,
-            held=held,
-            queue_groups=[first, second],
-            reporter=Reporter(None, held),
-            stop_run=lambda job: None,
-        )
-        first.needs_child["thread"] = False
-        loops.append(loop)
-        monkeypatch.setattr(wake, "notify", lambda sent: loop.on_notifications([decode(encode(one)) for one in sent]))
-
-        def settle():
-            """Rescan, and claim what there is."""
-            loop.catch_up()
-            for _ in range(6):
-                session.do(loop.step)
-                clock.now += 0.03
-
-        settle()
-        claims.clear()
-        return SimpleNamespace(
-            loop=loop, thread=first, child=second, claims=claims, settle=settle, step=lambda: session.do(loop.step)
-        )
-
-    monkeypatch.setattr(Statement, "_run", counted)
-    with sessions() as session:
-        session.do(connections.close_all)
-        yield make
-        for loop in loops:
-            session.do(loop.disconnect)
 
 
 def put(name):

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import time
-import uuid
 from types import SimpleNamespace
 
 import pytest
@@ -12,7 +10,6 @@ import pytest
 from django_pgbus import cancel
 from django_pgbus.concurrency import handover
 from django_pgbus.jobs import operations
-from django_pgbus.jobs.outcomes import Success
 from django_pgbus.limits import promoting
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
 from django_pgbus.queues import leases, queue
@@ -31,22 +28,12 @@ from tests.support.constrained import (
     unique_in_line,
 )
 from tests.support.guards import run_without_blocking, skipping_promotion_check, started, waits
+from tests.support.handover import DEFAULT, WORKER, hand_over
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import COMMITTED, LEASE, SAME_OUTCOME, complete, expire_leases, holding, put, release, state
 from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
-
-WORKER = uuid.uuid4()
-DEFAULT = Level("default", 0)
-
-
-def hand_over(*runs, levels=(DEFAULT,)):
-    """Store the successes of these runs, and return the jobs that were leased to the worker."""
-    leased, now = [], time.monotonic()
-    outcomes = [Success(delivery=run, result="null", ran_for=0.1, ended=now) for run in runs]
-    handover.complete(outcomes, now, handover.Offer(WORKER, LEASE, dict.fromkeys(levels, 0), leased.extend))
-    return leased
 
 
 def ids(runs):

@@ -15,7 +15,6 @@ from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
 from django_pgbus.models import Archived
 from django_pgbus.postgres import Statement
 from django_pgbus.queues import leases
-from tests.events.test_publishing import heard
 from tests.jobs.races import effects
 from tests.support.mutations import fails_if, without_code
 from tests.support.queueing import (
@@ -32,6 +31,7 @@ from tests.support.queueing import (
     state,
 )
 from tests.support.sessions import TIMEOUT_SECONDS, execute, repeatable_read_session, sessions
+from tests.support.signals import heard
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

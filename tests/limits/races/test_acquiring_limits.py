@@ -30,12 +30,12 @@ from tests.support.constrained import (
     two,
     unique,
 )
+from tests.support.consumer import worker  # noqa: F401  (a fixture)
 from tests.support.guards import patch_lifecycle, skipping_promotion_check, started
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import COMMITTED, claim, complete, expire_leases, put, release, state
 from tests.support.running import a_worker
 from tests.support.sessions import execute, sessions, until
-from tests.worker.test_consumer import worker  # noqa: F401  (a fixture)
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

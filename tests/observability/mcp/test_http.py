@@ -21,7 +21,7 @@ from mcp.client.streamable_http import streamable_http_client
 from django_pgbus.observability.mcp.asgi import with_mcp
 from django_pgbus.observability.mcp.tools import TOOLS
 from tests.admin.conftest import Places
-from tests.observability.mcp.test_tools import questions
+from tests.observability.mcp.questions import questions
 from tests.support.factories import MessageFactory
 from tests.support.pages import blocks_of
 from tests.support.queueing import COMMITTED

@@ -25,7 +25,7 @@ from django_pgbus.observability import mcp
 from django_pgbus.observability.mcp import asgi
 from django_pgbus.observability.mcp.tools import TOOLS
 from tests.admin.conftest import Places
-from tests.observability.mcp.test_tools import questions
+from tests.observability.mcp.questions import questions
 from tests.processes.harness import MANAGE, ROOT, TIMEOUT_SECONDS, subprocess_database_settings
 from tests.support import rows
 from tests.support.factories import MessageFactory

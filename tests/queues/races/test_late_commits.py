@@ -9,45 +9,15 @@ from __future__ import annotations
 
 import pytest
 
-from django_pgbus.queues import claimer as line_module
-from django_pgbus.queues.claimer import FLOOR_DELAY_SECONDS, Claimer
+from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Level
+from tests.support.late_commits import clock as clock
+from tests.support.late_commits import passed_over
 from tests.support.mutations import fails_if, without_code
 from tests.support.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, complete, put
 from tests.support.sessions import sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
-
-
-class Clock:
-    """The monotonic clock of the line, turned on by hand."""
-
-    def __init__(self) -> None:
-        self.now = 1000.0
-
-    def monotonic(self) -> float:
-        return self.now
-
-    def pass_(self, seconds: float) -> None:
-        self.now += seconds
-
-
-@pytest.fixture
-def clock(monkeypatch):
-    clock = Clock()
-    monkeypatch.setattr(line_module, "time", clock)
-    return clock
-
-
-def passed_over(line, clock, claimed_above=1):
-    """Claim what is there, and go on claiming until the floor has passed it."""
-    claimed = claim(line)
-    assert len(claimed) == claimed_above
-    for _ in range(3):
-        clock.pass_(2 * FLOOR_DELAY_SECONDS)
-        assert claim(line) == []
-    assert line.floors[DEFAULT].floor == max(delivery.position for delivery in claimed)
-    return claimed
 
 
 def look(line, clock, leases=LEASE):

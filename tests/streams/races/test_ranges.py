@@ -19,6 +19,7 @@ from django_pgbus.postgres import Statement
 from django_pgbus.streams import group_sql, groups
 from django_pgbus.streams.consuming import handling, leases
 from django_pgbus.streams.consuming.leases import EntryFailure
+from tests.streams.calm import Calm
 from tests.streams.producing import append_in_vain, cursor, lapse_ranges, log_of, polls
 from tests.support.following import Claimer, a_group, a_stream, empty_registries, positions
 from tests.support.guards import run_without_blocking, waits
@@ -206,26 +207,6 @@ def test_only_one_of_two_concurrent_takeovers_gets_the_range():
         other = run_without_blocking(b, lambda: leases.reclaim(group, worker=worker, lease=30.0, token=uuid.uuid4()))
         a.commit()
     assert (positions(one), positions(other)) == ([1, 2, 3, 4, 5], [6, 7, 8, 9, 10])
-
-
-class Calm:
-    """Surroundings of a run in which nothing happens, but for what is to happen while it waits."""
-
-    def __init__(self, meanwhile: Any = None) -> None:
-        self.meanwhile = meanwhile
-
-    def stopping(self) -> bool:
-        return False
-
-    def wait(self) -> bool:
-        if self.meanwhile is not None:
-            self.meanwhile()
-            self.meanwhile = None
-        return True
-
-    @contextlib.contextmanager
-    def limited(self, held: Any, timeout: float | None) -> Iterator[None]:
-        yield
 
 
 def takes_note(entries):

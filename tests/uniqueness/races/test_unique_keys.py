@@ -23,7 +23,6 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.uniqueness import keys as sweeps
 from django_pgbus.uniqueness import keys as unique_keys
 from django_pgbus.uniqueness.keys import discard_lock
-from tests.jobs.races.test_lost_replies import completer, death, retry, success, superseded  # noqa: F401  (fixtures)
 from tests.support.constrained import (
     alone_and_one,
     enqueue,
@@ -42,6 +41,7 @@ from tests.support.guards import outcome_of, run_without_blocking, started, wait
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import COMMITTED, complete, dead_letter, requeue, state
 from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.support.settlements import completer, death, retry, success, superseded  # noqa: F401  (fixtures)
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

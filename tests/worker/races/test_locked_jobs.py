@@ -9,10 +9,10 @@ from django_pgbus.jobs.claim import pick_up
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops import completer
 from tests.support.constrained import enqueue, one
+from tests.support.consumer import worker  # noqa: F401  (a fixture)
 from tests.support.queueing import COMMITTED, claim, complete, expire_leases, put, release, state
 from tests.support.running import a_worker
 from tests.support.sessions import TIMEOUT_SECONDS, sessions, until
-from tests.worker.test_consumer import worker  # noqa: F401  (a fixture)
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

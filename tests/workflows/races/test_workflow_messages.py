@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import itertools
 from unittest import mock
 
 import pytest
 from django.db import connection
 
-from django_pgbus import ensures_uniqueness, limits_concurrency, task, workflows
+from django_pgbus import ensures_uniqueness, task, workflows
 from django_pgbus.exceptions import TaskSuperseded
 from django_pgbus.models import Delayed
 from django_pgbus.tasks import lifecycle
@@ -23,6 +22,7 @@ from tests.support.queueing import COMMITTED, claim, fail, put, requeue, state
 from tests.support.running import a_worker
 from tests.support.sessions import repeatable_read_session, sessions, until
 from tests.support.statements import LockGuard
+from tests.workflows.races.messages import commit_without_hooks, limited, orders
 from tests.workflows.waiting import (
     dying_after_commit,
     execute_only,
@@ -41,12 +41,6 @@ from tests.workflows.waiting import (
 pytestmark = [COMMITTED, pytest.mark.races]
 
 
-@limits_concurrency(to=1, key=lambda key="k": "one")
-@task
-def limited(key="k"):
-    return workflows.receive("it", key=key)
-
-
 @ensures_uniqueness(key=lambda: "kept", strategy="until_executed")
 @task
 def unique():
@@ -57,24 +51,6 @@ def unique():
 @task
 def alone():
     return workflows.receive("it", key="k")
-
-
-def commit_without_hooks(session):
-    """Commit the session's transaction, and return a function that runs its commit hooks later."""
-
-    def detach():
-        hooks, connection.run_on_commit = connection.run_on_commit, []
-        return hooks
-
-    hooks = session.do(detach)
-    session.commit()
-    return lambda: [session.do(hook) for _, hook, _ in hooks]
-
-
-def orders():
-    """Yield every interleaving of the three stages of the sender with the three stages of the sleeper."""
-    for places in itertools.combinations(range(6), 3):
-        yield ["sender" if place in places else "sleeper" for place in range(6)]
 
 
 def interleave(order, sender, worker, workflow, *, dying=(), rolls_back=False):

@@ -1,0 +1,13 @@
+"""Tasks whose keys an operator stops."""
+
+from __future__ import annotations
+
+from django_pgbus import Limit, Rate, task
+
+TOKEN = "s3cr3t-t0ken"
+
+
+@task(rate=Rate(to=100, per=60, key=lambda key: key))
+def call(key): ...
+@task(sensitive=("token",), limit=Limit(to=1, key=lambda token: f"api-{token}"))
+def secretive(token): ...

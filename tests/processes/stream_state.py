@@ -1,0 +1,16 @@
+"""Clear what the test's process has cached about streams."""
+
+from __future__ import annotations
+
+import pytest
+
+from django_pgbus.streams import logs
+from tests.support.following import empty_registries
+
+
+@pytest.fixture(autouse=True)
+def _nothing_is_remembered():
+    with empty_registries():
+        logs.forget()
+        yield
+        logs.forget()

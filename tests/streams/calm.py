@@ -1,0 +1,27 @@
+"""A stand-in for tests that handle ranges without a worker."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from typing import Any
+
+
+class Calm:
+    """Surroundings of a run in which nothing happens, but for what is to happen while it waits."""
+
+    def __init__(self, meanwhile: Any = None) -> None:
+        self.meanwhile = meanwhile
+
+    def stopping(self) -> bool:
+        return False
+
+    def wait(self) -> bool:
+        if self.meanwhile is not None:
+            self.meanwhile()
+            self.meanwhile = None
+        return True
+
+    @contextlib.contextmanager
+    def limited(self, held: Any, timeout: float | None) -> Iterator[None]:
+        yield

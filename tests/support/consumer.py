@@ -1,0 +1,181 @@
+"""A worker's consumer that the test runs step by step."""
+
+from __future__ import annotations
+
+import uuid
+from types import SimpleNamespace
+
+import pytest
+from django.db import connections
+
+from django_pgbus.postgres import Statement
+from django_pgbus.postgres.listen import decode, encode
+from django_pgbus.queues import claimer, wake
+from django_pgbus.queues.leases import HeldDeliveries
+from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.worker.claiming import cancellations, fast_poll, rate_pacer
+from django_pgbus.worker.loops.consumer import Consumer
+from django_pgbus.worker.pools.queue_group import QueueGroup
+from django_pgbus.worker.reports import Reporter
+from tests.support.running import a_plan
+from tests.support.sessions import execute, sessions
+
+
+class Shelf(QueueGroup):
+    """A capsule whose jobs start when the test says so."""
+
+    def __init__(self, spec, size):
+        super().__init__(spec, None, None, None, None, "shelf")
+        self.size = size
+        self.buffer = []
+        self.went_stale = []
+        self.threads = self
+        self.busy = self.buffered_first = 0
+
+    def capacity(self):
+        return max(0, self.size - len(self.buffer))
+
+    def put(self, deliveries):
+        self.buffer.extend(deliveries)
+
+    def take_back(self):
+        back, self.buffer = self.buffer, []
+        return back
+
+    def take_stale(self):
+        back, self.went_stale = self.went_stale, []
+        self.buffer = [delivery for delivery in self.buffer if delivery not in back]
+        return back
+
+    def overtakable(self):
+        return next(iter(self.buffer), None), 0
+
+    def wake_if_stalled(self):
+        return False
+
+    @property
+    def buffered(self):
+        return len(self.buffer)
+
+
+@pytest.fixture
+def worker():
+    """Yield a function that makes a consumer for `--queues`; it is stepped in a session of its own."""
+    with sessions() as session:
+        session.do(connections.close_all)  # The consumer brings its own.
+
+        def make(queues="default", size=10, **options):
+            plan = a_plan(queues, **{"poll": 0.05, **options})
+            shelves = [Shelf(spec, size) for spec in plan.queue_groups]
+            held, stopped = HeldDeliveries(), []
+            loop = Consumer(
+                plan=plan,
+                worker=uuid.uuid4(),
+                held=held,
+                queue_groups=shelves,
+                reporter=Reporter(None, held),
+                stop_run=stopped.append,
+            )
+
+            def step():
+                return session.do(loop.step)
+
+            def settle():
+                """Step until it would wait."""
+                loop._poller.next_at = 0.0
+                while step() == 0.0:
+                    pass
+
+            return SimpleNamespace(
+                loop=loop, shelves=shelves, shelf=shelves[0], held=held, step=step, settle=settle,
+                stopped=stopped, session=session,
+            )  # fmt: skip
+
+        made = []
+        yield lambda *args, **options: made.append(make(*args, **options)) or made[-1]
+        for one in made:
+            session.do(one.loop.disconnect)
+
+
+@pytest.fixture
+def unpaced(monkeypatch):
+    """Pass rate-limited jobs on as soon as they are claimed, and give the oldest job of a key no head start."""
+    monkeypatch.setattr("django_pgbus.limits.rate.tokens.CLAIM_AHEAD_SECONDS", 0.0)
+    monkeypatch.setattr(rate_pacer.PacedJobs, "hold", lambda self, group, jobs: jobs)
+    monkeypatch.setattr(rate_pacer.switch_interval, "shorten", lambda user, wanted: None)
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    """Stop the time for the producer and for the fast-poll window."""
+    clock = SimpleNamespace(now=1000.0, monotonic=lambda: clock.now)
+    monkeypatch.setattr(fast_poll, "time", clock)
+    monkeypatch.setattr(wake, "time", clock)
+    return clock
+
+
+def run_for_a_while(w, clock):
+    for _ in range(4):
+        w.step()
+        clock.now += 0.03
+
+
+class ChildShelf(Shelf):
+    has_children = True
+    ready_children = 0
+
+    def offer_children(self, reserved):
+        return claimer.Children(free=self.size, ready=self.ready_children)
+
+
+@pytest.fixture
+def pools(monkeypatch, clock):
+    """Yield a function that makes an idle consumer with both pools. `claims` has each claim's SQL and parameters."""
+    monkeypatch.setattr(cancellations, "POLL_SECONDS", 60.0)
+    monkeypatch.setattr(claimer, "FLOOR_DELAY_SECONDS", 0.0)
+    run, claims, loops = Statement._run, [], []
+
+    def counted(statement, params, read):
+        if "for_children" in statement.sql:
+            claims.append((statement.sql, params))
+        return run(statement, params, read)
+
+    def make(threads=2, children=2, process_tasks=("child",), queue="default", **options):
+        execute(
+            "INSERT INTO pgbus_levels (queue, priority, suspect) VALUES (%s, 0, false) ON CONFLICT DO NOTHING", [queue]
+        )
+        plan = a_plan(queue, poll=60.0, process_tasks=frozenset(process_tasks), **options)
+        [spec], held = plan.queue_groups, HeldDeliveries()
+        first, second = Shelf(spec, threads), ChildShelf(spec, children)
+        first.sibling, second.sibling = second, first
+        loop = Consumer(
+            plan=plan,
+            worker=UNREGISTERED_WORKER,
+            held=held,
+            queue_groups=[first, second],
+            reporter=Reporter(None, held),
+            stop_run=lambda job: None,
+        )
+        first.needs_child["thread"] = False
+        loops.append(loop)
+        monkeypatch.setattr(wake, "notify", lambda sent: loop.on_notifications([decode(encode(one)) for one in sent]))
+
+        def settle():
+            """Rescan, and claim what there is."""
+            loop.catch_up()
+            for _ in range(6):
+                session.do(loop.step)
+                clock.now += 0.03
+
+        settle()
+        claims.clear()
+        return SimpleNamespace(
+            loop=loop, thread=first, child=second, claims=claims, settle=settle, step=lambda: session.do(loop.step)
+        )
+
+    monkeypatch.setattr(Statement, "_run", counted)
+    with sessions() as session:
+        session.do(connections.close_all)
+        yield make
+        for loop in loops:
+            session.do(loop.disconnect)

@@ -1,0 +1,11 @@
+"""Read the stored log of a job."""
+
+from __future__ import annotations
+
+import re
+
+from django_pgbus.joblogs.reading import logs_of
+
+
+def messages(job):
+    return [re.findall(r"shop\.quiet: (.*)", f"{log.head}\n{log.tail}") for log in logs_of(int(job.id))]

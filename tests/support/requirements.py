@@ -1,0 +1,20 @@
+"""Jobs that require a capability of their worker."""
+
+from __future__ import annotations
+
+from django_pgbus.jobs import hooks
+from django_pgbus.jobs.constraints import Constraints
+from django_pgbus.jobs.outcomes import NewJob
+from tests.jobs import noop
+
+
+def requiring(*names, count=1, queue="default", rules=()):
+    job = NewJob(
+        task=noop.module_path,
+        payload='{"args":[],"kwargs":{}}',
+        queue=queue,
+        priority=0,
+        backend="default",
+        constraints=Constraints(requires=frozenset(names), rules=rules),
+    )
+    return [enqueued.id for enqueued in hooks.admit([job] * count)[0]]

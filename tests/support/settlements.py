@@ -1,0 +1,76 @@
+"""The outcomes of a run, and a completer that settles them."""
+
+from __future__ import annotations
+
+import time
+
+import pytest
+from django.db import connections
+
+from django_pgbus import signals
+from django_pgbus.execution.executor import Requeued
+from django_pgbus.insights.stats import Window, overall
+from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
+from django_pgbus.queues.leases import HeldDeliveries
+from django_pgbus.worker.loops.completer import Completer
+from django_pgbus.worker.reports import Reporter
+from tests.insights.rows import NUMBERS
+from tests.support.queueing import ERROR
+from tests.support.sessions import sessions
+
+
+def success(delivery, result="null"):
+    return Success(delivery=delivery, result=result, ran_for=0.1, ended=time.monotonic())
+
+
+def retry(delivery, delay=0.0, error=ERROR):
+    return Rescheduled(delivery=delivery, delay=delay, reason="retry", error=error, ran_for=0.1, ended=time.monotonic())
+
+
+def death(delivery):
+    return DeadLettered(delivery=delivery, reason="exhausted", error=ERROR, ran_for=0.1, ended=time.monotonic())
+
+
+def back(delivery):
+    return Requeued(delivery=delivery, ran_for=0.1)
+
+
+@pytest.fixture
+def superseded():
+    told = []
+
+    def note(delivery, **kwargs):
+        told.append(delivery)
+
+    signals.task_superseded.connect(note)
+    yield told
+    signals.task_superseded.disconnect(note)
+
+
+@pytest.fixture
+def completer():
+    """A completer stepped by hand in a session of its own."""
+    with sessions() as session:
+        session.do(connections.close_all)
+        held = HeldDeliveries()
+        completer = Completer(held, Reporter(None, held), lambda: None)
+        completer.stop()  # It collects nothing any more: each step writes what is there.
+
+        def settle(*outcomes):
+            held.add([outcome.delivery for outcome in outcomes])
+            for outcome in outcomes:
+                completer.put(outcome)
+            return session.do(completer.step)
+
+        completer.settle, completer.step_there = settle, lambda: session.do(completer.step)
+
+        def counted():
+            completer._counter.flush_requested = True
+            session.do(completer.step)
+            runs = overall(Window.HOUR)
+            return {name: number for name in NUMBERS if (number := getattr(runs, name))}
+
+        completer.counted = counted
+        completer.held = held
+        yield completer
+        session.do(completer.disconnect)

@@ -1,0 +1,91 @@
+"""Configure a worker's connections, and limit how many it can open."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+
+import pytest
+from asgiref.sync import SyncToAsync
+from django.db import connection, connections
+from django.db.backends.postgresql.base import DatabaseWrapper
+
+from django_pgbus.execution import backoff, shortages
+from django_pgbus.streams.consuming import backing_off
+from django_pgbus.worker import stats
+from tests.support.running import a_worker
+from tests.support.sessions import TIMEOUT_SECONDS, execute, until
+
+DEFAULTS = {"CONN_MAX_AGE": 0, "CONN_HEALTH_CHECKS": False}
+
+
+@pytest.fixture(autouse=True)
+def configure(monkeypatch):
+    """Return a function that changes the database settings of the job threads."""
+
+    def change(**settings):
+        monkeypatch.setitem(connections.settings, "default", {**connections.settings["default"], **settings})
+
+    def forget_connection():
+        connections["default"].close()
+        del connections["default"]
+
+    SyncToAsync.single_thread_executor.submit(forget_connection).result(TIMEOUT_SECONDS)
+    change(**DEFAULTS, OPTIONS={**connection.settings_dict["OPTIONS"], "pool": False})
+    yield change
+    SyncToAsync.single_thread_executor.submit(forget_connection).result(TIMEOUT_SECONDS)
+    if pool := DatabaseWrapper._connection_pools.pop("default", None):
+        pool.close()
+
+
+ROLE = f"pgbus_limited_{os.getpid()}"
+OWN_CONNECTIONS = 5
+calls = []
+
+
+def work(statement="SELECT 1"):
+    calls.append(statement)
+    execute(statement)
+
+
+@pytest.fixture(autouse=True)
+def _short_waits(monkeypatch):
+    calls.clear()
+    backing_off._first_excused_at.cache_clear()
+    monkeypatch.setattr(shortages, "RETRY_SECONDS", 0.02)
+    monkeypatch.setattr(shortages, "delay_after", lambda excuses: 0.1)
+    monkeypatch.setattr(backoff, "TRY_LATER_SECONDS", (0.1,))
+    monkeypatch.setattr(shortages.Demand, "anyone", 0.0)
+    monkeypatch.setattr(shortages.Demand, "worker", 0.0)
+
+
+@pytest.fixture
+def role(transactional_db, configure):
+    """Make the worker's threads log in as a role that can be limited."""
+    execute(f"CREATE ROLE {ROLE} LOGIN PASSWORD 'secret' IN ROLE pg_read_all_data, pg_write_all_data")
+    configure(USER=ROLE, PASSWORD="secret")
+    yield
+    execute(f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{ROLE}'")
+    execute(f"DROP ROLE {ROLE}")
+
+
+def sessions(name="pgbus %"):
+    found = execute("SELECT pid FROM pg_stat_activity WHERE usename = %s AND application_name LIKE %s", [ROLE, name])
+    return [pid for (pid,) in found]
+
+
+def limit(number):
+    execute(f"ALTER ROLE {ROLE} CONNECTION LIMIT {number}")
+
+
+@contextlib.contextmanager
+def limited_worker(*args, spare=0, own=OWN_CONNECTIONS, **options):
+    """Run a worker that has its own connections, and can open `spare` more."""
+    with a_worker(*args, **options) as worker:
+        until(lambda: len(sessions()) >= own)
+        limit(len(sessions()) + spare)
+        yield worker
+
+
+def shortage():
+    return next((worker.shortage for worker in stats.workers()), None)
