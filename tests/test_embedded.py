@@ -20,6 +20,7 @@ import pytest
 from django_pgbus import embedded
 from django_pgbus.embedded import EmbeddedPostgres, EmbeddedPostgresError
 from tests.settings import temporary_server_directory
+from tests.support.waiting import until
 
 ROOT = Path(__file__).parents[1]
 USER = """
@@ -103,10 +104,7 @@ def has_keeper(server: EmbeddedPostgres) -> bool:
 
 def wait_until_stopped(folder: Path) -> None:
     server = EmbeddedPostgres(folder)
-    deadline = time.monotonic() + 20
-    while is_up(server):
-        assert time.monotonic() < deadline, "the server is still there"
-        time.sleep(0.02)
+    until(lambda: not is_up(server), pause=0.02)
 
 
 @pytest.mark.processes
@@ -173,10 +171,7 @@ def test_a_killed_user_has_left_too(folder, start_user, number):
 def test_a_throwaway_folder_is_deleted_with_its_server(folder, start_user):
     leave(start_user(folder, keep=False))
     wait_until_stopped(folder)
-    deadline = time.monotonic() + 5
-    while folder.exists():
-        assert time.monotonic() < deadline, list(folder.iterdir())
-        time.sleep(0.02)
+    until(lambda: not folder.exists(), seconds=5)
 
 
 @pytest.mark.processes
@@ -204,13 +199,15 @@ def test_a_lost_keeper_process_is_replaced_by_the_next_start(folder, start_user)
 
 def keeper_of(folder: Path) -> int:
     wanted = {embedded.server.WATCHER_SCRIPT.encode(), str(folder).encode()}
-    deadline = time.monotonic() + 5
-    while time.monotonic() < deadline:  # a program that has just been started has no command line for a moment
+
+    def find() -> int | None:
         for process in Path("/proc").glob("[0-9]*"):
             with contextlib.suppress(OSError):
                 if wanted <= set((process / "cmdline").read_bytes().split(b"\0")):
                     return int(process.name)
-    raise AssertionError("there is no keeper")
+        return None
+
+    return until(find, seconds=5)  # A program that has just started has no command line for a moment.
 
 
 @pytest.mark.processes

@@ -41,7 +41,8 @@ from tests.jobs import noop
 from tests.support.constrained import alone, one, one_or_error, one_or_none, parked, unique, unique_or_none
 from tests.support.factories import BatchFactory
 from tests.support.queueing import COMMITTED, claim, complete, dead_letter
-from tests.support.sessions import execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import until
 
 pytestmark = COMMITTED
 

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import time
+from functools import partial
 
 from django_pgbus.brokers.transports import BrokerSubscription, BrokerUnavailable, Outgoing, get_transport
+from tests.support import waiting
+
+until = partial(waiting.until, seconds=60)  # A broker may be restarting.
 
 
 class Client:
@@ -37,13 +40,6 @@ class Client:
 
     def status(self):
         return self.transport.status(self.subscription)
-
-
-def until(condition):
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.005)
 
 
 def ids(messages):

@@ -10,7 +10,7 @@ from django_pgbus.brokers.inbox import receiving
 from django_pgbus.brokers.inbox.loop import InboxLoop
 from django_pgbus.brokers.transports import get_transport
 from django_pgbus.worker.config import make_plan
-from tests.support.sessions import until
+from tests.support.waiting import until
 
 
 def receive(timeout=0.0):

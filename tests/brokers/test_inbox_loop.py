@@ -15,7 +15,8 @@ from django_pgbus.worker.config import make_plan
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import SUBJECT, inbox_settings, job
 from tests.brokers.inboxes import running, signals_logged
-from tests.support.sessions import execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import until
 
 committed = pytest.mark.django_db(transaction=True)
 

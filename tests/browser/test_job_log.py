@@ -14,7 +14,7 @@ from tests.browser.checks import faults, keep
 from tests.browser.on_call import Operator
 from tests.support.factories import ArchivedFactory
 from tests.support.running import a_worker, run_burst
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 pytestmark = [
     pytest.mark.browser,
@@ -65,7 +65,7 @@ def test_read_the_last_line_of_a_job_that_hangs(opened, monkeypatch):
     answered.clear()
     with a_worker():
         try:
-            poll(StoredLog.objects.filter(tail__contains=LAST_LINE).exists, seconds=60, pause=0.1)
+            until(StoredLog.objects.filter(tail__contains=LAST_LINE).exists, seconds=60, pause=0.1)
             operator = Operator(page := opened(states.overview()))
             operator.click(page.locator("#content a[href*='state=running']:visible").first)
             operator.click(operator.row_of(Message.objects.get()).locator(".field-job a"))

@@ -29,7 +29,7 @@ from tests.celery.tasks import add, echo
 from tests.processes.harness import ROOT, subprocess_database_settings, value
 from tests.settings import CELERY_APPS, WORKER_APPS
 from tests.support.redis_server import redis_server
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.django_db
 
@@ -225,7 +225,7 @@ def test_an_interruption_loses_no_message(redis, to_pgbus, number):
     with transaction.atomic(), connection.cursor() as cursor:
         cursor.execute("LOCK pgbus_celery_ids")
         process = start_migrate(*brokers)
-        poll(lambda: value(blocked) or process.poll() is not None, seconds=60, pause=0.02)
+        until(lambda: value(blocked) or process.poll() is not None, seconds=60, pause=0.02)
         process.send_signal(number)
     assert process.wait(60) == (130 if number == signal.SIGINT else -number)
     with transaction.atomic(), connection.cursor() as cursor:
@@ -248,7 +248,7 @@ def test_a_job_is_moved_or_run_but_never_both(redis, celery_worker):
         while not (Archived.objects.count() > 200 < len(sent) - Archived.objects.count() - len(jobs())):
             with transaction.atomic():
                 sent |= {add.delay(1, 2).id for _ in range(200)}
-            poll(lambda: not jobs(), seconds=30, pause=0.05)
+            until(lambda: not jobs(), seconds=30, pause=0.05)
     finally:
         process.terminate()
         process.wait()
@@ -263,7 +263,7 @@ def test_a_worker_runs_a_job_that_it_had_to_skip(celery_worker):
 
     def hold(message):
         celery_worker("-c", "1")
-        poll(lambda: Archived.objects.count() == 2, seconds=60, pause=0.05)
+        until(lambda: Archived.objects.count() == 2, seconds=60, pause=0.05)
 
     with Connection("pgbus://") as source, Consumer(source, [Queue("celery")], on_message=hold):
         source.drain_events(timeout=0)

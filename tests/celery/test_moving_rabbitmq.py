@@ -14,7 +14,7 @@ from tests.celery.app import app
 from tests.celery.commands import FAR, jobs, migrate
 from tests.celery.tasks import add, echo
 from tests.support.rabbitmq_server import rabbitmq_server
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 delays = pytest.importorskip("kombu.transport.native_delayed_delivery")
 pytestmark = [pytest.mark.release, pytest.mark.django_db, pytest.mark.timeout(600)]
@@ -57,7 +57,7 @@ class Rabbit:
         def ready():
             return sum(self.channel.queue_declare(name, passive=True).message_count for name in names)
 
-        poll(lambda: ready() == count, seconds=60, pause=0.05)
+        until(lambda: ready() == count, seconds=60, pause=0.05)
         assert ready() == count
 
 

@@ -11,7 +11,6 @@ from django_pgbus.contrib.celery import running
 from django_pgbus.execution import shortages
 from tests.celery.app import app
 from tests.celery.running import job_of
-from tests.support.sessions import until
 from tests.support.shortages import (  # noqa: F401
     _short_waits,
     calls,
@@ -22,6 +21,7 @@ from tests.support.shortages import (  # noqa: F401
     shortage,
     work,
 )
+from tests.support.waiting import until
 
 pytestmark = [
     pytest.mark.django_db(transaction=True),

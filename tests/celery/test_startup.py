@@ -13,7 +13,7 @@ from celery import bootsteps as steps
 
 from django_pgbus.contrib.celery import bootsteps
 from tests.developing.conftest import project  # noqa: F401
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 SETTINGS = """
 INSTALLED_APPS += ["django_pgbus.contrib.celery"]
@@ -175,7 +175,7 @@ def test_the_reloader_starts_in_the_same_order(site):
         command = [sys.executable, "manage.py", "runworker", "--reload"]
         worker = subprocess.Popen(command, cwd=site.folder, env=site.environment, stdout=output, stderr=output)
     try:
-        poll(lambda: log.read_text().count("succeeded in") == 2, seconds=60, pause=0.05, progress=log.read_text)
+        until(lambda: log.read_text().count("succeeded in") == 2, seconds=60, pause=0.05, progress=log.read_text)
     finally:
         worker.terminate()
         worker.wait()

@@ -12,8 +12,8 @@ from django_pgbus import enqueue_many, limits_concurrency, set_concurrency_limit
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests.support.queueing import COMMITTED, state
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, execute, until
-from tests.support.waiting import poll
+from tests.support.sessions import execute
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED
 
@@ -51,7 +51,7 @@ def first_starts(count, seconds, **tasks):
         for tenant, function in tasks.items():
             enqueue_many(function, [([tenant, seconds], {})] * count)
     with a_worker(threads=4):
-        poll(lambda: len(STARTS) >= count, seconds=TIMEOUT_SECONDS, pause=0.005, progress=lambda: len(STARTS))
+        until(lambda: len(STARTS) >= count, seconds=TIMEOUT_SECONDS, pause=0.005, progress=lambda: len(STARTS))
     return STARTS[:count]
 
 

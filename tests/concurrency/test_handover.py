@@ -24,7 +24,7 @@ from tests.support.constrained import one, one_or_error, parked, run, slots, two
 from tests.support.guards import started
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_plan, a_worker, run_burst
-from tests.support.sessions import until
+from tests.support.waiting import until
 
 pytestmark = COMMITTED
 

@@ -14,7 +14,7 @@ from django.core.checks import WARNING, run_checks
 from django_pgbus.isolation import debugging
 from django_pgbus.models import Archived, Message, Worker
 from django_pgbus.worker import reloading
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 TASKS = """
 import time
@@ -37,9 +37,9 @@ def test_reload_survives_typos_and_requeues_the_running_job(project):
     project.write("app/handlers.py", TYPO)  # A system check fails.
     log = project.folder / "log"
 
-    def until(text):
+    def until_logged(text):
         try:
-            poll(lambda: text in log.read_text(), seconds=60, pause=0.05, progress=log.read_text)
+            until(lambda: text in log.read_text(), seconds=60, pause=0.05, progress=log.read_text)
         except AssertionError:
             pytest.fail(log.read_text())
 
@@ -48,15 +48,15 @@ def test_reload_survives_typos_and_requeues_the_running_job(project):
         options = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output, "start_new_session": True}
         worker = subprocess.Popen(command, cwd=project.folder, env=project.environment, **options)
     try:
-        until("pgbus.E015")
+        until_logged("pgbus.E015")
         project.write("app/handlers.py", "")
-        until("Running first")
+        until_logged("Running first")
 
         project.write("app/models.py", "raise LookupError('in models')")  # A new file, which fails django.setup().
-        until("LookupError: in models")
+        until_logged("LookupError: in models")
         project.write("app/tasks.py", TASKS.format(version="the second", seconds=3600))
         project.write("app/models.py", "")
-        until("Running the second")
+        until_logged("Running the second")
 
         os.killpg(worker.pid, signal.SIGINT)  # Ctrl-C
         assert worker.wait(60) == 0
@@ -77,7 +77,7 @@ def test_no_worker_outlives_a_killed_reloader(project):
     options = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "start_new_session": True}
     with subprocess.Popen(command, cwd=project.folder, env=project.environment, **options) as reloader:
         try:
-            poll(Worker.objects.exists, seconds=60, pause=0.05)
+            until(Worker.objects.exists, seconds=60, pause=0.05)
             reloader.kill()
             reloader.communicate(timeout=20)  # The worker holds the pipe open until it exits.
         finally:

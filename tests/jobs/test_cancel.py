@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import queue
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import timedelta
@@ -41,7 +40,8 @@ from django_pgbus.worker.supervisor.exit_codes import HARD_TIMEOUT
 from tests.support.mutations import fails_if, without_code
 from tests.support.queueing import COMMITTED, claim, claim_one, holding
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [COMMITTED]
 
@@ -59,9 +59,7 @@ def _events():
 def work_until(stop):
     here.runs += 1
     here.started.set()
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not (stop() or here.finish.is_set()) and time.monotonic() < deadline:
-        time.sleep(0.002)
+    until(lambda: stop() or here.finish.is_set(), pause=0.002)
 
 
 @task

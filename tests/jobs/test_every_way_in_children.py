@@ -11,6 +11,7 @@ import itertools
 import pickle
 import select
 import socket
+from functools import partial
 
 import pytest
 from django.db import connection, transaction
@@ -26,9 +27,8 @@ from tests.jobs import orders, ways
 from tests.jobs.option_tasks import OPTIONS, SECRET
 from tests.jobs.ways import REFUSED, assert_applies, left_behind, result_of
 from tests.processes.harness import TIMEOUT_SECONDS, started, value
-from tests.support import constrained, queueing
+from tests.support import constrained, queueing, waiting
 from tests.support.sessions import execute
-from tests.support.waiting import poll
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
@@ -39,8 +39,7 @@ LIVE_JOBS = """
 """
 
 
-def until(true):
-    return poll(true, seconds=TIMEOUT_SECONDS, pause=0.003)
+until = partial(waiting.until, seconds=TIMEOUT_SECONDS, pause=0.003)
 
 
 class Job:

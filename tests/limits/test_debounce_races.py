@@ -8,7 +8,8 @@ from django_pgbus.testing import run_enqueued
 from tests.limits.debounced import let_pass, limited, quick, reindex
 from tests.support.queueing import COMMITTED, make_due, state
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, sessions, until
+from tests.support.sessions import sessions
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -12,7 +12,7 @@ from django_pgbus.execution.scope import running_job
 from django_pgbus.models import Archived
 from tests.limits.rated import let_pass
 from tests.support.running import a_worker
-from tests.support.sessions import until
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.release]
 

@@ -15,7 +15,7 @@ from django_pgbus.models import Message, Slot
 from tests.support.constrained import alone, alone_and_one, enqueue, keys, one, parked, slots, two, unique_and_one
 from tests.support.queueing import COMMITTED, long_server_uptime, state  # noqa: F401
 from tests.support.running import a_worker
-from tests.support.sessions import until
+from tests.support.waiting import until
 
 pytestmark = [
     COMMITTED,

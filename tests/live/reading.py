@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from django.test import AsyncRequestFactory, RequestFactory
 
-from tests.support.sessions import TIMEOUT_SECONDS
+from tests.support.waiting import TIMEOUT_SECONDS
 
 
 class Event(NamedTuple):

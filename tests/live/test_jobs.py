@@ -13,7 +13,8 @@ from django_pgbus.progress import reporting
 from tests.live.reading import Browser
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker, run_burst
-from tests.support.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 may_finish = threading.Event()
 

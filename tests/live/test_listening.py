@@ -12,7 +12,7 @@ from django.test import AsyncRequestFactory
 from django_pgbus import live
 from django_pgbus.live import hub, jobs, listening, responses
 from tests.streams.logs import declared, made  # noqa: F401
-from tests.support.sessions import TIMEOUT_SECONDS
+from tests.support.waiting import TIMEOUT_SECONDS
 
 
 @pytest.fixture

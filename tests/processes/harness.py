@@ -25,7 +25,7 @@ from django_pgbus.worker.shutdown import SAME_REQUEST_SECONDS
 from django_pgbus.worker.supervisor.process_group import RLIMIT_LOCKS
 from tests.processes import tasks
 from tests.processes.apps import DRAINING
-from tests.support.waiting import poll
+from tests.support import waiting
 
 ROOT = Path(__file__).resolve().parents[2]
 MANAGE = Path(__file__).with_name("manage.py")
@@ -41,14 +41,14 @@ SESSIONS = f"""
 T = TypeVar("T")
 
 
-def until(true: Callable[[], T], seconds: float = TIMEOUT_SECONDS) -> T:
-    """Poll until the callable returns a true value, and return that value. Fail the test on timeout."""
-    return poll(true, seconds=seconds, pause=0.02)
+def until(condition: Callable[[], T], seconds: float = TIMEOUT_SECONDS) -> T:
+    """Call `waiting.until()` with the longer timeout and pause that real processes need."""
+    return waiting.until(condition, seconds, pause=0.02)
 
 
 def until_equal(measure: Callable[[], int], expected: int, seconds: float = TIMEOUT_SECONDS) -> None:
     """Poll until a count has the expected value. Fail the test if the count does not change for `seconds`."""
-    poll(lambda: measure() == expected, seconds=seconds, pause=0.04, progress=measure)
+    waiting.until(lambda: measure() == expected, seconds=seconds, pause=0.04, progress=measure)
 
 
 def execute(text: str, *params: Any) -> list[tuple[Any, ...]]:

@@ -18,7 +18,7 @@ import psycopg
 import pytest
 
 from django_pgbus.embedded import EmbeddedPostgres
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "example_project"
 REAL = os.environ.get("PGBUS_TEST_ORDERS")  # the file of 6,919 orders; some 65,000 jobs, up to twenty minutes
@@ -179,7 +179,7 @@ def test_the_stuck_orders_can_be_released_and_discarded(tmp_path: Path) -> None:
         assert count("pgbus_messages", "queue") == {"annex": 1, "packing": 1}
 
         pgbus("release", "order-4711", "--yes")
-        poll(lambda: count("pgbus_archive", "outcome") == {"succeeded": 4}, seconds=120, pause=0.5)
+        until(lambda: count("pgbus_archive", "outcome") == {"succeeded": 4}, seconds=120, pause=0.5)
         assert count("pgbus_blocked_executions", "key") == {"order-4712": 3}
 
         pgbus("release", "order-4712", "--discard-parked", "--yes")
@@ -188,7 +188,7 @@ def test_the_stuck_orders_can_be_released_and_discarded(tmp_path: Path) -> None:
 
     watched(tmp_path, "--file", twelve_orders(tmp_path), while_serving=release_and_discard)
 
-    poll(lambda: not postgres.answers(), seconds=60, pause=0.5)  # The server stops once no process uses it.
+    until(lambda: not postgres.answers(), seconds=60, pause=0.5)  # The server stops once no process uses it.
 
 
 @pytest.mark.release

@@ -31,7 +31,8 @@ from tests.support.constrained import alone, one, one_or_error, unique, unique_a
 from tests.support.factories import RateLimitFactory
 from tests.support.mutations import fails_if, without, without_code
 from tests.support.queueing import long_server_uptime  # noqa: F401
-from tests.support.sessions import POOLED, TIMEOUT_SECONDS, execute, sessions
+from tests.support.sessions import POOLED, execute, sessions
+from tests.support.waiting import TIMEOUT_SECONDS
 from tools.pooler.bouncer import in_front_of, is_installed
 
 pytestmark = [

@@ -16,7 +16,8 @@ from django_pgbus.testing import run_enqueued
 from tests.support import constrained
 from tests.support.queueing import COMMITTED, complete, long_server_uptime, state  # noqa: F401
 from tests.support.running import a_worker, run_burst
-from tests.support.sessions import execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import until
 
 HOUR = timedelta(hours=1)
 

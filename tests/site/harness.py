@@ -22,7 +22,7 @@ from psycopg import sql
 
 from tests.site.collector import HOST, Collector, collecting
 from tests.site.expected import EFFECTS
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 ROOT = Path(__file__).resolve().parents[2]
 NEIGHBOURS = ("sentry", "opentelemetry", "newrelic", "elastic", "structlog", "replica")
@@ -219,13 +219,13 @@ def run(
             web = stack.enter_context(site.manage("runserver", "--noreload", f"{HOST}:0"))
             site.configure_database(worker_database or {})
             worker = stack.enter_context(site.manage("runworker", *options))
-            port = int(poll(listening, seconds=max(PATIENCE, 60), pause=0.1)[1])
+            port = int(until(listening, seconds=max(PATIENCE, 60), pause=0.1)[1])
             assert request(port, "POST", "/broken/")[0] == 500
             for feature in json.loads(request(port, "GET", "/features/")[1]):
                 assert request(port, "POST", f"/start/{feature}/")[0] == 200, feature
             web.send_signal(signal.SIGINT)
             try:
-                poll(done, seconds=PATIENCE, pause=0.1, progress=lambda: (effects(), jobs()))
+                until(done, seconds=PATIENCE, pause=0.1, progress=lambda: (effects(), jobs()))
             except AssertionError as error:
                 found = effects()
                 wrong = {key: found.get(key) for key, values in in_order(EFFECTS).items() if found.get(key) != values}

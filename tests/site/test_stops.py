@@ -16,7 +16,7 @@ import pytest
 from tests.processes.harness import signal_if_there
 from tests.site import harness
 from tests.site.collector import collecting
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 pytestmark = [
     pytest.mark.processes,
@@ -70,12 +70,14 @@ def deploy(site, database, platform, processes, starting):
         with starting:
             worker = stack.enter_context(site.manage("runworker", *platform.options, *options))
             stack.callback(signal_session, worker.pid, signal.SIGKILL)
-            poll(lambda: len(list(site.folder.glob("began *"))) > len(INTERRUPTED), seconds=harness.PATIENCE, pause=0.1)
+            until(
+                lambda: len(list(site.folder.glob("began *"))) > len(INTERRUPTED), seconds=harness.PATIENCE, pause=0.1
+            )
         if platform.signals_all:
             signal_session(worker.pid, signal.SIGTERM)
         else:
             worker.terminate()
-        poll(lambda: "Stopping (drain)" in site.log("runworker"), seconds=platform.kills_after, pause=0.05)
+        until(lambda: "Stopping (drain)" in site.log("runworker"), seconds=platform.kills_after, pause=0.05)
         (site.folder / "signalled").touch()
         with contextlib.suppress(subprocess.TimeoutExpired):
             worker.wait(platform.kills_after)

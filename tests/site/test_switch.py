@@ -16,7 +16,7 @@ import pytest
 from tests.site import harness
 from tests.site.collector import HOST, collecting
 from tests.support.redis_server import redis_server
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 pytest.importorskip("sentry_sdk")
 pytestmark = [
@@ -75,7 +75,7 @@ class Deployment:
             assert not [name for name, process in self.running.items() if process.poll() is not None]
             return condition()
 
-        return poll(is_met, seconds=harness.PATIENCE, pause=0.05)
+        return until(is_met, seconds=harness.PATIENCE, pause=0.05)
 
     def deploy_senders(self, stage, old=None):
         """Replace the web server without dropping a request. Two beat processes never run together."""

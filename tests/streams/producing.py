@@ -18,7 +18,8 @@ from django_pgbus.streams.logs_sql import log_table
 from django_pgbus.streams.stream import streams
 from tests.support.following import Claimer, a_group, a_stream
 from tests.support.running import a_plan
-from tests.support.sessions import Session, execute, sessions, until
+from tests.support.sessions import Session, execute, sessions
+from tests.support.waiting import until
 
 TRIES = 20
 

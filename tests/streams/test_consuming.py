@@ -42,8 +42,9 @@ from tests.support.consumer_groups import _only_these as _only_these
 from tests.support.following import Claimer, a_group, a_stream
 from tests.support.queueing import long_server_uptime  # noqa: F401
 from tests.support.running import a_plan, a_worker, run_burst
-from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.support.sessions import execute, sessions
 from tests.support.signals import heard
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED_WITH_AUTH
 

@@ -20,7 +20,8 @@ from tests.streams.logs import age
 from tests.streams.producing import followed
 from tests.support.consumer_groups import COMMITTED_WITH_AUTH, _only_these, effects, failed, follow  # noqa: F401
 from tests.support.following import a_group, a_stream
-from tests.support.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED_WITH_AUTH
 

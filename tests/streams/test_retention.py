@@ -17,8 +17,9 @@ from django_pgbus.streams import partitions, sweeps
 from django_pgbus.streams.logs_sql import log_table
 from tests.streams.logs import age, declared, group, made, numbers, payloads, tables  # noqa: F401
 from tests.support.factories import EntryExceptionFactory, StreamLogFactory
-from tests.support.sessions import execute, sessions, until
+from tests.support.sessions import execute, sessions
 from tests.support.signals import heard
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
 

@@ -9,7 +9,8 @@ from django_pgbus.streams.consuming import claiming, leases
 from tests.streams.producing import append, cursor, followed
 from tests.support.following import Claimer, a_group, a_stream, empty_registries
 from tests.support.queueing import long_server_uptime  # noqa: F401
-from tests.support.sessions import execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

@@ -24,7 +24,8 @@ from tests.support.consumer_groups import FOLLOW, _only_these, all_done, at_once
 from tests.support.factories import WorkerFactory
 from tests.support.following import a_group, a_stream
 from tests.support.running import a_worker, run_burst
-from tests.support.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [
     pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"]),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import time
+import contextlib
 import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -17,6 +17,7 @@ from django_pgbus.streams.consuming.fence import Fence, check_session
 from django_pgbus.streams.consuming.leases import GroupId, Range, RangeClaim
 from django_pgbus.streams.stream import streams
 from tests.support.sessions import execute
+from tests.support.waiting import until
 
 LEASE = 30.0
 
@@ -121,9 +122,8 @@ def wait_for_other_transactions() -> None:
     The wait is limited to half a second, since those transactions may be waiting for this test.
     """
     them = _others()
-    deadline = time.monotonic() + 0.5
-    while them & _others() and time.monotonic() < deadline:
-        time.sleep(0.005)
+    with contextlib.suppress(AssertionError):
+        until(lambda: not them & _others(), seconds=0.5)
 
 
 def _others() -> set[Any]:

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future, wait
+from concurrent.futures import Future
 from contextlib import contextmanager
 from typing import Any
 
@@ -19,7 +18,8 @@ from django_pgbus.limits import hooks as limit_hooks
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import create
 from tests.support.constrained import claim_and_pick_up, enqueue
-from tests.support.sessions import POLL_SECONDS, TIMEOUT_SECONDS, Session
+from tests.support.sessions import POLL_SECONDS, Session
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 LIFECYCLE_MODULES = (claim, end, create, operations, recover, promoting, limit_hooks, acquiring, claiming)
 
@@ -59,13 +59,13 @@ def skipping_promotion_check() -> Iterator[None]:
 
 def waits(session: Session, call: Future[Any]) -> bool:
     """Return True once the call is blocked by another session's lock, or False if it finishes first."""
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not call.done():
-        if session.is_blocked():
-            return True
-        assert time.monotonic() < deadline, "Timed out: the call neither finished nor blocked on a lock."
-        wait([call], timeout=POLL_SECONDS)
-    return False
+
+    def state() -> str | None:
+        if call.done():
+            return "finished"
+        return "blocked" if session.is_blocked() else None
+
+    return until(state, pause=POLL_SECONDS) == "blocked"
 
 
 def outcome_of(call: Future[Any]) -> Any:

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 PREFIX = Path(os.environ.get("PGBUS_RABBITMQ_PREFIX") or Path(__file__).parents[2] / ".venv-rabbitmq")
 SERVER = PREFIX / "lib/rabbitmq/sbin/rabbitmq-server"
@@ -70,6 +70,6 @@ def rabbitmq_server() -> Iterator[str]:
                 [program], env=variables, cwd=folder, stdout=output, stderr=output, start_new_session=True
             )
             stack.callback(_kill, process)
-        poll(lambda: process.poll() is not None or "completed" in log.read_text(), seconds=180, pause=0.1)
+        until(lambda: process.poll() is not None or "completed" in log.read_text(), seconds=180, pause=0.1)
         assert process.poll() is None, log.read_text()
         yield f"amqp://guest:guest@127.0.0.1:{port}//"

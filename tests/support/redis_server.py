@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 
 @contextmanager
@@ -34,7 +34,7 @@ def redis_server() -> Iterator[str]:
         with subprocess.Popen([program, *options]) as server:
             try:
                 # The log shows that this server has the port. A connection could reach another that took it first.
-                poll(lambda: server.poll() is not None or "Ready to accept" in log.read_text(), seconds=30, pause=0.01)
+                until(lambda: server.poll() is not None or "Ready to accept" in log.read_text(), seconds=30, pause=0.01)
                 assert server.poll() is None, log.read_text()
                 yield f"redis://127.0.0.1:{port}"
             finally:

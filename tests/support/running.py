@@ -13,7 +13,7 @@ from django.db import connections
 from django_pgbus.worker.config import ProcessPlan, parse_queues
 from django_pgbus.worker.process import WorkerProcess
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 
 def a_plan(queues: str = "*", threads: int = 4, **options: Any) -> ProcessPlan:
@@ -46,7 +46,7 @@ class ThreadedWorker:
 
     def join(self, timeout: float = 30) -> int | None:
         """Wait for the worker to stop and return its exit code. Fail if it finishes no work for `timeout` seconds."""
-        poll(self._has_stopped, seconds=timeout, pause=0, progress=lambda: self.process._worked_at)
+        until(self._has_stopped, seconds=timeout, pause=0, progress=lambda: self.process._worked_at)
         self.asked.close()
         return self.code
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, suppress
@@ -15,8 +14,9 @@ import psycopg
 from django.db import connection, connections, transaction
 from django.db.backends.postgresql.psycopg_any import IsolationLevel
 
+from tests.support.waiting import TIMEOUT_SECONDS, until
+
 T = TypeVar("T")
-TIMEOUT_SECONDS = 20.0  # Seconds before a hanging test fails. No test should rely on this timeout to pass.
 POLL_SECONDS = 0.002  # Without a pause, polling takes the CPU from the session that it waits for.
 POOLED = "PGBUS_TEST_DIRECT_URL" in os.environ  # Behind a pooler, sessions are identified by name instead of pid.
 BLOCKED = """
@@ -152,10 +152,7 @@ class Session:
 
     def wait_until_blocked(self) -> None:
         """Wait until the session's statement is blocked by another session's lock."""
-        deadline = time.monotonic() + TIMEOUT_SECONDS
-        while not self.is_blocked():
-            assert time.monotonic() < deadline, "Timed out waiting for the session to block on a lock."
-            time.sleep(POLL_SECONDS)
+        until(self.is_blocked, pause=POLL_SECONDS)
 
     def is_blocked(self) -> bool:
         """Return whether the session's statement is blocked by another session's lock."""
@@ -170,14 +167,6 @@ class Session:
             self.do(self.spares.keep)
         self.do(_close_connections)
         self._thread.shutdown()
-
-
-def until(true: Callable[[], Any]) -> None:
-    """Poll until the callable returns a true value. Fail the test on timeout."""
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not true():
-        assert time.monotonic() < deadline, "Timed out waiting for the condition."
-        time.sleep(0.005)
 
 
 def exceed_statement_timeout(at_most_ms: int) -> None:

@@ -14,7 +14,8 @@ from django_pgbus.execution import backoff, shortages
 from django_pgbus.streams.consuming import backing_off
 from django_pgbus.worker import stats
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 DEFAULTS = {"CONN_MAX_AGE": 0, "CONN_HEALTH_CHECKS": False}
 

@@ -1,4 +1,4 @@
-"""Wait for a condition without limiting the total time, which depends on the load of the machine."""
+"""The polling loop with which tests wait for a condition."""
 
 from __future__ import annotations
 
@@ -8,17 +8,27 @@ from typing import TypeVar
 
 T = TypeVar("T")
 
+TIMEOUT_SECONDS = 20.0  # Seconds before a hanging test fails. No test should rely on this timeout to pass.
 
-def poll(true: Callable[[], T], *, seconds: float, pause: float, progress: Callable[[], object] = lambda: None) -> T:
+
+def until(
+    condition: Callable[[], T],
+    seconds: float = TIMEOUT_SECONDS,
+    *,
+    pause: float = 0.005,
+    progress: Callable[[], object] = lambda: None,
+) -> T:
     """
-    Poll until `true` returns a true value, and return that value.
+    Poll until `condition` returns a true value, and return that value.
 
     Fail once the value of `progress` has not changed for `seconds`. The test's own timeout ends progress that never stops.
     """
-    seen, deadline = progress(), time.monotonic() + seconds
-    while not (result := true()):
+    seen = progress()
+    deadline = time.monotonic() + seconds
+    while not (result := condition()):
         if (current := progress()) != seen:
-            seen, deadline = current, time.monotonic() + seconds
+            seen = current
+            deadline = time.monotonic() + seconds
         assert time.monotonic() < deadline, f"The condition is still false after {seconds} s without progress."
         time.sleep(pause)
     return result

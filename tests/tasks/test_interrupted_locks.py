@@ -16,7 +16,7 @@ from django_pgbus.exceptions import TaskTimeout
 from django_pgbus.execution.timeouts import _raise_in
 from django_pgbus.joblogs.commands import _LoggedOutput
 from django_pgbus.workflows.history import History
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 CALLS = {
     "batch": lambda: partial(Batch()._begin, buffers=True),
@@ -52,7 +52,7 @@ def test_another_thread_gets_the_lock_afterwards(kind):
     job = threading.Thread(target=run, daemon=True)
     with lock:
         job.start()
-        poll(has_called, seconds=10, pause=0.001)
+        until(has_called, seconds=10, pause=0.001)
         _raise_in(job.ident, TaskTimeout)
     assert interrupted.wait(10)
     assert acquired.wait(10)

@@ -17,7 +17,7 @@ from django_pgbus.execution.timeouts import HARD_MARGIN_SECONDS, TimeoutWatch
 from django_pgbus.jobs.outcomes import DeadLettered
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from tests.support.queueing import COMMITTED, claim_one, long_server_uptime, put  # noqa: F401
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 pytestmark = COMMITTED
 
@@ -145,7 +145,7 @@ def test_a_thread_that_is_interrupted_while_it_waits_for_the_watch_does_not_bloc
         def superseded(self):
             """`interrupt()` reads this while it holds the watch's lock."""
             go.set()
-            return poll(has_called, seconds=10, pause=0.001)
+            return until(has_called, seconds=10, pause=0.001)
 
     def has_called():
         return method in {frame.f_code.co_name for frame, _ in walk_stack(sys._current_frames()[thread.ident])}

@@ -33,7 +33,8 @@ from django_pgbus.testing import run_enqueued
 from tests.support.job_logs import messages
 from tests.support.queueing import COMMITTED, claim_one, complete, dead_letter, fail, put
 from tests.support.running import a_worker, run_burst
-from tests.support.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = pytest.mark.django_db
 

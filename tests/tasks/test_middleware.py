@@ -46,7 +46,7 @@ from django_pgbus.reporting.masking import Code, Contents
 from django_pgbus.tasks import lifecycle, middleware, tracing
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.support.running import a_worker, run_burst
-from tests.support.sessions import TIMEOUT_SECONDS, until
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = pytest.mark.django_db
 in_worker = pytest.mark.django_db(transaction=True)

@@ -31,7 +31,8 @@ from tests.support.queueing import (
     release,
 )
 from tests.support.running import a_worker, run_burst
-from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 may_finish = threading.Event()
 

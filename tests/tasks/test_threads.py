@@ -19,7 +19,7 @@ from django_pgbus import cancel, get_progress, is_cancelled, report_progress, ta
 from django_pgbus.testing import run_enqueued
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, until
+from tests.support.waiting import TIMEOUT_SECONDS, until
 from tests.workflows.scripted import stored
 
 pytestmark = [COMMITTED]

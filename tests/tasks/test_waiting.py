@@ -15,7 +15,7 @@ from django_pgbus.compat import TaskResultDoesNotExist
 from django_pgbus.testing import run_enqueued
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS
+from tests.support.waiting import TIMEOUT_SECONDS
 
 
 @task

@@ -21,5 +21,5 @@ def test_a_wait_lasts_while_there_is_progress_and_fails_after_it_stops(monkeypat
     clock = Clock()
     monkeypatch.setattr(waiting, "time", clock)
     with pytest.raises(AssertionError):
-        waiting.poll(lambda: False, seconds=5, pause=1, progress=lambda: min(clock.now, 100))
+        waiting.until(lambda: False, seconds=5, pause=1, progress=lambda: min(clock.now, 100))
     assert clock.now == 105

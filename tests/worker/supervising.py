@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import threading
-import time
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 
 import pytest
 from django.db import OperationalError
@@ -14,20 +14,15 @@ from django_pgbus import signals
 from django_pgbus.worker.config import QueueGroupSpec, WorkerPlan
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 from django_pgbus.worker.supervisor.supervisor import Supervisor
+from tests.support import waiting
 from tests.worker.plans import process_plan
+
+until = partial(waiting.until, seconds=60)  # Child processes start slowly on a busy machine.
 
 
 @pytest.fixture(autouse=True)
 def _light_children(monkeypatch):
     monkeypatch.setenv("DJANGO_SETTINGS_MODULE", "tests.worker.child_settings")
-
-
-def eventually(condition, seconds=60.0):
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, "It did not happen."
-        time.sleep(0.005)
-    return result
 
 
 @dataclass
@@ -100,7 +95,7 @@ class Running:
 
     def child(self, phase="running"):
         """Return the first child, once it works."""
-        return eventually(lambda: next((c for c in self.children if c.reported.phase == phase), None))
+        return until(lambda: next((c for c in self.children if c.reported.phase == phase), None))
 
     def stop(self, level=ShutdownStage.DRAIN):
         self.wishes.ask(level)

@@ -18,7 +18,8 @@ from tests.support.consumer import (
 )
 from tests.support.queueing import COMMITTED, long_server_uptime, put  # noqa: F401
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED
 

@@ -21,7 +21,8 @@ from django_pgbus.worker import migration_wait, run
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 from tests.support.runworker import RUN_WORKER
 from tests.support.runworker import planned as planned
-from tests.support.sessions import execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import until
 
 
 @pytest.fixture

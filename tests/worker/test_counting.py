@@ -26,7 +26,8 @@ from tests.insights.rows import NUMBERS
 from tests.support.factories import TimedDeliveryFactory
 from tests.support.queueing import COMMITTED, claim, claim_one, put, requeue
 from tests.support.running import a_worker, run_burst
-from tests.support.sessions import execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import until
 
 pytestmark = COMMITTED
 

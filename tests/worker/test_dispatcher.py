@@ -14,7 +14,8 @@ from django_pgbus.worker.loops import dispatcher
 from django_pgbus.worker.loops.dispatcher import Dispatcher
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from tests.support.queueing import COMMITTED
-from tests.support.sessions import execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import until
 
 pytestmark = COMMITTED
 

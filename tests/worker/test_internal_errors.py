@@ -27,7 +27,7 @@ from django_pgbus.worker.reports import Reporter
 from tests.support.factories import DeliveryFactory
 from tests.support.queueing import COMMITTED, claim, holding, put, state
 from tests.support.running import a_worker
-from tests.support.sessions import until
+from tests.support.waiting import until
 
 calls = []
 

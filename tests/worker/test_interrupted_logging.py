@@ -21,7 +21,7 @@ from django_pgbus.isolation import interception
 from django_pgbus.joblogs import capturing
 from django_pgbus.signals import Signal
 from django_pgbus.tasks.policy import Policy
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 LIMIT = 1000
 
@@ -33,10 +33,6 @@ class SoftLimit(Exception):
 each_kind = pytest.mark.parametrize("kind", [TaskTimeout, SoftLimit, JobCancelled, TaskSuperseded, Aborted])
 
 
-def until(condition):
-    return poll(condition, seconds=30, pause=0.001)
-
-
 class Gate:
     """Runs Python code until it is opened."""
 
@@ -45,7 +41,7 @@ class Gate:
 
     def wait(self, *args, **kwargs):
         self.is_reached = True
-        until(lambda: self.is_open)
+        until(lambda: self.is_open, seconds=30, pause=0.001)
         return "passed"
 
     __str__ = wait
@@ -120,7 +116,7 @@ def logger(handler):
 def test_a_record_is_written_whole_and_then_the_interrupt_is_raised_once(kind, logger, handler):
     gate = Gate()
     with Job(kind, lambda: logger.info("It has %s.", gate)) as job:
-        until(lambda: gate.is_reached)
+        until(lambda: gate.is_reached, seconds=30, pause=0.001)
         job.interrupt()
         gate.is_open = True
     assert job.caught == [kind]
@@ -138,10 +134,10 @@ def test_a_handler_that_hangs_and_swallows_errors_is_broken_off(kind, swallowed,
 
     handler.emit = emit
     with Job(kind, lambda: logger.info("A row.")) as job:
-        until(lambda: gate.is_reached)
+        until(lambda: gate.is_reached, seconds=30, pause=0.001)
         job.interrupt()
         job.break_off()
-        until(lambda: job.caught)
+        until(lambda: job.caught, seconds=30, pause=0.001)
         assert is_free(handler.lock)
     assert job.caught == [kind]
 
@@ -151,12 +147,12 @@ def test_a_handler_that_hangs_and_swallows_errors_is_broken_off(kind, swallowed,
 def test_a_job_that_waited_for_the_handlers_lock_does_not_keep_it(kind, is_overdue, logger, handler):
     handler.acquire()
     with Job(kind, lambda: logger.info("A row.")) as job:
-        until(lambda: job.is_in(logging.Handler.handle))
+        until(lambda: job.is_in(logging.Handler.handle), seconds=30, pause=0.001)
         job.interrupt()
         if is_overdue:
             job.break_off()
         handler.release()
-        until(lambda: job.caught)
+        until(lambda: job.caught, seconds=30, pause=0.001)
         assert is_free(handler.lock)
     assert job.caught == [kind]
 
@@ -165,11 +161,11 @@ def test_a_job_that_waited_for_the_handlers_lock_does_not_keep_it(kind, is_overd
 def test_an_interrupt_in_get_logger_leaves_the_modules_lock_free(kind):
     logging._lock.acquire()
     with Job(kind, lambda: logging.getLogger("interrupted")) as job:
-        until(lambda: job.is_in(logging.Manager.getLogger))
+        until(lambda: job.is_in(logging.Manager.getLogger), seconds=30, pause=0.001)
         job.interrupt()
         logging._lock.release()
     assert job.caught == [kind]
-    assert until(lambda: is_free(logging._lock))
+    assert until(lambda: is_free(logging._lock), seconds=30, pause=0.001)
 
 
 def test_a_job_that_survives_its_interrupt_releases_a_lock_at_its_next_log_call(logger, handler):
@@ -180,10 +176,10 @@ def test_a_job_that_survives_its_interrupt_releases_a_lock_at_its_next_log_call(
 
     handler.acquire()
     with Job(SoftLimit, work) as job:
-        until(lambda: job.is_in(logging.StreamHandler.flush))
+        until(lambda: job.is_in(logging.StreamHandler.flush), seconds=30, pause=0.001)
         job.interrupt()
         handler.release()
-        until(lambda: job.afterwards.is_reached)
+        until(lambda: job.afterwards.is_reached, seconds=30, pause=0.001)
         assert is_free(handler.lock)
 
 
@@ -192,7 +188,7 @@ def test_the_lock_of_another_thread_is_not_released(make_lock, handler):
     gate = Gate()
     handler.lock = make_lock()
     with handler.lock, Job(TaskTimeout, gate.wait) as job:  # Leaving would raise if the lock had been released.
-        until(lambda: gate.is_reached)
+        until(lambda: gate.is_reached, seconds=30, pause=0.001)
         job.interrupt()
     handler.createLock()
     assert job.caught == [TaskTimeout]
@@ -211,7 +207,7 @@ def test_creating_a_record_swallows_no_interrupt(logger, request):
     logging.setLogRecordFactory(create)
     capturing.install()
     with Job(TaskTimeout, lambda: logger.info("A row.")) as job:
-        until(lambda: gate.is_reached)
+        until(lambda: gate.is_reached, seconds=30, pause=0.001)
         job.interrupt()
         gate.is_open = True
     assert job.caught == [TaskTimeout]
@@ -223,7 +219,7 @@ def test_a_receiver_that_logs_swallows_no_interrupt(kind, logger):
     signal = Signal()
     signal.connect(lambda **named: logger.info("It has %s.", gate), weak=False)
     with Job(kind, lambda: signal.send_robust(None)) as job:
-        until(lambda: gate.is_reached)
+        until(lambda: gate.is_reached, seconds=30, pause=0.001)
         job.interrupt()
         gate.is_open = True
     assert job.caught == [kind]
@@ -254,7 +250,7 @@ def test_breaking_off_a_call_stops_the_statements_that_it_has_started_since_the_
     gate = Gate()
     handler.emit = gate.wait
     with Job(TaskTimeout, lambda: logger.info("A row.")) as job:
-        until(lambda: gate.is_reached)
+        until(lambda: gate.is_reached, seconds=30, pause=0.001)
         job.interrupt()
         started = Scope()
         job.watch._armed[job.ident].started = started

@@ -19,7 +19,8 @@ from django_pgbus.streams import logs
 from tests.support.following import a_group, a_stream, empty_registries
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker, run_burst
-from tests.support.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [COMMITTED, pytest.mark.needs_session("a transaction pooler keeps no session state")]
 

@@ -29,8 +29,9 @@ from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.threads import ThreadPool
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.sessions import execute
 from tests.support.shortages import configure as configure
+from tests.support.waiting import TIMEOUT_SECONDS, until
 from tests.worker.proxy import Proxy
 
 pytestmark = [

@@ -14,7 +14,7 @@ from django_pgbus.worker.shared_memory import Vitals
 from django_pgbus.worker.supervisor.lease_renewal import Prober
 from django_pgbus.worker.supervisor.reported_state import HeldJob, ReportedState, TimedOut
 from tests.support.factories import DeliveryFactory
-from tests.worker.supervising import _light_children, eventually, running  # noqa: F401
+from tests.worker.supervising import _light_children, running, until  # noqa: F401
 
 LEASE = 30.0
 
@@ -103,9 +103,9 @@ def test_the_timeout_of_an_old_run_does_not_fail_a_new_job_with_the_same_id():
 def test_a_process_that_is_suspended_in_its_c_call_gets_no_more_renewals():
     with running("holds_the_gil_for_good", lease=1.0, beat=0.3) as run:
         child = run.child()
-        assert [job.id for job in eventually(lambda: run.renewals)[0].jobs] == [7]
+        assert [job.id for job in until(lambda: run.renewals)[0].jobs] == [7]
         os.kill(child.pid, signal.SIGSTOP)
-        eventually(lambda: child.is_suspended)
+        until(lambda: child.is_suspended)
         suspended_at = time.monotonic()
         time.sleep(1.0)  # Several probes; there is no event to wait for.
         assert [renewal for renewal in run.renewals if renewal.asked_at > suspended_at] == []

@@ -20,7 +20,8 @@ from django_pgbus.worker.lost_runs import LostRuns
 from tests.support.following import a_group, a_stream, empty_registries
 from tests.support.queueing import COMMITTED, claim_one
 from tests.support.running import a_worker
-from tests.support.sessions import execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import until
 
 pytestmark = COMMITTED
 

@@ -20,7 +20,7 @@ from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests import jobs
 from tests.support.queueing import COMMITTED, claim_one, make_due, state
 from tests.support.running import a_plan, a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, until
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED
 

@@ -14,7 +14,8 @@ from django_pgbus.postgres import Statement
 from django_pgbus.postgres.listen import Listener
 from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs
-from tests.support.sessions import execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import until
 
 pytestmark = [
     pytest.mark.django_db(transaction=True, databases=["default", "other"]),

@@ -13,7 +13,7 @@ import pytest
 
 from django_pgbus.worker.shutdown import ShutdownStage
 from tests.processes.harness import ROOT, alive
-from tests.worker.supervising import Recorder, _light_children, eventually, running  # noqa: F401
+from tests.worker.supervising import Recorder, _light_children, running, until  # noqa: F401
 
 pytestmark = pytest.mark.processes
 
@@ -44,7 +44,7 @@ def place(tmp_path):
 
 
 def found(place):
-    eventually(place.exists)
+    until(place.exists)
     return json.loads(place.read_text())
 
 
@@ -77,7 +77,7 @@ def test_all_programs_are_gone_before_the_jobs_are_requeued(place, end):
             os.kill(found(place)["worker"], signal.SIGKILL)
         else:
             run.stop(ShutdownStage.NOW)
-        eventually(lambda: run.recorder.calls)
+        until(lambda: run.recorder.calls)
 
     assert run.recorder.calls[0] == []
 
@@ -97,14 +97,14 @@ def test_programs_end_when_supervisor_and_worker_process_are_both_killed(place):
         supervisor.send_signal(signal.SIGSTOP)
         os.kill(found(place)["worker"], signal.SIGKILL)
         supervisor.kill()
-        eventually(lambda: not surviving(place))
+        until(lambda: not surviving(place))
 
 
 def test_a_job_starts_processes_as_a_shell_does_and_leaves_no_zombies(place):
     with supervisor_in_a_terminal("looks_around", place) as supervisor:
         seen = found(place)
         orphan = Path(f"/proc/{seen.pop('orphan')}")
-        eventually(lambda: not orphan.exists())
+        until(lambda: not orphan.exists())
         supervisor.terminate()
         assert supervisor.wait(60) == 0
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 import uuid
 
 import pytest
@@ -18,6 +17,8 @@ from tests.jobs import noop
 from tests.support.constrained import enqueue, one, parked
 from tests.support.factories import RunningMessageFactory, from_now
 from tests.support.guards import skipping_promotion_check
+from tests.support.sessions import execute
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.django_db(transaction=True)
 
@@ -32,10 +33,7 @@ def repairs():
 
 def make(repairs, ending, held, **given):
     repairs.submit(repair := Repair(ending=ending, held=held, **{"worker": uuid.uuid4(), **given}))
-    deadline = time.monotonic() + 20
-    while not repairs.idle:
-        assert time.monotonic() < deadline
-        time.sleep(0.005)
+    until(lambda: repairs.idle)
     return repair
 
 
@@ -112,14 +110,8 @@ def test_a_hard_timeout_is_a_failed_attempt_of_its_job_alone(repairs):
 @pytest.mark.needs_session("it knows sessions by their names")
 def test_between_repairs_no_connection_is_held(repairs):
     make(repairs, ExitReason.STOPPED, [HeldJob(LeasedMessageFactory().id, 1, True, False)])
-    deadline = time.monotonic() + 10
-    while True:
-        with connection.cursor() as cursor:
-            cursor.execute("SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbus supervisor'")
-            if cursor.fetchone() == (0,):
-                break
-        assert time.monotonic() < deadline
-        time.sleep(0.005)
+    connected = "SELECT pid FROM pg_stat_activity WHERE application_name = 'pgbus supervisor'"
+    until(lambda: not execute(connected), seconds=10)
 
 
 @pytest.mark.needs_session("it knows sessions by their names")

@@ -15,7 +15,8 @@ from django_pgbus.isolation import interception
 from django_pgbus.models import Archived
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
-from tests.support.sessions import execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import until
 
 pytestmark = COMMITTED
 JOBS = 6

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import time
 from types import SimpleNamespace
 
 import pytest
@@ -14,7 +13,7 @@ from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.worker.pools.threads import ThreadPool
 from tests import jobs
 from tests.support.running import a_worker, run_burst
-from tests.support.sessions import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.django_db(transaction=True)
 
@@ -52,10 +51,8 @@ def test_many_jobs_run_once_each():
 
 def test_a_failing_job_is_tried_again_and_dead_letters_with_its_errors():
     result = jobs.fails.enqueue()
-    deadline = time.monotonic() + 20
     with a_worker():
-        while not DeadLetter.objects.exists() and time.monotonic() < deadline:
-            time.sleep(0.02)
+        until(DeadLetter.objects.exists)
     letter = DeadLetter.objects.get()
     assert len(jobs.calls) == letter.attempts == 3
     assert letter.reason == "exhausted"
@@ -77,10 +74,8 @@ def test_a_job_that_raises_system_exit_fails_and_the_worker_goes_on():
 
 def test_a_retry_knows_its_attempt():
     result = jobs.fails_once.enqueue()
-    deadline = time.monotonic() + 20
     with a_worker():
-        while not Archived.objects.exists() and time.monotonic() < deadline:
-            time.sleep(0.02)
+        until(Archived.objects.exists)
     result.refresh()
     assert result.return_value == 2
     assert result.attempts == 2

@@ -11,7 +11,8 @@ from django_pgbus.reporting.health import health_report
 from tests.support.constrained import enqueue, one
 from tests.support.queueing import COMMITTED, state
 from tests.support.running import a_worker, run_burst
-from tests.support.sessions import execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import until
 
 pytestmark = [COMMITTED]
 

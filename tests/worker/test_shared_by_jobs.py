@@ -22,7 +22,8 @@ from django_pgbus.isolation import helper_threads, interception
 from django_pgbus.postgres import cleanup
 from django_pgbus.queues.message import current_job
 from tests.support.queueing import COMMITTED
-from tests.support.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [COMMITTED, pytest.mark.needs_session("a transaction pooler keeps no session state")]
 

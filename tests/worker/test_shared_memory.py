@@ -5,7 +5,6 @@ from __future__ import annotations
 import multiprocessing
 import os
 import signal
-import time
 import uuid
 
 import pytest
@@ -18,6 +17,7 @@ from django_pgbus.queues.message import Level
 from django_pgbus.worker.shared_memory import Scoreboard, cells_for
 from django_pgbus.worker.supervisor.reported_state import HeldJob, ReportedState
 from tests import jobs
+from tests.support.waiting import until
 from tests.worker.shared_memory_child import write_and_wait
 
 SPAWN = multiprocessing.get_context("spawn")
@@ -31,11 +31,11 @@ def test_what_a_killed_process_wrote_can_still_be_read(monkeypatch, has_memfd):
     assert board.running() is None
     child = SPAWN.Process(target=write_and_wait, args=[board])
     child.start()
-    deadline = time.monotonic() + 30
-    while board.running() != {42, 43} and time.monotonic() < deadline:
-        time.sleep(0.01)
-    os.kill(child.pid, signal.SIGKILL)
-    child.join()
+    try:
+        until(lambda: board.running() == {42, 43}, seconds=30)
+    finally:
+        os.kill(child.pid, signal.SIGKILL)
+        child.join()
     assert board.running() == {42, 43}
 
 

@@ -28,7 +28,7 @@ from tests.support.consumer_groups import FOLLOW, _only_these, failed  # noqa: F
 from tests.support.following import a_group, a_stream
 from tests.support.queueing import COMMITTED, state
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.sessions import execute
 from tests.support.shortages import (
     OWN_CONNECTIONS,
     ROLE,
@@ -42,6 +42,7 @@ from tests.support.shortages import (
 )
 from tests.support.shortages import _short_waits as _short_waits
 from tests.support.shortages import role as role
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [COMMITTED, pytest.mark.needs_session("the tests limit the sessions of a role")]
 

@@ -20,7 +20,8 @@ from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
-from tests.support.sessions import execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import until
 from tests.worker.proxy import Proxy
 
 pytestmark = [COMMITTED, pytest.mark.needs_session("it tells connections apart by their sessions")]

@@ -25,7 +25,7 @@ from django_pgbus.worker.supervisor.reported_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.supervisor import Supervisor
 from tests.processes.harness import alive
 from tests.worker.plans import process_plan
-from tests.worker.supervising import Recorder, eventually, running
+from tests.worker.supervising import Recorder, running, until
 from tests.worker.supervising import _light_children as _light_children
 
 HELD = [HeldJob(1, 3, True, False), HeldJob(2, 1, False, True)]
@@ -56,7 +56,7 @@ def test_the_supervisor_gives_up_if_it_cannot_create_a_process(monkeypatch):
 
 def test_a_stop_drains_every_process_and_starts_none():
     with running("idle", processes=2) as run:
-        eventually(lambda: len([c for c in run.children if c.reported.phase == "running"]) == 2)
+        until(lambda: len([c for c in run.children if c.reported.phase == "running"]) == 2)
         assert run.stop() == 0
 
     assert [
@@ -72,7 +72,7 @@ def test_a_stop_drains_every_process_and_starts_none():
 def test_jobs_left_after_the_grace_period_are_requeued_once_the_process_is_gone():
     with running("busy_for_its_grace", grace=0.3) as run:
         pid = run.child().pid
-        eventually(lambda: run.child().reported.running == [1])
+        until(lambda: run.child().reported.running == [1])
         assert run.stop() == 0
 
     assert not Path(f"/proc/{pid}").exists()
@@ -81,9 +81,9 @@ def test_jobs_left_after_the_grace_period_are_requeued_once_the_process_is_gone(
 
 def test_the_second_shutdown_request_stops_at_once():
     with running("busy", grace=600.0) as run:
-        eventually(lambda: run.child().reported.running == [1])
+        until(lambda: run.child().reported.running == [1])
         run.wishes.ask(ShutdownStage.DRAIN)
-        eventually(lambda: run.supervisor.level == ShutdownStage.DRAIN)
+        until(lambda: run.supervisor.level == ShutdownStage.DRAIN)
         assert run.stop(ShutdownStage.NOW) == 0
 
     assert [end["ending"] for end in run.ends] == ["stopped"]
@@ -114,7 +114,7 @@ def test_the_third_shutdown_request_kills(tmp_path):
 @pytest.mark.parametrize("code", ["0", "1", "64", "65", "66", "70"])
 def test_a_job_that_calls_exit_keeps_its_attempt_whatever_the_code(code):
     with running("ends_with", argument=code) as run:
-        eventually(lambda: len(run.starts) >= 2)
+        until(lambda: len(run.starts) >= 2)
         run.stop(ShutdownStage.KILL)
 
     assert run.ends[0]["ending"] == "died"
@@ -125,9 +125,9 @@ def test_a_job_that_calls_exit_keeps_its_attempt_whatever_the_code(code):
 def test_a_process_that_dies_is_reaped_at_once_and_replaced(main, kill):
     with running(main, grace=600.0) as run:
         if kill:
-            eventually(lambda: run.child().reported.running == [1])
+            until(lambda: run.child().reported.running == [1])
             os.kill(run.child().pid, kill)
-        eventually(lambda: len(run.starts) >= 2)
+        until(lambda: len(run.starts) >= 2)
         assert run.recorder.calls[0] == ("reap", HELD)
         run.stop(ShutdownStage.KILL)
 
@@ -138,7 +138,7 @@ def test_a_process_that_dies_is_reaped_at_once_and_replaced(main, kill):
 
 def test_a_hard_timeout_fails_its_job_and_hands_the_others_back():
     with running("times_out") as run:
-        eventually(lambda: len(run.starts) >= 2)
+        until(lambda: len(run.starts) >= 2)
         run.stop(ShutdownStage.KILL)
 
     assert run.recorder.calls[:2] == [
@@ -150,7 +150,7 @@ def test_a_hard_timeout_fails_its_job_and_hands_the_others_back():
 @pytest.mark.release
 def test_a_recycled_process_is_replaced_without_delay():
     with running("returns", argument="66") as run:
-        eventually(lambda: len(run.starts) >= 3)
+        until(lambda: len(run.starts) >= 3)
         run.stop(ShutdownStage.KILL)
 
     assert {end["restart"] for end in run.ends[:2]} == {0.0}
@@ -160,14 +160,14 @@ def test_a_recycled_process_is_replaced_without_delay():
 def test_processes_drain_beside_their_replacements_up_to_a_limit_and_stay_supervised():
     with running("drains") as run:
         (slot,) = run.supervisor.slots
-        eventually(lambda: len(run.starts) == 3 and slot.supervised.reported.is_recycling)
+        until(lambda: len(run.starts) == 3 and slot.supervised.reported.is_recycling)
         for _ in range(2):  # Let the supervisor act on that report.
             last = run.supervisor._last_iteration_at
-            eventually(lambda: run.wishes.poke() or run.supervisor._last_iteration_at > last)  # noqa: B023
+            until(lambda: run.wishes.poke() or run.supervisor._last_iteration_at > last)  # noqa: B023
         assert (len(run.starts), run.ends, len(run.supervisor.status().not_ready)) == (3, [], 1)
 
         os.kill(run.starts[0]["pid"], signal.SIGKILL)
-        eventually(lambda: len(run.starts) == 4 and slot.supervised.reported.is_recycling)
+        until(lambda: len(run.starts) == 4 and slot.supervised.reported.is_recycling)
         assert run.stop() == 0
 
     assert [end["ending"] for end in run.ends] == ["died", "stopped", "stopped", "stopped"]
@@ -182,7 +182,7 @@ def test_a_replacement_declares_only_what_no_process_has_declared_yet(main, told
     """It may be of an old version by now: what it would write is what newer workers have replaced."""
     path = tmp_path / "told"
     with running(main, argument=str(path)) as run:
-        eventually(lambda: len(run.ends) >= 3)
+        until(lambda: len(run.ends) >= 3)
         run.stop(ShutdownStage.KILL)
 
     assert path.read_text().split()[:3] == told
@@ -191,7 +191,7 @@ def test_a_replacement_declares_only_what_no_process_has_declared_yet(main, told
 def test_what_one_process_has_declared_no_other_declares_again(tmp_path):
     path = tmp_path / "told"
     with running("declares", argument=str(path), processes=2) as run:
-        eventually(lambda: len(run.ends) >= 4)
+        until(lambda: len(run.ends) >= 4)
         run.stop(ShutdownStage.KILL)
 
     assert path.read_text().split().count("True") <= 2
@@ -200,7 +200,7 @@ def test_what_one_process_has_declared_no_other_declares_again(tmp_path):
 @pytest.mark.release
 def test_a_process_that_cannot_start_is_tried_again_ever_more_slowly():
     with running("cannot_start") as run:
-        eventually(lambda: len(run.ends) >= 4)
+        until(lambda: len(run.ends) >= 4)
         status = run.supervisor.status()
         assert run.stop() == 0
 
@@ -215,7 +215,7 @@ def test_shutdown_requests_are_obeyed_during_the_restart_delay(monkeypatch):
     for name in ("FIRST_BACKOFF_SECONDS", "MAX_BACKOFF_SECONDS", "MAX_WAIT_SECONDS"):
         monkeypatch.setattr(supervisor_module, name, 600.0)
     with running("cannot_start") as run:
-        eventually(lambda: run.ends)
+        until(lambda: run.ends)
         assert run.stop() == 0
 
     (end,) = run.ends
@@ -225,10 +225,10 @@ def test_shutdown_requests_are_obeyed_during_the_restart_delay(monkeypatch):
 def test_a_database_that_is_away_is_tried_again_until_it_is_back():
     recorder = Recorder(away=2)
     with running("busy", grace=600.0, recorder=recorder) as run:
-        eventually(lambda: run.child().reported.running == [1])
+        until(lambda: run.child().reported.running == [1])
         os.kill(run.child().pid, signal.SIGKILL)
-        eventually(lambda: len(run.starts) == 2)  # It is replaced all the same.
-        eventually(lambda: recorder.calls)
+        until(lambda: len(run.starts) == 2)  # It is replaced all the same.
+        until(lambda: recorder.calls)
         run.stop(ShutdownStage.NOW)
 
     assert recorder.calls[0] == ("reap", HELD)
@@ -243,7 +243,7 @@ def test_a_stop_does_not_wait_for_a_database_that_does_not_come_back(monkeypatch
 
     signals.repair_failed.connect(receiver)
     with running("busy_for_its_grace", grace=0.0, recorder=Recorder(away=10**6)) as run:
-        eventually(lambda: run.child().reported.running == [1])
+        until(lambda: run.child().reported.running == [1])
         assert run.stop() == 1
     signals.repair_failed.disconnect(receiver)
 
@@ -260,11 +260,11 @@ def test_a_repair_that_fails_for_another_reason_is_given_up_and_blocks_no_other(
     signals.repair_failed.connect(receiver)
     recorder = Recorder(broken=True)
     with running("busy", grace=600.0, recorder=recorder) as run:
-        eventually(lambda: run.child().reported.running == [1])
+        until(lambda: run.child().reported.running == [1])
         os.kill(run.child().pid, signal.SIGKILL)
-        eventually(lambda: given_up)
+        until(lambda: given_up)
         recorder.broken = False
-        eventually(lambda: len(run.starts) == 2 and run.child().reported.running == [1])
+        until(lambda: len(run.starts) == 2 and run.child().reported.running == [1])
         assert run.stop(ShutdownStage.NOW) == 0
     signals.repair_failed.disconnect(receiver)
 
@@ -289,7 +289,7 @@ def test_a_burst_that_cannot_start_gives_up(monkeypatch):
 
 def test_a_burst_goes_on_after_a_process_that_died():
     with running("ends_with", argument="9", burst=True) as run:
-        eventually(lambda: len(run.starts) >= 2)
+        until(lambda: len(run.starts) >= 2)
         run.stop(ShutdownStage.KILL)
     assert run.code == 1
     assert run.recorder.calls[0] == ("reap", HELD)
@@ -297,7 +297,7 @@ def test_a_burst_goes_on_after_a_process_that_died():
 
 def test_reports_of_many_jobs_are_followed_up_to_the_last():
     with running("talks_much") as run:
-        eventually(lambda: run.ends)
+        until(lambda: run.ends)
         run.stop(ShutdownStage.KILL)
     assert run.ends[0]["held"] == 1
     assert run.recorder.calls[0] == ("reap", [HeldJob(99_999, 1, True, False)])
@@ -306,10 +306,10 @@ def test_reports_of_many_jobs_are_followed_up_to_the_last():
 def test_a_c_call_that_keeps_the_gil_is_named_with_what_ran(tmp_path):
     os.mkfifo(fifo := tmp_path / "release")
     with running("keeps_the_gil", argument=str(fifo), lease=1.0, beat=0.3) as run:
-        eventually(lambda: run.stalls)
+        until(lambda: run.stalls)
         status, stalls = run.supervisor.status(), list(run.stalls)
         fifo.write_bytes(b"")
-        eventually(lambda: not run.supervisor.status().not_ready)
+        until(lambda: not run.supervisor.status().not_ready)
         assert run.stop() == 0
 
     (stall,) = stalls
@@ -325,7 +325,7 @@ def test_the_watchdog_does_not_kill_a_process_that_exits_slowly(tmp_path):
     with running("exits_slowly", argument=str(fifo), lease=1.0, beat=0.3) as run:
         run.child()
         run.wishes.ask(ShutdownStage.DRAIN)
-        eventually(lambda: run.stalls or run.ends)
+        until(lambda: run.stalls or run.ends)
         with fifo.open("r+b", buffering=0):
             assert run.wait() == 0
     assert run.ends[0]["ending"] == "done"
@@ -338,10 +338,10 @@ def test_an_unresponsive_process_is_named_with_its_running_jobs_and_not_killed(m
         child = run.child()
         demanded = []
         child.force_stack_dump = lambda: demanded.append(True)
-        eventually(lambda: b"a_job_in_python" in child.stacks)
+        until(lambda: b"a_job_in_python" in child.stacks)
         monkeypatch.setattr(watchdog, "STACK_DUMP_SECONDS", 0.0)
         run.wishes.poke()
-        eventually(lambda: run.stalls)
+        until(lambda: run.stalls)
         assert child.ended() is None
         assert run.stop() == 0
 
@@ -357,13 +357,13 @@ def test_a_suspended_process_is_named_and_lives_on():
     with running("silent", lease=600.0, beat=0.3) as run:
         child = run.child()
         os.kill(child.pid, signal.SIGSTOP)
-        eventually(lambda: child.is_suspended)
+        until(lambda: child.is_suspended)
         run.supervisor.slots[0].watchdog._lease = 0.0  # Only now, or the process might still send its stacks.
-        eventually(lambda: run.stalls)
+        until(lambda: run.stalls)
         suspended = child.is_suspended
         pending = pending_signals(child.pid)
         os.kill(child.pid, signal.SIGCONT)
-        eventually(lambda: "a_job_in_python" in child.stacks.decode())
+        until(lambda: "a_job_in_python" in child.stacks.decode())
         assert child.ended() is None
         assert run.stop() == 0
 
@@ -378,11 +378,11 @@ def test_a_process_that_ends_before_reading_a_stop_request_does_not_affect_the_o
     with running("idle") as run:
         child = run.child()
         os.kill(child.pid, signal.SIGSTOP)
-        eventually(lambda: child.is_suspended)
+        until(lambda: child.is_suspended)
         child.ask_for_stacks()
         os.kill(child.pid, signal.SIGKILL)
-        eventually(lambda: run.ends)
-        eventually(lambda: run.child().pid != child.pid)
+        until(lambda: run.ends)
+        until(lambda: run.child().pid != child.pid)
         assert run.stop() == 0
 
     assert run.ends[0]["ending"] == "died"
@@ -469,7 +469,7 @@ def test_signals_are_counted_first_drain_then_stop_then_kill(tmp_path):
     place = tmp_path / "deaf"
     with a_process(tmp_path, "deaf", str(place)) as process:
         assert process.stdout.readline().startswith("started")
-        eventually(place.exists)
+        until(place.exists)
         for level, number in enumerate((signal.SIGQUIT, signal.SIGINT, signal.SIGTERM), 1):
             time.sleep(SAME_REQUEST_SECONDS if level > 1 else 0)
             process.send_signal(number)
@@ -483,7 +483,7 @@ def test_a_signal_to_the_whole_group_is_one_shutdown_request(tmp_path):
     """Ctrl-C, and systemd."""
     with a_process(tmp_path, "idle", "x") as process:
         pid = int(process.stdout.readline().split()[1])
-        eventually(lambda: os.getpgid(pid) == pid)  # The child stands apart, and drains because it is told to.
+        until(lambda: os.getpgid(pid) == pid)  # The child stands apart, and drains because it is told to.
         os.killpg(process.pid, signal.SIGINT)
         said = process.stdout.read().splitlines()
         # On a busy machine SIGTERM may reach the child before it has taken the signal over: then it "stopped".
@@ -503,9 +503,9 @@ def test_a_death_is_noticed_although_its_descriptors_live_on(tmp_path):
 def test_a_child_drains_when_its_supervisor_is_killed(tmp_path):
     place = tmp_path / "orphan"
     with a_process(tmp_path, "stays_after_its_supervisor", str(place)) as process:
-        eventually(place.with_suffix(".pid").exists)
+        until(place.with_suffix(".pid").exists)
         process.kill()
-        eventually(place.exists)
-        assert place.read_text() == "drained" or eventually(lambda: place.read_text() == "drained")
+        until(place.exists)
+        assert place.read_text() == "drained" or until(lambda: place.read_text() == "drained")
         pid = int(place.with_suffix(".pid").read_text())
-        eventually(lambda: not Path(f"/proc/{pid}").exists())
+        until(lambda: not Path(f"/proc/{pid}").exists())

@@ -15,7 +15,8 @@ from django_pgbus.execution import awaiting
 from django_pgbus.execution.executor import Requeued
 from tests.support.queueing import state
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import TIMEOUT_SECONDS, until
 from tests.worker.coroutines import CoroutineDeliveryFactory, outcomes, pool, put  # noqa: F401
 
 inside, gate, awaited = threading.Event(), threading.Event(), threading.Event()

@@ -17,7 +17,8 @@ from django_pgbus.worker.claiming import cancellations, due_times, fast_poll, su
 from tests.support.consumer import worker  # noqa: F401
 from tests.support.queueing import COMMITTED, long_server_uptime, put  # noqa: F401
 from tests.support.running import a_worker
-from tests.support.sessions import execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import until
 
 pytestmark = COMMITTED
 

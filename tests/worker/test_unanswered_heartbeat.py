@@ -9,7 +9,7 @@ from django_pgbus.exceptions import TaskSuperseded
 from django_pgbus.queues import leases
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, until
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED
 

@@ -10,7 +10,7 @@ import pytest
 from django_pgbus import cancel, task, workflows
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
-from tests.support.sessions import until
+from tests.support.waiting import until
 from tests.workflows.families import SCRIPT, echo, script, state_of  # noqa: F401
 
 pytestmark = [COMMITTED, pytest.mark.usefixtures("script")]

@@ -21,7 +21,8 @@ from django_pgbus.queues.message import current_job
 from django_pgbus.testing import run_enqueued, run_workflow
 from django_pgbus.workflows import history, mailbox, patience, scheduling, store
 from tests.support.queueing import make_due
-from tests.support.sessions import TIMEOUT_SECONDS, execute
+from tests.support.sessions import execute
+from tests.support.waiting import TIMEOUT_SECONDS
 from tests.workflows.scripted import (
     ascripted,
     effects,

@@ -41,7 +41,8 @@ from django_pgbus.workflows.sweeps import ChildCanceller
 from tests.support import constrained
 from tests.support.queueing import COMMITTED, claim, complete, make_due
 from tests.support.running import a_worker
-from tests.support.sessions import execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import until
 from tests.workflows.families import (
     SCRIPT,
     adds_a_job,

@@ -37,7 +37,8 @@ from tests.schedules.support import HOURLY, at, clock, fire  # noqa: F401
 from tests.support import constrained
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
-from tests.support.sessions import execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import until
 from tests.workflows.families import SCRIPT, echo, error_of, run, script, start, state_of  # noqa: F401
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("script")]

@@ -23,7 +23,8 @@ from django_pgbus.postgres.own_connection import PIN_PLANS, STATEMENT_TIMEOUT, c
 from tests import jobs
 from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401  (a fixture for all tests here)
 from tests.support.running import a_worker
-from tests.support.sessions import execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import until
 from tools.pooler.plugin import LISTEN
 
 pytestmark = COMMITTED

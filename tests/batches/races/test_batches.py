@@ -24,7 +24,8 @@ from tests.jobs import noop
 from tests.support.guards import outcome_of, run_without_blocking, skipping_promotion_check, without_promotion_check
 from tests.support.mutations import fails_if, without, without_code
 from tests.support.queueing import COMMITTED, claim, complete, dead_letter
-from tests.support.sessions import execute, repeatable_read_session, sessions, until
+from tests.support.sessions import execute, repeatable_read_session, sessions
+from tests.support.waiting import until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

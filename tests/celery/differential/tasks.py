@@ -15,7 +15,7 @@ from celery.utils.log import get_task_logger
 from tests.celery.differential import journal
 from tests.celery.differential.app import app
 from tests.celery.differential.journal import effect
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 journal.connect()
 
@@ -33,7 +33,7 @@ def is_first_run(request):
 
 def exit_when_told(request):
     effect("waiting to exit")
-    poll((journal.FOLDER / f"exit {request.id}").exists, seconds=600, pause=0.05)
+    until((journal.FOLDER / f"exit {request.id}").exists, seconds=600, pause=0.05)
     os._exit(1)
 
 

@@ -18,7 +18,8 @@ from tests.events.sample_handlers import ONCE, claim_events, pick_up, picked_up,
 from tests.jobs import noop
 from tests.support.queueing import COMMITTED, LEASE, complete, holding, long_server_uptime, state  # noqa: F401
 from tests.support.running import a_worker
-from tests.support.sessions import execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -14,7 +14,8 @@ from django_pgbus.models import RunCount
 from tests.insights.rows import a_row, in_spans, in_totals, rows, write
 from tests.support.factories import TimedDeliveryFactory
 from tests.support.queueing import COMMITTED
-from tests.support.sessions import TIMEOUT_SECONDS, sessions
+from tests.support.sessions import sessions
+from tests.support.waiting import TIMEOUT_SECONDS
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -35,7 +35,8 @@ from tests.support.queueing import (
     state,
 )
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, sessions, until
+from tests.support.sessions import sessions
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -29,7 +29,8 @@ from tests.support.queueing import (
     state,
 )
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -8,7 +8,8 @@ from django_pgbus.models import DeadLetter, Message
 from django_pgbus.tasks import lifecycle
 from tests.support.mutations import resolve_statement
 from tests.support.queueing import COMMITTED, claim_one, complete, dead_letter, put, state
-from tests.support.sessions import TIMEOUT_SECONDS, sessions
+from tests.support.sessions import sessions
+from tests.support.waiting import TIMEOUT_SECONDS
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

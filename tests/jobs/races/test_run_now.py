@@ -27,7 +27,8 @@ from tests.support.queueing import (
     work,
 )
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, sessions, until
+from tests.support.sessions import sessions
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

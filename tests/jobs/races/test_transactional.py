@@ -30,8 +30,9 @@ from tests.support.queueing import (
     requeue,
     state,
 )
-from tests.support.sessions import TIMEOUT_SECONDS, execute, repeatable_read_session, sessions
+from tests.support.sessions import execute, repeatable_read_session, sessions
 from tests.support.signals import heard
+from tests.support.waiting import TIMEOUT_SECONDS
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -35,7 +35,8 @@ from tests.support.guards import patch_lifecycle, skipping_promotion_check, star
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import COMMITTED, claim, complete, expire_leases, put, release, state
 from tests.support.running import a_worker
-from tests.support.sessions import execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

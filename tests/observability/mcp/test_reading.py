@@ -18,7 +18,8 @@ from django_pgbus.tasks import lifecycle
 from tests.observability.mcp.asking import ask, refusal
 from tests.support.factories import MessageFactory
 from tests.support.queueing import COMMITTED
-from tests.support.sessions import execute, until
+from tests.support.sessions import execute
+from tests.support.waiting import until
 
 pytestmark = COMMITTED
 

@@ -14,7 +14,8 @@ from django_pgbus.queues import insert_sql, sweeps, wake
 from django_pgbus.queues import queue as delayed
 from tests.support.queueing import COMMITTED, claim, claim_one, fail, insert, insert_many, make_due, put, state, work
 from tests.support.running import a_worker
-from tests.support.sessions import execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -26,7 +26,8 @@ from tests.support.queueing import (
     snooze,
     state,
 )
-from tests.support.sessions import execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -15,7 +15,8 @@ from tests.support.late_commits import clock as clock
 from tests.support.late_commits import passed_over
 from tests.support.mutations import fails_if, without_code
 from tests.support.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, complete, put
-from tests.support.sessions import sessions, until
+from tests.support.sessions import sessions
+from tests.support.waiting import until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -18,7 +18,8 @@ from django_pgbus.queues import claim_sql
 from django_pgbus.queues.claimer import Claimer
 from tests.support.mutations import fails_if, mutated_statement, resolve_statement, without_code
 from tests.support.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, complete, put
-from tests.support.sessions import execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

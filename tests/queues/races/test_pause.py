@@ -13,7 +13,8 @@ from django_pgbus.tasks import lifecycle
 from tests import jobs
 from tests.support.queueing import COMMITTED, DEFAULT, LEASE, claim_one, complete, insert, put, work
 from tests.support.running import a_worker
-from tests.support.sessions import sessions, until
+from tests.support.sessions import sessions
+from tests.support.waiting import until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -13,7 +13,8 @@ from django_pgbus.queues import claim_sql
 from django_pgbus.queues.claimer import Claimer
 from tests.support.mutations import mutated_statement
 from tests.support.queueing import COMMITTED, DEFAULT, LEASE, Level, claim, claim_one, complete, put
-from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import TIMEOUT_SECONDS
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

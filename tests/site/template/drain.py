@@ -5,7 +5,7 @@ import sys
 
 from celery import Celery
 
-from tests.support.waiting import poll
+from tests.support.waiting import until
 
 TIMEOUT_SECONDS = 60
 
@@ -24,4 +24,4 @@ if __name__ == "__main__":
     for queue in sys.argv[1:]:
         assert control.cancel_consumer(queue, reply=True, limit=1, timeout=TIMEOUT_SECONDS)
     inspect = control.inspect(limit=1, timeout=TIMEOUT_SECONDS)
-    poll(lambda: not is_busy(inspect), seconds=TIMEOUT_SECONDS, pause=0.1)
+    until(lambda: not is_busy(inspect), seconds=TIMEOUT_SECONDS, pause=0.1)

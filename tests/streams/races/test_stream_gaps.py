@@ -27,7 +27,8 @@ from tests.streams.producing import (
 from tests.support.following import Claimer, a_group, a_stream, empty_registries, positions
 from tests.support.mutations import combined_mutations, fails_if, without
 from tests.support.queueing import COMMITTED
-from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -19,7 +19,8 @@ from tests.streams.producing import TRIES, append, append_in_vain, begin_to_appe
 from tests.support.following import Claimer, a_group, a_stream, empty_registries
 from tests.support.mutations import fails_if
 from tests.support.queueing import COMMITTED
-from tests.support.sessions import execute, sessions, until
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -40,8 +40,9 @@ from tests.support.factories import UniquenessKeyFactory
 from tests.support.guards import outcome_of, run_without_blocking, started, waits
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import COMMITTED, complete, dead_letter, requeue, state
-from tests.support.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.support.sessions import execute, sessions
 from tests.support.settlements import completer, death, retry, success, superseded  # noqa: F401  (fixtures)
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

@@ -12,7 +12,8 @@ from tests.support.constrained import enqueue, one
 from tests.support.consumer import worker  # noqa: F401  (a fixture)
 from tests.support.queueing import COMMITTED, claim, complete, expire_leases, put, release, state
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, sessions, until
+from tests.support.sessions import sessions
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 

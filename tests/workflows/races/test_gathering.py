@@ -15,7 +15,8 @@ from django_pgbus.workflows import children
 from django_pgbus.workflows.run import WorkflowRun
 from tests.support.guards import waits
 from tests.support.queueing import COMMITTED, claim_one, complete
-from tests.support.sessions import TIMEOUT_SECONDS, sessions
+from tests.support.sessions import sessions
+from tests.support.waiting import TIMEOUT_SECONDS
 from tests.workflows.families import SCRIPT, children_of, echo, finished, run, start, state_of
 
 pytestmark = [COMMITTED, pytest.mark.races]

@@ -21,8 +21,9 @@ from django_pgbus.queues.leases import renew
 from django_pgbus.workflows import sql, store
 from tests.support.queueing import COMMITTED, LEASE, claim_one, expire_leases, holding, release, requeue, state
 from tests.support.running import a_worker
-from tests.support.sessions import TIMEOUT_SECONDS, execute, repeatable_read_session, sessions, until
+from tests.support.sessions import execute, repeatable_read_session, sessions
 from tests.support.statements import LockGuard
+from tests.support.waiting import TIMEOUT_SECONDS, until
 from tests.workflows.scripted import (
     ascripted,
     effects,

@@ -20,8 +20,9 @@ from tests.support.constrained import enqueue, keys, slots
 from tests.support.guards import outcome_of, run_without_blocking
 from tests.support.queueing import COMMITTED, claim, fail, put, requeue, state
 from tests.support.running import a_worker
-from tests.support.sessions import repeatable_read_session, sessions, until
+from tests.support.sessions import repeatable_read_session, sessions
 from tests.support.statements import LockGuard
+from tests.support.waiting import until
 from tests.workflows.races.messages import commit_without_hooks, limited, orders
 from tests.workflows.waiting import (
     dying_after_commit,

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from tests.support.waiting import poll
+from tests.support.waiting import until
 from tools.chaos.deploys.database import Database
 from tools.chaos.deploys.records import Shift
 
@@ -114,7 +114,7 @@ class Worker:
         return [pid for (pid,) in self.database.rows(running, session_of(self.process))]
 
     def wait_until_ready(self) -> None:
-        poll(self.children, seconds=TIMEOUT, pause=0.05)
+        until(self.children, seconds=TIMEOUT, pause=0.05)
         self.shift.ready = min(self.shift.ready, time.time())
 
     def stop(self) -> None:
@@ -132,4 +132,4 @@ class Worker:
         killed = set(self.children())
         for pid in killed:
             os.kill(pid, signal.SIGKILL)
-        poll(lambda: set(self.children()) - killed, seconds=TIMEOUT, pause=0.05)
+        until(lambda: set(self.children()) - killed, seconds=TIMEOUT, pause=0.05)
