@@ -72,21 +72,30 @@ def with_task_sets(statement: Statement, task_sets: Mapping[str, Iterable[str]])
     PostgreSQL then reads the names once, when it prepares the statement, instead of on every claim.
     """
     literals = {name: _set_literal(tasks) for name, tasks in task_sets.items()}
-    return replace(statement, sql=re.sub(r"%\((\w+)\)s", lambda found: literals.get(found[1], found[0]), statement.sql))
+
+    def bind(placeholder: re.Match[str]) -> str:
+        return literals.get(placeholder["name"], placeholder.group())
+
+    return replace(statement, sql=re.sub(r"%\((?P<name>\w+)\)s", bind, statement.sql))
 
 
 def _set_literal(tasks: Iterable[str]) -> str:
+    """Return the SQL literal of a JSON object whose keys are these tasks."""
     text = json.dumps(dict.fromkeys(tasks), ensure_ascii=False, separators=(",", ":"))
-    # The driver would take % for a placeholder, and `Statement.sent` would take the others for line breaks.
-    return Literal(re.sub("[%\x85\u2028\u2029]", lambda found: f"\\u{ord(found[0]):04x}", text)).as_string()
+    # Use JSON escapes for %, which the driver would take for a placeholder, and for the Unicode line breaks, at which
+    # `Statement.sent` would split the text.
+    for character in "%\x85\u2028\u2029":
+        text = text.replace(character, f"\\u{ord(character):04x}")
+    return Literal(text).as_string()
 
 
 def _ready_for(pool: str, condition: str = "") -> str:
     """
     Return the query that locks ready jobs for one pool, and passes over the tasks of the other pool.
 
-    `_skipped` are those that the worker knew at its start, and `_learned` the rest. The CASE hides them from the planner,
-    whose choice must not depend on which tasks were frequent at the last ANALYZE.
+    Two parameters list those tasks: `<pool>_skipped` has the ones that the worker knew at its start, and `<pool>_learned`
+    the rest. The CASE hides them from the planner, whose choice must not depend on which tasks were frequent at the last
+    ANALYZE.
     """
     return f"""
         SELECT free.*
@@ -124,11 +133,15 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     """
     Return the SQL of one claim for a queue group's children and threads, each with its own levels, floors and limit.
 
-    `for_children` locks jobs first, `for_threads` locks others, and `claimed` leases both. After one job for each of the
-    `free_children`, `for_children` ends before the first job that is not of the `ahead_tasks`. PostgreSQL reads `offered`
-    on demand, so it does not lock the jobs behind that one. A row has the columns of CLAIM, and:
+    - `offered` locks ready jobs for the children. PostgreSQL reads it on demand, so it locks none behind the cut.
+    - `cut` finds the first of them that has no free child and may not wait for one. Only the `ahead_tasks` may wait.
+    - `for_children` has the offered jobs before the cut, or all of them if there is no cut.
+    - `for_threads` locks other jobs for the threads.
+    - `claimed` leases the jobs of both pools.
 
-    - `is_cut`: whether `for_children` has ended before such a job.
+    A row has the columns of CLAIM, and:
+
+    - `is_cut`: whether `cut` has found a job.
     - `for_child`: whether the job was claimed for the children.
     - `is_marked`: true if a feature has recorded the job's start, false if it has only checked the job, or else NULL.
     - `threads_ends`, `children_ends`: the position of the last ready job in each of that pool's levels. The floors need
@@ -163,12 +176,20 @@ CLAIM_FOR_POOLS = Statement(sql=claim_for_pools(), locks=("messages",))
 
 
 def _poll(*, for_pool: bool) -> str:
-    """Return the SQL of POLL or POLL_FOR_POOL, which are described below."""
+    """
+    Return the SQL of POLL or POLL_FOR_POOL.
+
+    The kinds of rows share the columns (kind, queue, priority, suspect, id, position, number). `poll_rows.py` names their
+    values, and `claimer.py` explains the floor and the base. The comment lines are not sent to the server.
+    """
 
     def in_pool(table: str) -> str:
         return f" AND {table}.task NOT IN (SELECT unnest(%(skipped)s::text[]))" if for_pool else ""
 
     return f"""
+    -- The server's identity (`queue`), the snapshot's xmin (`id`) and the last position issued (`number`).
+    -- The identity includes the sequence's OID, which changes when a dump is restored. `position` is a transaction id
+    -- taken after the snapshot, but only if `mark` asks for a checkpoint, so an idle worker uses no ids.
     SELECT 'snapshot' AS kind,
            concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
                      extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()),
@@ -180,6 +201,7 @@ def _poll(*, for_pool: bool) -> str:
            -- An unused sequence reports last_value 1, although it has not issued 1 yet.
            (SELECT last_value - CASE WHEN is_called THEN 0 ELSE 1 END FROM pgbus_position)::float8 AS number
     UNION ALL
+    -- Each level that is in use, with 1 if its queue is paused.
     SELECT 'level', level.queue, level.priority, level.suspect, NULL, NULL,
            CASE WHEN paused_at IS NOT NULL OR paused_until > statement_timestamp() THEN 1 ELSE 0 END
     FROM (
@@ -190,6 +212,7 @@ def _poll(*, for_pool: bool) -> str:
     ) AS level
     LEFT JOIN pgbus_queue_states AS state ON state.queue = level.queue
     UNION ALL
+    -- Each paused queue.
     SELECT 'paused', queue, NULL, NULL, NULL, NULL, NULL
     FROM (
         SELECT queue
@@ -199,6 +222,7 @@ def _poll(*, for_pool: bool) -> str:
         LIMIT 10000
     ) AS stopped
     UNION ALL
+    -- The seconds until each queue's next delayed job, and its next parked job, is due.
     SELECT 'due', mine.queue, NULL, NULL, NULL, NULL,
            extract(epoch FROM due_at - statement_timestamp())::float8
     FROM unnest(%(queues)s::text[]) AS mine (queue)
@@ -208,12 +232,15 @@ def _poll(*, for_pool: bool) -> str:
         (SELECT due_at FROM pgbus_blocked_executions WHERE queue = mine.queue AND due_at IS NOT NULL ORDER BY due_at LIMIT 1)
     ) AS soonest
     UNION ALL
+    -- One row if any job waits for a rate limit.
     SELECT 'rate', NULL, NULL, NULL, NULL, NULL, NULL
     FROM (SELECT key FROM pgbus_blocked_executions WHERE waits_for = 'rate' ORDER BY key LIMIT 1) AS parked
     UNION ALL
+    -- One row if any job requires a feature that a worker lacked.
     SELECT 'feature', NULL, NULL, NULL, NULL, NULL, NULL
     FROM (SELECT key FROM pgbus_blocked_executions WHERE waits_for = 'feature' ORDER BY key LIMIT 1) AS parked
     UNION ALL
+    -- In a rescan, the jobs between each level's base and floor, with their state: 0 ready, 1 leased, 2 lease expired.
     SELECT 'below', level.queue, level.priority, level.suspect, live.id, live.position,
            CASE
                WHEN live.leased_until IS NULL THEN 0
@@ -235,6 +262,7 @@ def _poll(*, for_pool: bool) -> str:
         LIMIT 5000
     ) AS live
     UNION ALL
+    -- In a rescan, some of the first jobs above each level's floor, with their state: 0 ready, 1 leased, 2 lease expired.
     SELECT 'above', level.queue, level.priority, level.suspect, live.id, live.position,
            CASE WHEN live.leased_until IS NULL THEN 0 WHEN live.expired THEN 2 ELSE 1 END
     FROM unnest(%(level_queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[],
@@ -265,6 +293,7 @@ def _poll(*, for_pool: bool) -> str:
            OR scanned.place = 1000
     ) AS live
     UNION ALL
+    -- The jobs below the base that the worker checks by id, with their state: 0 ready, 1 leased, 2 lease expired.
     SELECT 'held', queue, priority, suspect, id, position,
            CASE
                WHEN leased_until IS NULL THEN 0
@@ -277,20 +306,7 @@ def _poll(*, for_pool: bool) -> str:
     """
 
 
-# Everything that a worker process polls for, in one statement. The `kind` column gives the meaning of each row:
-# 'snapshot': `id` is this snapshot's xmin, and `number` is the last position that the sequence issued. `position` is a
-# transaction id taken after the snapshot, but only if `mark` asks for a checkpoint, so an idle worker uses no ids.
-# `queue` identifies the server, and includes the sequence's OID because that changes when a dump is restored.
-# 'level': a (queue, priority, suspect flag) combination that is in use. `number` is 1 if its queue is paused.
-# 'paused': a paused queue.
-# 'due': `number` is the seconds until the queue's next delayed or parked job is due.
-# 'rate': a job is parked because it waits for a rate limit.
-# 'feature': a job is parked because it requires a feature that a worker lacked.
-# 'below', 'above': jobs below or above the position at which claims start to scan (the floor). 'below' covers only
-# positions above the base, at or below which no new job can appear (see claimer.py). Both kinds are returned only by a
-# rescan.
-# 'held': the leased jobs below the base that the worker checks by id.
-# For the last three kinds, `number` is 0 for a ready job, 1 for a leased job and 2 for an expired lease.
+# Everything that a worker process polls for. It is close to the 4,096 characters up to which psycopg caches a statement.
 POLL = Statement(sql=_poll(for_pool=False))
 
 # The same for one pool of a process that has two. Its rescan passes over the jobs of the other pool.

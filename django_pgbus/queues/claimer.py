@@ -26,8 +26,9 @@ from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from django_pgbus.postgres.values import from_microseconds, numbers, texts
-from django_pgbus.queues import claim_sql
+from django_pgbus.queues import claim_sql, poll_rows
 from django_pgbus.queues.message import Delivery, Level, Token
+from django_pgbus.queues.poll_rows import LEASE_EXPIRED, READY, PollRows, SeenJob, Snapshot
 
 # A worker normally looks for jobs only above the last position that it claimed. It waits this long before it moves that
 # starting point forward, because a short transaction may still commit a job at a lower position without a NOTIFY
@@ -37,7 +38,6 @@ FLOOR_DELAY_SECONDS: Final = 0.050
 # most this many rows per queue and priority. The value must match the LIMIT in claim_sql.POLL.
 MAX_RESCAN_ROWS: Final = 5000
 MAX_CHECKPOINTS: Final = 8
-EXPIRED, LEASED, FREE = 2, 1, 0  # a job's state in the result of claim_sql.POLL: lease expired, leased, or ready
 
 
 class Pool(StrEnum):
@@ -56,7 +56,7 @@ class Wanted(NamedTuple):
 
 
 class Children(NamedTuple):
-    """What a claim needs to know about the children of a queue group."""
+    """What a claim needs to know about the child processes of a queue group."""
 
     free: int  # how many more jobs could start without waiting for another job
     ready: int  # how many more could start without waiting for a child to start, too
@@ -69,6 +69,13 @@ class Claimed(NamedTuple):
     deliveries: list[Delivery]
     has_more: bool  # the pool's limit may have left jobs behind
     is_cut: bool = False  # the claim has ended before a job that needs a free child
+
+
+class Checkpoint(NamedTuple):
+    """The floors at one moment, and a transaction id that was taken afterwards."""
+
+    floors: dict[Level, int]
+    xid: int
 
 
 @dataclass(slots=True)
@@ -93,7 +100,7 @@ class Floor:
 
     def record_claim(self, began: float, position: int) -> None:
         """Record that a claim, which started at the time `began`, returned a job at this queue position."""
-        if not self.claimed or position > self.claimed[-1][1]:
+        if not self.claimed or position > self._last_claimed():
             self.claimed.append((began, position))
 
     def rise(self, began: float, seen: float) -> None:
@@ -103,8 +110,12 @@ class Floor:
         The floor moves only to positions that were claimed at least `FLOOR_DELAY_SECONDS` earlier. Any lower row that
         was committed in the meantime has just been picked up by this claim.
         """
-        while self.claimed and self.claimed[0][0] <= began - FLOOR_DELAY_SECONDS and self.claimed[0][1] <= seen:
-            self.floor = max(self.floor, self.claimed.popleft()[1])
+        while self.claimed:
+            claimed_at, position = self.claimed[0]
+            if claimed_at > began - FLOOR_DELAY_SECONDS or position > seen:
+                return
+            self.claimed.popleft()
+            self.floor = max(self.floor, position)
 
     def lower(self, below: int) -> None:
         """Make the next claim scan from position `below`, unless it would start lower anyway."""
@@ -112,7 +123,11 @@ class Floor:
 
     def reach(self) -> int:
         """Return the position of the most recently claimed job, or the current start of the scan if that is higher."""
-        return max(self.floor, self.claimed[-1][1]) if self.claimed else self.floor
+        return max(self.floor, self._last_claimed()) if self.claimed else self.floor
+
+    def _last_claimed(self) -> int:
+        _, position = self.claimed[-1]
+        return position
 
 
 @dataclass(slots=True)
@@ -149,11 +164,11 @@ class Claimer:
     def forget(self) -> None:
         """Make claims scan from the head of each queue again. After a reconnect, the saved positions may be invalid."""
         self.floors: dict[Level, Floor] = {}
-        self._checkpoints: deque[tuple[dict[Level, int], int]] = deque()
+        self._checkpoints: deque[Checkpoint] = deque()
         # Ids of leased jobs at queue positions that are no longer scanned (at or below `Floor.base`). Each poll looks
         # them up by id to see whether their leases have expired.
         self._leased_below_base: dict[int, Level] = {}
-        self._last_position = 0
+        self._last_position = 0  # the last position that the sequence had issued at the previous rescan
         self._checkpointed_floors: dict[Level, int] = {}
         self.next_rescan = 0.0
 
@@ -170,7 +185,9 @@ class Claimer:
     def has_claimed(self, level: Level, position: int) -> bool:
         """Return True if a recent claim returned the job at this position. False means that this is not known."""
         floor = self.floors.get(level)
-        for _, claimed in reversed(floor.claimed) if floor else ():
+        if floor is None:
+            return False
+        for _, claimed in reversed(floor.claimed):
             if claimed <= position:
                 return claimed == position
         return False
@@ -226,6 +243,7 @@ class Claimer:
         self, rows: Sequence[Any], levels: Sequence[Level], limit: int, began: float, lease: float
     ) -> list[Delivery]:
         """Return the jobs of a claim that started at the time `began`, and advance the floors."""
+        # A plain tuple finds its `Level` here, which saves building one for each job.
         by_level: dict[Level, tuple[Level, list[Delivery]]] = {level: (level, []) for level in levels}
         for row in rows:
             level, deliveries = by_level[(row.queue, row.priority, row.suspect)]  # type: ignore[index]
@@ -302,10 +320,17 @@ class Claimer:
             held=list(self._leased_below_base),
             lease=f"{lease} seconds",
         )
-        if self._is_new_server(rows):
+        found = poll_rows.parse(rows)
+        if self._is_new_server(found.snapshot):
             self.forget()
-            return PollResult({}, set(), {}, [], set(), new_server=True)
-        polled = self._read(rows, rescanned, reached, save_checkpoint=save_checkpoint)
+            return PollResult(levels={}, paused=set(), due_in={}, expired_leases=[], free=set(), new_server=True)
+        polled = _result_of(found)
+        self._leased_below_base = {job.id: job.level for job in found.below_base if job.state != READY}
+        if rescanned:
+            self._move_floors(found, reached, polled.free)
+        if save_checkpoint and found.snapshot.xid is not None:
+            self._checkpoints.append(Checkpoint(reached, found.snapshot.xid))
+            self._checkpointed_floors = reached
         if is_rescan:
             polled.looked = True
             took = time.monotonic() - began
@@ -322,93 +347,49 @@ class Claimer:
         """Make the next rescan wait at least until this monotonic time."""
         self.next_rescan = max(self.next_rescan, until)
 
-    def _is_new_server(self, rows: list[Any]) -> bool:
+    def _is_new_server(self, snapshot: Snapshot) -> bool:
         """
         Return True if the database has restarted or failed over since the last poll. A pooler hides this from clients.
 
         A server restored from a machine snapshot keeps its identity, so also return True if the position sequence is
         behind a position that this process has already seen.
         """
-        snapshot = next(row for row in rows if row.kind == "snapshot")
-        server = snapshot.queue  # The kinds of rows share their columns; see `claim_sql.POLL`.
-        last_position = snapshot.number
         before = self._server.identity
-        self._server.identity = server
-        known = max([self._last_position, *(floor.reach() for floor in self.floors.values())])
-        return before not in {None, server} or last_position < known
+        self._server.identity = snapshot.server
+        highest_seen = max([self._last_position, *(floor.reach() for floor in self.floors.values())])
+        return before not in {None, snapshot.server} or snapshot.last_position < highest_seen
 
-    def _read(
-        self, rows: list[Any], rescanned: list[Level], reached: dict[Level, int], *, save_checkpoint: bool
-    ) -> PollResult:
-        """Build the poll result from the rows of `claim_sql.POLL`, and update the positions at which later scans start."""
-        polled = PollResult({}, set(), {}, [], set())
-        below: dict[Level, list[tuple[int, int, int]]] = {level: [] for level in rescanned}
-        still_leased: dict[int, Level] = {}
-        xmin = 0
-        xid = None
-        last_position = self._last_position
-        for row in rows:
-            match row.kind:
-                case "snapshot":
-                    xmin = row.id
-                    xid = row.position
-                    last_position = int(row.number)
-                case "level":
-                    polled.levels[Level(row.queue, row.priority, row.suspect)] = bool(row.number)
-                case "paused":
-                    polled.paused.add(row.queue)
-                case "due":
-                    polled.due_in[row.queue] = min(row.number, polled.due_in.get(row.queue, row.number))
-                case "rate":
-                    polled.rates_awaited = True
-                case "feature":
-                    polled.features_awaited = True
-                case "below":
-                    below[Level(row.queue, row.priority, row.suspect)].append((row.position, row.id, int(row.number)))
-                case "above":
-                    if row.number == EXPIRED:
-                        polled.expired_leases.append(row.id)
-                    else:  # Either this job is ready, or the scan stopped at its row limit and ready jobs may follow.
-                        polled.free.add(Level(row.queue, row.priority, row.suspect))
-                case "held":
-                    level = Level(row.queue, row.priority, row.suspect)
-                    if row.number != FREE:
-                        still_leased[row.id] = level
-                    if row.number == EXPIRED:
-                        polled.expired_leases.append(row.id)
-        if self._leased_below_base:
-            self._leased_below_base = still_leased
-        # `proven` holds the queue positions at or below which no new job can appear. Only a poll that searched the queues
-        # can use them, so other polls leave them for later.
-        proven = self._pop_proven_floors(xmin) if rescanned else {}
-        for level, live in below.items():
+    def _move_floors(self, found: PollRows, reached: dict[Level, int], free: set[Level]) -> None:
+        """
+        Update the bases and floors after a rescan.
+
+        reached: for each rescanned level, the position at which `found.below_floor` ends.
+        free: the levels that may have a ready job.
+        """
+        proven = self._pop_proven_floors(found.snapshot.xmin)
+        for level, read_up_to in reached.items():
             floor = self.floors[level]
-            base = min(proven.get(level, floor.base), reached[level])
-            if len(live) >= MAX_RESCAN_ROWS:
-                base = min(base, live[-1][0])
+            jobs = found.below_floor[level]
+            base = min(proven.get(level, floor.base), read_up_to)
+            if len(jobs) >= MAX_RESCAN_ROWS:  # The rescan has stopped early.
+                base = min(base, jobs[-1].position)
             floor.base = max(floor.base, base)
-            for position, id, state in live:
-                if state == EXPIRED:
-                    polled.expired_leases.append(id)
-                if state != FREE and position <= floor.base:
-                    # Later scans start above this leased job, so remember its id. Do so even if its lease has expired:
-                    # requeueing skips a locked row, so the job may still be there at the next poll.
-                    self._leased_below_base[id] = level
-                elif state == FREE:
-                    floor.lower(position - 1)
-                    floor.base = min(floor.base, position - 1)
-                    polled.free.add(level)
-            # If this queue and priority has no ready job, move the scan start past the dead rows that other workers
-            # left. Move it only to the last position issued before the previous search, so that jobs committed since
-            # then are not skipped.
-            if level not in polled.free:
+            for job in jobs:
+                self._keep_track_of(job)
+            # If the level has no ready job, move the floor past the dead rows that other workers left. Move it only to the
+            # last position issued before the previous rescan, so that jobs committed since then are not skipped.
+            if level not in free:
                 floor.floor = max(floor.floor, self._last_position)
-        if rescanned:
-            self._last_position = last_position
-        if save_checkpoint and xid is not None:
-            self._checkpoints.append((reached, xid))
-            self._checkpointed_floors = reached
-        return polled
+        self._last_position = found.snapshot.last_position
+
+    def _keep_track_of(self, job: SeenJob) -> None:
+        """Make sure that a later claim or poll finds a job that lies below the floor."""
+        if job.state == READY:
+            self.lower(job.level, job.position)
+        elif job.position <= self.floors[job.level].base:
+            # Later scans start above this leased job, so remember its id. Do so even if its lease has expired:
+            # requeueing skips a locked row, so the job may still be there at the next poll.
+            self._leased_below_base[job.id] = job.level
 
     def _pop_proven_floors(self, xmin: int) -> dict[Level, int]:
         """
@@ -418,6 +399,24 @@ class Claimer:
         older transactions have all ended, and returns the positions of the newest one.
         """
         proven: dict[Level, int] = {}
-        while self._checkpoints and self._checkpoints[0][1] <= xmin:
-            proven = self._checkpoints.popleft()[0]
+        while self._checkpoints and self._checkpoints[0].xid <= xmin:
+            proven = self._checkpoints.popleft().floors
         return proven
+
+
+def _result_of(found: PollRows) -> PollResult:
+    """Return what the consumer needs to know of a poll."""
+    below_floor = [job for jobs in found.below_floor.values() for job in jobs]
+    all_jobs = found.above_floor + found.below_base + below_floor
+    free = {job.level for job in below_floor if job.state == READY}
+    # A job with a valid lease is listed above the floor only if the scan stopped there, so ready jobs may follow it.
+    free |= {job.level for job in found.above_floor if job.state != LEASE_EXPIRED}
+    return PollResult(
+        levels=found.levels,
+        paused=found.paused,
+        due_in=found.due_in,
+        expired_leases=[job.id for job in all_jobs if job.state == LEASE_EXPIRED],
+        free=free,
+        rates_awaited=found.rates_awaited,
+        features_awaited=found.features_awaited,
+    )

@@ -35,7 +35,7 @@ def send_with_new_id(ctes: str) -> str:
 
 def send_later_with_new_id(ctes: str) -> str:
     """Return the same for a job that has a due time. It takes and returns what SEND_LATER does, for one payload."""
-    job = "id, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text, payload, constraints"
+    columns = "id, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text, payload, constraints"
     return f"""
     WITH {ctes}, sent AS (
         SELECT id, %(payload)s::json AS payload, %(constraints)s::json AS constraints,
@@ -43,11 +43,11 @@ def send_later_with_new_id(ctes: str) -> str:
         FROM allocated
     ), ready AS (
         INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, constraints)
-        SELECT {job} FROM sent WHERE due_at <= statement_timestamp()
+        SELECT {columns} FROM sent WHERE due_at <= statement_timestamp()
         RETURNING position
     ), later AS (
         INSERT INTO pgbus_delayed (id, queue, priority, task, backend, payload, constraints, due_at, reason)
-        SELECT {job}, due_at, 'scheduled' FROM sent WHERE due_at > statement_timestamp()
+        SELECT {columns}, due_at, 'scheduled' FROM sent WHERE due_at > statement_timestamp()
     )
     SELECT id,
            (SELECT position FROM ready) AS position,
@@ -58,7 +58,7 @@ def send_later_with_new_id(ctes: str) -> str:
 
 
 # Inserts one ready job per payload. The sequence assigns ids in row order, so the ids ascend in the order of the
-# payloads.
+# payloads. `payloads` is one string, joined by the ASCII record separator, chr(30).
 SEND_MANY = Statement(
     sql="""
     INSERT INTO pgbus_messages (queue, priority, task, backend, payload, batch_id)
@@ -107,6 +107,7 @@ SEND_LATER = Statement(
     """
 )
 
+# Moves the due jobs of these queues to the messages table. Skips those that another process is moving.
 MOVE_DUE = Statement(
     sql=f"""
     WITH due AS (

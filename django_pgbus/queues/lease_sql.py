@@ -13,8 +13,8 @@ from django_pgbus.queues.fragments import (
     same_claim,
 )
 
-# Whether a job of these queues has a lease that has run out, even if it does not count as expired yet. A burst asks
-# once these queues have no ready jobs, so only leased rows are read.
+# Whether a job of these queues has a lease that has run out, even if it does not count as expired yet. A worker with
+# `--burst` asks once these queues have no ready jobs, so only leased rows are read.
 ANY_LAPSED = Statement(
     sql="""
     SELECT EXISTS (
@@ -57,6 +57,7 @@ RENEW = Statement(
     locks=("messages",),
 )
 
+# Reads the latest claim of each job, without waiting for a lock.
 LEASES = Statement(
     sql="""
     SELECT message.id, message.delivery, (extract(epoch FROM message.claimed_at) * 1000000)::bigint AS claimed_at,
@@ -113,6 +114,7 @@ LOCK_UNLESS_LOCKED = Statement(
     locks=("messages",),
 )
 
+# Reads the state of each job's lease. `started` is whether the run uses an attempt if its lease expires.
 LEASE_STATES = Statement(
     sql=f"""
     SELECT message.id, message.delivery, {USES_ATTEMPT} AS started, message.leased_until IS NOT NULL AS leased,
@@ -124,7 +126,7 @@ LEASE_STATES = Statement(
 )
 
 
-# Replaces the constraints of a claimed job that has not started.
+# Replaces the constraints of claimed jobs that have not started. The three arrays have one element for each job.
 SET_CONSTRAINTS = Statement(
     sql="""
     UPDATE pgbus_messages
@@ -146,7 +148,7 @@ _ERRORS_WITH_WORKER_LOST = errors_with(f"""
         'failed_at', statement_timestamp())
 """)
 
-# Records that a worker has reported the lost attempt before its claim, so that no later claim reports it again.
+# Marks a job's last error, an attempt whose worker was lost, as reported, so that no later claim reports it again.
 MARK_REPORTED = Statement(
     sql="""
     UPDATE pgbus_messages
@@ -263,7 +265,8 @@ REQUEUE_EXPIRED = Statement(
 )
 
 # Archives cancelled jobs as discarded when their worker has stopped or crashed, instead of requeueing them. A job whose
-# row is locked is skipped, and a later poll finds it once its lease has expired.
+# row is locked is skipped, and a later poll finds it once its lease has expired. A NULL in `deliveries` matches any
+# claim whose lease has expired, and a NULL in `claimed_at` matches any claim time.
 DISCARD_MARKED = Statement(
     sql=f"""
     WITH mine AS (

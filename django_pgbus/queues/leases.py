@@ -79,11 +79,11 @@ def renew(held: HeldDeliveries, lease: float) -> RenewalResult:
 
     Locks: messages.
     """
-    beat = RenewalResult()
     deliveries = held.all()
     if not deliveries:
-        return beat
+        return RenewalResult()
     sent = time.monotonic()
+    # For the id of each renewed job: whether it has a discard request.
     renewed = dict(
         lease_sql.RENEW.tuples(
             **token_arrays(deliveries),
@@ -104,26 +104,28 @@ def renew(held: HeldDeliveries, lease: float) -> RenewalResult:
     if constrained:
         for renew_more in features.attributes("hooks", "on_renewed"):
             renew_more(constrained)
-    missing = []
-    for delivery in deliveries:
-        if delivery.id in renewed:
-            if renewed[delivery.id] and not delivery.discard:
-                delivery.discard = True
-                beat.discarded.append(delivery)
-        else:
-            missing.append(delivery)
-    if missing:
-        now = set(lease_sql.LEASES.tuples(ids=[d.id for d in missing]))
-        for delivery in missing:
-            # The row is also gone if this process has just stored the job's outcome. Do not report that as a lost lease.
-            if (
-                (*delivery.token, True) not in now
-                and held.has(delivery)
-                and not (delivery.superseded or delivery.ended)
-            ):
-                delivery.superseded = True
-                beat.superseded.append(delivery)
-    return beat
+    discarded = [d for d in deliveries if renewed.get(d.id) and not d.discard]
+    for delivery in discarded:
+        delivery.discard = True
+    not_renewed = [d for d in deliveries if d.id not in renewed]
+    return RenewalResult(superseded=_mark_superseded(held, not_renewed), discarded=discarded)
+
+
+def _mark_superseded(held: HeldDeliveries, not_renewed: list[Delivery]) -> list[Delivery]:
+    """Mark and return the jobs that have newly lost their lease, as opposed to those whose rows were only locked."""
+    if not not_renewed:
+        return []
+    rows = lease_sql.LEASES.tuples(ids=[d.id for d in not_renewed])
+    still_leased = {(id, delivery, claimed_at) for id, delivery, claimed_at, is_leased in rows if is_leased}
+    superseded = []
+    for delivery in not_renewed:
+        if delivery.token in still_leased:
+            continue
+        # The row is also gone if this process has just stored the job's outcome. Do not report that as a lost lease.
+        if held.has(delivery) and not (delivery.superseded or delivery.ended):
+            delivery.superseded = True
+            superseded.append(delivery)
+    return superseded
 
 
 # --- Let a worker process account for the leases that its supervisor renewed while a C call held the worker's GIL

@@ -3,6 +3,7 @@
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import SERVER_IDENTITY
 
+# Adds levels, and refreshes the `seen_at` of existing ones at most every ten minutes.
 REGISTER_LEVELS = Statement(
     sql="""
     INSERT INTO pgbus_levels AS level (queue, priority, suspect)
@@ -71,6 +72,7 @@ FIND_DELAYED_QUEUES = Statement(
     """
 )
 
+# Deletes the levels that have no jobs and were not registered for a day. `OFFSET 0` only steers the planner.
 DELETE_UNUSED_LEVELS = Statement(
     sql="""
     DELETE FROM pgbus_levels AS level

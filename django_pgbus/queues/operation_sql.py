@@ -51,6 +51,7 @@ DISCARD_DELAYED = Statement(
     locks=("delayed",),
 )
 
+# Asks the workers of leased jobs to discard them.
 MARK_DISCARD = Statement(
     sql="""
     WITH mine AS (

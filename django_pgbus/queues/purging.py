@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from django_pgbus.postgres import Statement
 
@@ -18,11 +18,18 @@ from django_pgbus.postgres import Statement
 RUNS_PER_RESTART: Final = 10
 
 
+class Place(NamedTuple):
+    """Where one purge statement continues."""
+
+    after: float = -math.inf  # the sort key that it has reached
+    times_caught_up: int = 0
+
+
 @dataclass
 class Bookmark:
     """Where the statements of one sweep continue. The dispatcher keeps one for each sweep that `resumes`."""
 
-    places: dict[Statement, tuple[float, int]] = field(default_factory=dict)  # (sort key, times caught up)
+    places: dict[Statement, Place] = field(default_factory=dict)
 
 
 def next_batch(statement: Statement, bookmark: Bookmark | None, *, limit: int, **params: Any) -> list[Any]:
@@ -34,9 +41,11 @@ def next_batch(statement: Statement, bookmark: Bookmark | None, *, limit: int, *
     expect fewer rows than that between two times, and then read and sort all expired rows for each batch.
     """
     places = bookmark.places if bookmark else {}
-    after, caught_up = places.pop(statement, (-math.inf, 0))
+    after, times_caught_up = places.pop(statement, Place())
     rows = statement.rows(after=after, limit=limit, **params)
-    caught_up += len(rows) < limit
-    if caught_up < RUNS_PER_RESTART:
-        places[statement] = max((row.reached for row in rows), default=after), caught_up
+    if len(rows) < limit:
+        times_caught_up += 1
+    if times_caught_up < RUNS_PER_RESTART:
+        reached = max((row.reached for row in rows), default=after)
+        places[statement] = Place(reached, times_caught_up)
     return rows

@@ -82,7 +82,8 @@ def _check_until(until: object) -> None:
         raise TypeError(f"until must be an aware datetime or a timedelta, got {type(until).__name__}.")
     if isinstance(until, datetime) and until.utcoffset() is None:
         raise ValueError(f"until must be an aware datetime or a timedelta, got the naive datetime {until}.")
-    if (until - datetime.now(UTC) if isinstance(until, datetime) else until) > MAX_TIMED_PAUSE:
+    duration = until - datetime.now(UTC) if isinstance(until, datetime) else until
+    if duration > MAX_TIMED_PAUSE:
         raise ValueError(
             f"until must be at most {MAX_TIMED_PAUSE.days} days away, got {until}. Omit it to pause the queue until "
             "it is resumed."

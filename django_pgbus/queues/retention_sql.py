@@ -2,13 +2,61 @@
 
 from django_pgbus.postgres import Statement
 
-# Keeps three kinds of jobs:
-# - The children of a workflow, until it has stored their results. A redriven child has left its batch, so it is found in
-#   the step's list of ids. That list is read at most once, and only for a job that may have been redriven.
-# - A workflow that has a child among the dead letters. Its steps tell a bulk redrive to skip that child.
-# - The first link of a chain, whose id is the chain's, for as long as another link is kept (see `workflows/links.py`).
+# The children of a workflow are kept until it has stored their results. A redriven child has left its batch, so the second
+# case looks for it in the step's list of ids. That list is read at most once, and only for a job that may have been
+# redriven: one with errors, and with more deliveries than attempts.
+_NO_PARENT_NEEDS_RESULT = """CASE
+    WHEN job.batch_id IS NOT NULL THEN NOT EXISTS (
+        SELECT FROM pgbus_steps AS step WHERE step.batch_id = job.batch_id AND step.state <> 'done' OFFSET 0
+    )
+    WHEN job.errors IS NOT NULL AND job.delivery > job.attempts THEN job.id <> ALL (ARRAY(
+        SELECT json_array_elements_text(step.value::json -> 'children')::bigint
+        FROM pgbus_steps AS step
+        WHERE step.batch_id IS NOT NULL
+          AND step.state <> 'done'
+          AND step.started_at < statement_timestamp() - %(age)s::interval
+    ))
+    ELSE true
+END"""
+
+# A workflow is kept while it has a child among the dead letters, because its steps tell a bulk redrive to skip that child.
+# The child is found by its batch or, after a redrive, by its id. CASE, BETWEEN and OFFSET only steer the planner.
+_HAS_NO_DEAD_CHILD = """NOT EXISTS (
+    SELECT
+    FROM pgbus_steps AS step
+    WHERE step.job_id = job.id
+      AND CASE WHEN step.batch_id IS NOT NULL AND step.state <> 'done' THEN EXISTS (
+              SELECT FROM pgbus_dead_letters WHERE batch_id BETWEEN step.batch_id AND step.batch_id
+              UNION ALL
+              SELECT
+              FROM pgbus_dead_letters
+              WHERE id = ANY (ARRAY(SELECT json_array_elements_text(step.value::json -> 'children')::bigint))
+          ) END
+    OFFSET 0
+)"""
+
+# The first link of a chain, whose id is the chain's, is kept for as long as another link is (see `workflows/links.py`).
+# Its payload contains `"chain":{"ids":[1,2,3]`, starting with its own id. The regular expression extracts those ids.
+_STARTS_NO_KEPT_CHAIN = """
+CASE WHEN strpos(job.payload::text, '"chain":{"ids":[' || job.id || ',') = 0 THEN true ELSE NOT EXISTS (
+    SELECT
+    FROM unnest(string_to_array(
+        substring(job.payload::text FROM '"chain":[{]"ids":[[]([0-9]{1,18}(?:,[0-9]{1,18})+)[]]'), ','
+    )::bigint[]) AS link (id)
+    WHERE coalesce(
+        (SELECT finished_at >= statement_timestamp() - %(age)s::interval
+         FROM pgbus_archive
+         WHERE id = link.id),
+        (SELECT true FROM pgbus_delayed WHERE id = link.id),
+        (SELECT true FROM pgbus_messages WHERE id = link.id),
+        (SELECT true FROM pgbus_blocked_executions WHERE id = link.id),
+        (SELECT true FROM pgbus_dead_letters WHERE id = link.id)
+    )
+) END"""
+
+# Both purges continue at `after` and return how far they have `reached`. See `purging.next_batch()`.
 PURGE_ARCHIVE = Statement(
-    sql="""
+    sql=f"""
     DELETE FROM pgbus_archive
     WHERE id = ANY (ARRAY(
         SELECT id
@@ -16,47 +64,9 @@ PURGE_ARCHIVE = Statement(
         WHERE finished_at < statement_timestamp() - %(age)s::interval
           AND finished_at >= to_timestamp(%(after)s::float8)
           AND NOT EXISTS (SELECT FROM pgbus_compensations WHERE job_id = job.id OFFSET 0) -- `settle()` needs the outcome
-          AND CASE
-                  WHEN job.batch_id IS NOT NULL THEN NOT EXISTS (
-                      SELECT FROM pgbus_steps AS step WHERE step.batch_id = job.batch_id AND step.state <> 'done' OFFSET 0
-                  )
-                  WHEN job.errors IS NOT NULL AND job.delivery > job.attempts THEN job.id <> ALL (ARRAY(
-                      SELECT json_array_elements_text(step.value::json -> 'children')::bigint
-                      FROM pgbus_steps AS step
-                      WHERE step.batch_id IS NOT NULL
-                        AND step.state <> 'done'
-                        AND step.started_at < statement_timestamp() - %(age)s::interval
-                  ))
-                  ELSE true
-              END
-          AND NOT EXISTS (
-              SELECT
-              FROM pgbus_steps AS step
-              WHERE step.job_id = job.id
-                AND CASE WHEN step.batch_id IS NOT NULL AND step.state <> 'done' THEN EXISTS (
-                        SELECT FROM pgbus_dead_letters WHERE batch_id BETWEEN step.batch_id AND step.batch_id
-                        UNION ALL
-                        SELECT
-                        FROM pgbus_dead_letters
-                        WHERE id = ANY (ARRAY(SELECT json_array_elements_text(step.value::json -> 'children')::bigint))
-                    ) END
-              OFFSET 0
-          )
-          AND CASE WHEN strpos(job.payload::text, '"chain":{"ids":[' || job.id || ',') = 0 THEN true ELSE NOT EXISTS (
-                  SELECT
-                  FROM unnest(string_to_array(
-                      substring(job.payload::text FROM '"chain":[{]"ids":[[]([0-9]{1,18}(?:,[0-9]{1,18})+)[]]'), ','
-                  )::bigint[]) AS link (id)
-                  WHERE coalesce(
-                      (SELECT finished_at >= statement_timestamp() - %(age)s::interval
-                       FROM pgbus_archive
-                       WHERE id = link.id),
-                      (SELECT true FROM pgbus_delayed WHERE id = link.id),
-                      (SELECT true FROM pgbus_messages WHERE id = link.id),
-                      (SELECT true FROM pgbus_blocked_executions WHERE id = link.id),
-                      (SELECT true FROM pgbus_dead_letters WHERE id = link.id)
-                  )
-              ) END
+          AND {_NO_PARENT_NEEDS_RESULT}
+          AND {_HAS_NO_DEAD_CHILD}
+          AND {_STARTS_NO_KEPT_CHAIN}
         ORDER BY finished_at
         LIMIT (SELECT %(limit)s::int)
         FOR UPDATE OF job SKIP LOCKED
@@ -66,6 +76,7 @@ PURGE_ARCHIVE = Statement(
     locks=("archive",),
 )
 
+# Keeps a dead letter that has pending compensations, or that holds a slot and so halts its concurrency key.
 PURGE_DEAD_LETTERS = Statement(
     sql="""
     DELETE FROM pgbus_dead_letters

@@ -67,8 +67,10 @@ def register_directions(cls: type) -> None:
                 f"{cls.__name__}.{one.name} must declare how it crosses to or from a child of the process pool, but has no "
                 f"direction. Use field(metadata=...) with a direction from {__name__}, such as TO_WORKER or LOCAL."
             )
-    names = (tuple(one.name for one in fields(cls) if way in one.metadata) for way in Directions._fields)
-    directions[cls] = Directions(*names)
+    names = {}
+    for direction in Directions._fields:
+        names[direction] = tuple(one.name for one in fields(cls) if direction in one.metadata)
+    directions[cls] = Directions(**names)
 
 
 class HasStates(Protocol):

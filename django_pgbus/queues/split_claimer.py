@@ -1,11 +1,12 @@
 """
-Claim for a process that has children beside its threads, so that neither pool's backlog holds up the other.
+Claim for a process that has child processes beside its threads, so that neither pool's backlog holds up the other.
 
 One statement claims for both pools. Each passes over the tasks that are known to belong to the other, and has its own
 floors and rescan (see `claimer.py`). Either may claim a task that is not known yet. Learning where a task belongs
 therefore only narrows a pool's choice, and its floors stay valid.
 
-A serial queue group passes over nothing, so it has a third set of floors and claims alone.
+A serial queue group passes over nothing, so it has a third set of floors and claims alone. It uses the children's half
+of the statement. `as_children` names the pool that has this half: `Pool.CHILDREN`, or `Pool.EITHER` for a serial group.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from django_pgbus.postgres.statement import statements_are_prepared
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import claim_sql, start_marks
 from django_pgbus.queues.claimer import Children, Claimed, Claimer, Floor, LastServer, PollResult, Pool, Wanted
-from django_pgbus.queues.message import Level, Token
+from django_pgbus.queues.message import Delivery, Level, Token
 
 
 class StartMarks(NamedTuple):
@@ -48,7 +49,19 @@ def _of_other_pool(pool: Pool, needs_child: Mapping[str, bool]) -> list[str]:
     """Return those of the tasks that this pool passes over."""
     if pool is Pool.EITHER:
         return []
-    return [task for task in needs_child if needs_child[task] == (pool is Pool.THREADS)]
+    if pool is Pool.THREADS:
+        return [task for task in needs_child if needs_child[task]]
+    return [task for task in needs_child if not needs_child[task]]
+
+
+def _last_ready(row: Any, pool: Pool, levels: list[Level]) -> dict[Level, int]:
+    """Return the position of the last ready job, of any task, in each level that had one. Every row of a claim has them."""
+    positions = row.threads_ends if pool is Pool.THREADS else row.children_ends
+    return {level: position for level, position in zip(levels, positions, strict=True) if position is not None}
+
+
+def _includes_all(deliveries: list[Delivery], positions: Collection[int]) -> bool:
+    return {job.position for job in deliveries}.issuperset(positions)
 
 
 class SplitClaimer:
@@ -61,21 +74,26 @@ class SplitClaimer:
         pools: Collection[Pool],
         serves: Callable[[Pool, str], bool],
     ) -> None:
-        """Any thread may add tasks to `needs_child`, but no entry may change. `serves` is given a pool and a queue."""
+        """
+        Create a claimer for each of the `pools`.
+
+        needs_child: for each known task, whether it runs in a child. Any thread may add tasks, but no entry may change.
+        serves: returns whether a pool serves a queue.
+        """
         self._needs_child = needs_child
         self._marks = marks
         self._serves = serves
         server = LastServer()
         self._claimers = {pool: Claimer(partial(self._skipped_by, pool), server) for pool in Pool if pool in pools}
         self._known_at_start = needs_child.copy()
-        self._statements: dict[tuple[Statement, Pool], Statement] = {}
-        self._skipped: dict[Pool, str] = {}
+        self._statements: dict[tuple[Statement, Pool], Statement] = {}  # the cache of `_bound()`
+        self._skipped: dict[Pool, str] = {}  # an SQL array of the tasks that each pool passes over
         self._learned: dict[Pool, str] = {}  # the part of `_skipped` that was not known at the start
         self._known_tasks = -1  # the size of `needs_child` when `_skipped` was built
         self._lost: list[_LostClaim] = []
-        self._answered = [
-            0
-        ]  # `claimed_at` of the latest claim before the lost ones, and of each successful claim since
+        # The `claimed_at` of the claims whose replies have arrived. They tell the jobs of a lost claim from the others.
+        self._answered_before_loss = 0  # the latest one before the lost claims
+        self._answered_since_loss: list[int] = []
 
     def _skipped_by(self, pool: Pool) -> str:
         """Return an array of the tasks that are known to belong to the other pool."""
@@ -83,6 +101,7 @@ class SplitClaimer:
         return self._skipped[pool]
 
     def _update_arrays(self) -> None:
+        """Rebuild `_skipped` and `_learned` if more tasks have become known."""
         if self._known_tasks != len(self._needs_child):
             known = self._needs_child.copy()
             learned = {task: known[task] for task in known if task not in self._known_at_start}
@@ -138,8 +157,9 @@ class SplitClaimer:
         Locks: messages (skipping), and the rows that the `StartMarks` lock (skipping).
         """
         began = time.monotonic()
-        pools = [Pool.EITHER] if Pool.EITHER in wanted else [Pool.THREADS, Pool.CHILDREN]
-        as_children = pools[-1]
+        is_serial = Pool.EITHER in wanted
+        pools = [Pool.EITHER] if is_serial else [Pool.THREADS, Pool.CHILDREN]
+        as_children = Pool.EITHER if is_serial else Pool.CHILDREN
         claimers = {pool: start or self._claimers[pool] for pool in pools}
         params: dict[str, Any] = {
             "worker": worker,
@@ -149,45 +169,70 @@ class SplitClaimer:
             "ahead_tasks": texts(children.ahead_tasks),
         }
         self._update_arrays()
-        for prefix, pool in ((Pool.THREADS, Pool.THREADS), (Pool.CHILDREN, as_children)):
-            levels, limit = wanted.get(pool) or Wanted([], 0)
-            arrays = (claimers.get(pool) or Claimer()).level_arrays(levels)
-            own = arrays | {"limit": limit, "learned": self._learned[pool]}
-            params |= {f"{prefix}_{name}": value for name, value in own.items()}
+        params |= self._pool_params("threads", Pool.THREADS, wanted, claimers)
+        params |= self._pool_params("children", as_children, wanted, claimers)
         may_mark = as_children in wanted and (children.ready > 0 or bool(children.ahead_tasks))
         rows = self._send(params, lease, as_children, may_mark=may_mark)
+        claimed = self._read_claim(rows, wanted, claimers, as_children, began, lease)
+        if rows[0].id is not None:  # An empty claim returns one row without a job.
+            self._record_answer(rows[0].claimed_at)
+        return claimed
 
+    def _pool_params(
+        self, prefix: str, pool: Pool, wanted: Mapping[Pool, Wanted], claimers: dict[Pool, Claimer]
+    ) -> dict[str, Any]:
+        """Return the parameters for one half of the statement. A pool that is not wanted gets no levels."""
+        levels, limit = wanted.get(pool) or Wanted(levels=[], limit=0)
+        claimer = claimers.get(pool) or Claimer()
+        params = claimer.level_arrays(levels) | {"limit": limit, "learned": self._learned[pool]}
+        return {f"{prefix}_{name}": value for name, value in params.items()}
+
+    def _read_claim(
+        self,
+        rows: list[Any],
+        wanted: Mapping[Pool, Wanted],
+        claimers: dict[Pool, Claimer],
+        as_children: Pool,
+        began: float,
+        lease: float,
+    ) -> dict[Pool, Claimed]:
+        """Divide the rows of a claim among the pools, and advance each pool's floors."""
+        summary = rows[0]  # Every row repeats the columns that describe the whole claim.
         jobs = {row.id: row for row in rows if row.id is not None}
         found = {
             Pool.THREADS: [row for row in jobs.values() if not row.for_child],
             as_children: [row for row in jobs.values() if row.for_child],
         }
-        last_ready = {Pool.THREADS: rows[0].threads_ends, as_children: rows[0].children_ends}
+        limits = {pool: wanted[pool].limit for pool in wanted}
+        if summary.is_cut:  # The scan stopped at a job that needs a free child. Treat that like reaching the limit.
+            limits[as_children] = len(found[as_children])
+        all_had_room = all(len(found[pool]) < limits.get(pool, 0) for pool in claimers)
         claimed_positions = {row.position for row in rows}
-        if rows[0].is_cut:  # The claim has read only as far as one with this limit.
-            wanted = {**wanted, as_children: wanted[as_children]._replace(limit=len(found[as_children]))}
-        is_any_full = any(pool not in wanted or len(found[pool]) >= wanted[pool].limit for pool in claimers)
+
         result = {}
-        for pool, (levels, limit) in wanted.items():
-            is_cut = pool is as_children and rows[0].is_cut
-            if is_cut and not limit:
+        for pool, limit in limits.items():
+            is_cut = pool is as_children and summary.is_cut
+            if is_cut and not found[pool]:
                 result[pool] = Claimed([], has_more=True, is_cut=True)
                 continue
+            levels = wanted[pool].levels
             deliveries = claimers[pool].read_claim(found[pool], levels, limit, began, lease)
-            for one in deliveries:
-                start_marks.note(one, is_marked=jobs[one.id].is_marked)
-            ends = {level: end for level, end in zip(levels, last_ready[pool], strict=True) if end is not None}
-            has_more = len(deliveries) >= limit and not {one.position for one in deliveries}.issuperset(ends.values())
-            read_to_end = levels[: levels.index(deliveries[-1].level)] if has_more else levels
-            for level in read_to_end:
-                # Let the floor rise past the other pool's jobs. But if both pools had room, a job that is left was locked,
-                # and the next claim must find it.
-                if level in ends and (is_any_full or ends[level] in claimed_positions):
-                    claimers[pool].floors[level].record_claim(began, ends[level])
+            for job in deliveries:
+                start_marks.note(job, is_marked=jobs[job.id].is_marked)
+            last_ready = _last_ready(summary, pool, levels)
+            has_more = len(deliveries) >= limit and not _includes_all(deliveries, last_ready.values())
             result[pool] = Claimed(deliveries, has_more, is_cut)
-        if jobs:
-            claimed_at = rows[0].claimed_at
-            self._answered = [*self._answered, claimed_at] if self._lost else [max(*self._answered, claimed_at)]
+
+            # In the levels that the claim has read to their end, let the floor rise past the other pool's jobs.
+            for level in levels:
+                if has_more and level == deliveries[-1].level:
+                    break
+                if level not in last_ready:
+                    continue
+                # A job that no pool took, although all had room, was locked. The next claim must find it.
+                was_locked = all_had_room and last_ready[level] not in claimed_positions
+                if not was_locked:
+                    claimers[pool].floors[level].record_claim(began, last_ready[level])
         return result
 
     def _send(self, params: dict[str, Any], lease: float, as_children: Pool, *, may_mark: bool) -> list[Any]:
@@ -220,8 +265,16 @@ class SplitClaimer:
             requeue([(job.id, job.delivery, job.claimed_at) for job in leased if self._is_unanswered(job.claimed_at)])
         self._lost = [lost for lost in self._lost if lost.leased_until > now]
 
+    def _record_answer(self, claimed_at: int) -> None:
+        """Record that a claim's reply has arrived, so that `requeue_lost()` leaves its jobs alone."""
+        if self._lost:
+            self._answered_since_loss.append(claimed_at)
+        else:
+            self._answered_before_loss = max(self._answered_before_loss, claimed_at, *self._answered_since_loss)
+            self._answered_since_loss.clear()
+
     def _is_unanswered(self, claimed_at: int) -> bool:
-        return claimed_at > self._answered[0] and claimed_at not in self._answered
+        return claimed_at > self._answered_before_loss and claimed_at not in self._answered_since_loss
 
     def rescan_soon(self) -> None:
         """Make the next poll a rescan. The first claimer keeps the time for all."""
@@ -239,7 +292,9 @@ class SplitClaimer:
 
         first, *others = self._claimers
         polled = poll_for(first)
-        for pool in others if polled.looked else ():
+        if not polled.looked:  # Only a rescan differs between the pools.
+            return polled
+        for pool in others:
             self._claimers[pool].rescan_soon()
             more = poll_for(pool)
             if more.new_server:

@@ -1,4 +1,9 @@
-"""What a claim has done ahead of a job's start, to save the run a statement. See `jobs.hooks.start_marks`."""
+"""
+Remember what a claim has done ahead of a job's start, to save the run a statement.
+
+A feature may have to check the database before a job starts, and record the start there. It can add both to the claim's
+statement (see `jobs.hooks.start_marks`). The job is then *checked*, and also *marked* if its start was recorded.
+"""
 
 from __future__ import annotations
 
@@ -9,14 +14,14 @@ from typing import Final
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.run_state import WITH_JOB, RunState
 
-# Twice the usual wait of a prefetched job, so that few jobs repeat the check.
+# How long the claim's check stays valid: twice the usual wait of a prefetched job, so that few jobs repeat the check.
 FRESH_SECONDS: Final = 0.2
 
 
 class StartMark(RunState):
     """Exists for a job whose claim has made a feature's check."""
 
-    is_stored: bool = field(default=False, metadata=WITH_JOB)
+    is_stored: bool = field(default=False, metadata=WITH_JOB)  # whether the claim has also recorded the start
 
 
 def note(job: Delivery, *, is_marked: bool | None) -> None:

@@ -42,7 +42,8 @@ class Count:
         """Return the number to display. A large lower bound is rounded down, since a sum such as 10,001+ looks exact."""
         if not self.more or self.number < 1_000:
             return self.number
-        return self.number - self.number % int(10 ** (len(str(self.number)) - 1))
+        power_of_ten = int(10 ** (len(str(self.number)) - 1))
+        return self.number - self.number % power_of_ten
 
     def __bool__(self) -> bool:
         return self.number > 0 or self.more
@@ -141,7 +142,7 @@ def delays() -> dict[str, Delays]:
     rows = stats_sql.DELAYS.rows(limit=MAX_COUNT, budget=DELAYS_ROW_BUDGET, most=MAX_QUEUES)
     return {
         row.queue: Delays(
-            due=Count.capped(row.due, row.of_queue), retrying=Count(row.retrying, row.number > row.of_queue)
+            due=Count.capped(row.due, most=row.of_queue), retrying=Count(row.retrying, more=row.number > row.of_queue)
         )
         for row in rows
     }
@@ -197,13 +198,14 @@ def ids_by_due_time(offset: int, limit: int, *, queue: str | None = None) -> lis
 
 
 def _queue_stats(row: Any) -> QueueStats:
+    """Convert a row of `stats_sql.QUEUES`, whose `placed` counts both ready and running jobs."""
     return QueueStats(
         name=row.queue,
-        ready=Count.capped(row.placed - row.running, row.of_level, more=row.more),
-        running=Count(row.running, row.more_running),
-        delayed=Count.capped(row.delayed, row.of_queue),
-        parked=Count.capped(row.parked, row.of_queue),
-        dead=Count.capped(row.dead, row.of_queue),
+        ready=Count.capped(row.placed - row.running, most=row.of_level, more=row.more),
+        running=Count(row.running, more=row.more_running),
+        delayed=Count.capped(row.delayed, most=row.of_queue),
+        parked=Count.capped(row.parked, most=row.of_queue),
+        dead=Count.capped(row.dead, most=row.of_queue),
         oldest_ready=row.oldest_ready,
         next_due=row.next_due,
         paused_at=row.paused_at,

@@ -67,11 +67,14 @@ QUEUES = Statement(
     ), {_KNOWN}, levels AS (
         SELECT * FROM line LIMIT %(most)s::int
     ), share AS (
+        -- The most rows to count in one level and in one queue: an equal share of the budget.
         SELECT least(%(limit)s::bigint, greatest(100, %(budget)s::bigint / greatest(1, (SELECT count(*) FROM levels))))
                    AS of_level,
                least(%(limit)s::bigint, greatest(100, %(budget)s::bigint / greatest(1, (SELECT count(*) FROM known))))
                    AS of_queue
     ), front AS (
+        -- For each level, `placed` counts the ready and running jobs in the index, and `first` reads the first of them
+        -- from the table. `more` and `more_running` say that a count has stopped at its limit.
         SELECT level.queue,
                sum(placed.number)::bigint AS placed,
                bool_or(placed.number > (SELECT of_level FROM share)) AS more,
@@ -107,6 +110,7 @@ QUEUES = Statement(
         ) AS first
         GROUP BY level.queue
     )
+    -- Each count reads one row more than the queue's share, which shows whether there are more.
     SELECT known.queue,
            (SELECT of_level FROM share),
            (SELECT of_queue FROM share),
@@ -309,9 +313,15 @@ SOONEST = Statement(
 # first entries of each queue. Jobs that are due at the same time keep their index order, so that pages do not overlap.
 #
 # Any queue could hold all n = offset + limit first jobs, but reading n from each would read the whole table for a late
-# page. `bound` therefore reads a `share` of each queue and takes the n-th of those jobs: the page cannot end after it.
-# Each round reads a share eight times as large, but only up to the previous bound. At most n / share queues filled the
-# previous share, so a round reads at most 9 * n rows. Queues that sort after the bound's queue lose a tie with it.
+# page. The statement therefore first finds a due time by which the page must end:
+#
+# 1. `later` lists the queues.
+# 2. `bound` reads the first `share` jobs of each queue and takes the n-th of them all. The page cannot end after that job.
+# 3. `bound` repeats this with a share eight times as large, but reads only up to the previous bound. At most n / share
+#    queues filled the previous share, so a round reads at most 9 * n rows.
+# 4. The main query merges the jobs up to the last bound.
+#
+# Ties are sorted by queue. For a queue that sorts after the bound's queue, the bound is therefore a microsecond earlier.
 DUE_FIRST = Statement(
     sql="""
     WITH RECURSIVE later AS (

@@ -82,9 +82,10 @@ class Coalescer:
                 return Send.CALM
             pause = max(0.0, now - traffic.committed_at)
             jobs = max(1, position - traffic.position)  # Positions can go back: threads commit in any order.
-            # The upper limit lets the bucket drain quickly when a burst has ended.
-            traffic.bucket = min(max(0.0, traffic.bucket + jobs - pause * CALM_JOBS_PER_SECOND), 1.5 * BURST_JOBS)
-            traffic.committed_at, traffic.position = now, position
+            bucket = max(0.0, traffic.bucket + jobs - pause * CALM_JOBS_PER_SECOND)
+            traffic.bucket = min(bucket, 1.5 * BURST_JOBS)  # The cap lets it drain quickly when a burst has ended.
+            traffic.committed_at = now
+            traffic.position = position
             if now < traffic.silent_until:
                 return Send.NOTHING
             return Send.BUSY if traffic.bucket > BURST_JOBS and pause < MAX_BUSY_PAUSE_SECONDS else Send.CALM
@@ -166,7 +167,8 @@ def _register_and_notify(levels: dict[Level, int], due_in: dict[str, float], *, 
     register_levels(levels)
     ready = [(level, position, ["ready", *level, position]) for level, position in levels.items() if position]
     due = [["due", queue, seconds] for queue, seconds in due_in.items() if wakes_for_delay(seconds)]
-    if notify_of_commit(ready, due, coalesced=coalesced):
+    is_new_server = notify_of_commit(ready, due, coalesced=coalesced)
+    if is_new_server:  # It may lack the levels that were skipped above as already registered.
         register_levels(levels)
 
 
@@ -216,7 +218,8 @@ def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) 
     hook = shared_hook(connection, _NotifyWorkersHook)
     for level, position in levels.items():
         known = hook.levels.get(level, 0)
-        hook.levels[level] = min(position, known) if position and known else position or known
+        if not known or 0 < position < known:  # Keep the lowest position. 0 stands for none.
+            hook.levels[level] = position
     for queue, seconds in (due or {}).items():
         at = time.monotonic() + seconds
         hook.soonest[queue] = min(at, hook.soonest.get(queue, at))
@@ -226,23 +229,34 @@ def insert_and_notify(
     insert: Statement, notifying: Statement, silent: Statement | None = None, /, **params: Any
 ) -> tuple[Any, tuple[Any, ...] | None]:
     """
-    Insert at most one job and, if it is ready, notify workers after the commit. Return what `row_then()` returns.
+    Insert at most one job and, if it is ready, notify workers after the commit.
+
+    A *follow-up* is a statement that `row_then()` sends in the insert's round trip. Return the row of the insert, and
+    that of the follow-up or None.
 
     insert: takes `queue` and `priority`, and returns the `position` of a ready job.
     notifying: a follow-up like NOTIFY_NEW, whose last column identifies the server.
     silent: the follow-up, if any, for when the notification is left to `after_commit()`.
     """
-    level, now = Level(params["queue"], params["priority"]), time.monotonic()
-    if notifies := _sent.coalescer.is_calm(level, now) and not _sent.not_registered([level], now):
+    level = Level(params["queue"], params["priority"])
+    now = time.monotonic()
+    notified_server = None
+    if _sent.coalescer.is_calm(level, now) and not _sent.not_registered([level], now):
+        # The position is not known yet. Split the text at a placeholder, 0, where the statement will insert it.
         start, _, end = encode(Calm(["ready", *level, 0])).rpartition("0")
         row, answer = row_then(insert, notifying, **params, note_start=start, note_end=end)
+        if answer:
+            notified_server = answer[-1]
+    elif silent:
+        row, answer = row_then(insert, silent, **params)
     else:
-        row, answer = row_then(insert, silent, **params) if silent else (insert.row(**params), None)
+        row = insert.row(**params)
+        answer = None
     if row is not None and row.position is not None:
-        if notifies and answer and not _is_new_server(answer[-1]):
-            _sent.coalescer.decide(level, row.position, time.monotonic())
-        else:
+        if notified_server is None or _is_new_server(notified_server):
             after_commit({level: row.position})
+        else:  # The notification is sent, so only count the commit.
+            _sent.coalescer.decide(level, row.position, time.monotonic())
     return row, answer
 
 
@@ -262,8 +276,12 @@ def write_levels(levels: Iterable[Level]) -> int:
 
     An existing row is rewritten only if it is over ten minutes old. Return the number of rows written. Locks: levels.
     """
-    queues, priorities, suspects = zip(*levels, strict=True) if (levels := list(levels)) else ((), (), ())
-    return level_sql.REGISTER_LEVELS.count(queues=list(queues), priorities=list(priorities), suspects=list(suspects))
+    levels = list(levels)
+    return level_sql.REGISTER_LEVELS.count(
+        queues=[queue for queue, _, _ in levels],
+        priorities=[priority for _, priority, _ in levels],
+        suspects=[suspect for _, _, suspect in levels],
+    )
 
 
 def notify(notifications: list[list[Any]]) -> bool:
@@ -284,6 +302,7 @@ def notify(notifications: list[list[Any]]) -> bool:
 
 
 def _is_new_server(server: str) -> bool:
+    """Record which server has run a NOTIFY. If it has changed, clear the cache of levels and return True."""
     before, _sent.server = _sent.server, server
     if is_new := before not in {None, server}:
         clear_level_cache()
@@ -297,7 +316,8 @@ def wake_for(rows: Iterable[tuple[str, int, bool, int]]) -> None:
         level = Level(queue, priority, suspect)
         lowest[level] = min(position, lowest.get(level, position))
     register_levels(lowest)
-    if notify([Calm(["ready", *level, position]) for level, position in lowest.items()]):
+    is_new_server = notify([Calm(["ready", *level, position]) for level, position in lowest.items()])
+    if is_new_server:  # It may lack the levels that were skipped above as already registered.
         register_levels(lowest)
 
 

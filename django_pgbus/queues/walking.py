@@ -34,23 +34,28 @@ class Walk(Generic[Key]):
     """
 
     def __init__(self, start: Key, tables: Sequence[str], watch: Callable[[], object] = lambda: None) -> None:
-        self.after = self._start = start
-        self._tables, self._watch = tables, watch
-        self._is_long = False
-        self._seen: object = None
-        self._passes_left = 0
-        self._rested = 0
+        self.after = start  # the key after which the next page begins
+        self._start = start
+        self._tables = tables
+        self._watch = watch
+        self._has_several_pages = False
+        self._seen: object = None  # the count of writes and the result of `watch`, as last read
+        self._passes_left = 0  # how often the walk must reach the last row before it may rest
+        self._resting_runs = 0
 
     def pages(self, most: int) -> Iterator[Key]:
         """Yield the key after which each page of this run begins. The caller then calls `passed()` or sets `after`."""
-        if self._is_long and self._may_rest():
-            self._rested += 1
-            most = 0 if self._rested % RESTING_RUNS_PER_PAGE else 1
+        if self._has_several_pages and self._may_rest():
+            self._resting_runs += 1
+            is_page_due = self._resting_runs % RESTING_RUNS_PER_PAGE == 0
+            most = 1 if is_page_due else 0
         for _ in range(most):
             began = self.after
             yield began
-            self._is_long = began != self._start or self.after != self._start
-            if self.after == self._start:
+            was_first_page = began == self._start
+            was_last_page = self.after == self._start
+            self._has_several_pages = not (was_first_page and was_last_page)
+            if was_last_page:
                 self._passes_left -= 1
                 return
 
@@ -61,7 +66,9 @@ class Walk(Generic[Key]):
     def _may_rest(self) -> bool:
         """Return whether every row has been checked since the last change."""
         writes = rows_written(self._tables)
-        before, self._seen = self._seen, (writes, self._watch())
+        before = self._seen
+        self._seen = (writes, self._watch())
         if writes is None or self._seen != before:
+            # A pass that is under way may have gone by the changed row, so a whole pass must follow it.
             self._passes_left = 1 if self.after == self._start else 2
         return self._passes_left <= 0

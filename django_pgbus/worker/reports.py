@@ -145,7 +145,6 @@ class ReportReader:
 
 
 # --- Report to the supervisor which jobs this process holds -------------------------------------------------
-# `reports.py` describes the messages.
 
 # The interval between reports of started jobs. It can be long, because the supervisor reads the running jobs from the
 # scoreboard. The reports cover a job that has ended without a stored outcome, and an incomplete scoreboard.
@@ -166,19 +165,17 @@ class Reporter(Loop):
         super().__init__()
         self._reports = reports
         self._held = held
-        self._has_new_starts = False
-        self._collecting = False
+        self._has_new_starts = False  # a job has started since the last report
+        self._collecting = False  # the next step is already planned, so a start need not wake this thread
 
     def claimed(self, deliveries: Iterable[Delivery]) -> None:
         """Report claimed jobs. Call this before any of them starts."""
         claims: ClaimReport = {}
         for claimed_at, together in groupby(deliveries, attrgetter("claimed_at")):
-            claims.setdefault(claimed_at, []).extend(
-                [
-                    (d.id, d.delivery, d.level.suspect, None if d.constraints is None else _constraint(d))
-                    for d in together
-                ]
-            )
+            jobs = claims.setdefault(claimed_at, [])
+            for job in together:
+                constraint = None if job.constraints is None else _constraint(job)
+                jobs.append((job.id, job.delivery, job.level.suspect, constraint))  # a `ClaimedJob`
         self._send("claimed", claims)
 
     def started(self, delivery: Delivery) -> None:
@@ -206,6 +203,7 @@ class Reporter(Loop):
         runnable = known(delivery)
         ran_for = time.monotonic() - delivery.started_at
         max_attempts = runnable.policy.max_attempts if runnable else None
+        # The supervisor reads these fields as a `TimedOut`.
         self._send("timed_out", (delivery.id, max_attempts, ran_for, delivery.claimed_at))
 
     def state(self, **state: Any) -> None:
@@ -232,7 +230,8 @@ class Reporter(Loop):
         """Tell the supervisor which held jobs have started, if any has started since the last call."""
         if not self._has_new_starts:
             self._collecting = False
-            return 0.0 if self._has_new_starts else 3600.0  # A job that started just now has not woken this thread.
+            # Check again: a job that started just before the line above has not woken this thread.
+            return 0.0 if self._has_new_starts else 3600.0
         self._has_new_starts = False
         self._send("started", [d.id for d in self._held.all() if d.started])
         return COLLECT_SECONDS
@@ -243,6 +242,7 @@ class Reporter(Loop):
 
 
 def _constraint(delivery: Delivery) -> str:
+    """Return the `HeldJob.constraint` of a job that has constraints."""
     if start_marks.is_marked(delivery):
         return "mark"
     return "slot" if delivery.event is None else "event"

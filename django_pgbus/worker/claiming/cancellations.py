@@ -39,7 +39,8 @@ class Cancellations:
         if not self.notified and now < self._next_poll:
             return
         claimed_before = float("inf") if self.notified else now - MIN_AGE_SECONDS
-        self.notified, self._next_poll = False, now + POLL_SECONDS
+        self.notified = False
+        self._next_poll = now + POLL_SECONDS
         jobs = {
             job.token: job
             for job in self._held.all()
@@ -47,12 +48,13 @@ class Cancellations:
         }
         if not jobs:
             return
-        for id, delivery, claimed_at, forced in operation_sql.DISCARD_REQUESTS.tuples(ids=[id for id, _, _ in jobs]):
-            if (job := jobs.get((id, delivery, claimed_at))) is None:
+        for request in operation_sql.DISCARD_REQUESTS.rows(ids=[job.id for job in jobs.values()]):
+            job = jobs.get((request.id, request.delivery, request.claimed_at))
+            if job is None:
                 continue  # The job has been claimed again since, and the cancel request is for that run.
             if not job.discard:
                 job.discard = True
                 self._on_cancelled(job)
-            if forced:
+            if request.interrupt_requested:
                 job.interrupt = True
                 self._on_forced(job)

@@ -36,6 +36,15 @@ from django_pgbus.worker.pools.queue_group import QueueGroup
 MAX_JOBS_PER_CLAIM: Final = 200
 
 
+@dataclass(slots=True, kw_only=True)
+class _Remaining:
+    """What a group has left after claiming the jobs that go before its ready jobs."""
+
+    ready: Wanted | None  # the ready jobs to claim, or None to skip them this time
+    has_suspects: bool  # suspects may still be queued
+    has_parked: bool  # jobs that an older worker has parked may be left, and the group had room for them
+
+
 @dataclass(kw_only=True, eq=False, repr=False)
 class Claims:
     """Decides how many jobs of which kind to claim, has the claimer claim them, and passes them to the intake."""
@@ -52,28 +61,27 @@ class Claims:
     notifications: Notifications
 
     _is_turn_of_parked: bool = False  # alternates, so that neither parked nor ready jobs starve
-    # What the current call of `claim()` has found so far.
-    _has_more: bool = False
-    _suspects_left: bool = False
 
     def claim(self) -> bool:
         """Claim for the queue groups. Return True if more jobs may be ready and there is capacity for them."""
         self._is_turn_of_parked = not self._is_turn_of_parked
-        self._has_more = False
-        self._suspects_left = False
+        has_more = False
+        suspects_left = False
         with_siblings: dict[QueueGroup, Wanted] = {}
         for group, levels in self.demand.start_claim().items():
-            wanted = self._claim_before_ready(group, levels)
-            if wanted is None:
+            remaining = self._claim_before_ready(group, levels)
+            has_more |= remaining.has_parked
+            suspects_left |= remaining.has_suspects
+            if remaining.ready is None:
                 continue
             if group.sibling is None:
-                self._claim_ready({group: wanted})
+                has_more |= self._claim_ready({group: remaining.ready})
             else:
-                with_siblings[group] = wanted
+                with_siblings[group] = remaining.ready
         while with_siblings:
-            self._claim_ready(self._pop_siblings(with_siblings))
-        self.demand.end_claim(has_more=self._has_more, suspects_left=self._suspects_left)
-        return self._has_more
+            has_more |= self._claim_ready(self._pop_siblings(with_siblings))
+        self.demand.end_claim(has_more=has_more, suspects_left=suspects_left)
+        return has_more
 
     def floors(self, group: QueueGroup, levels: Iterable[Level]) -> dict[Level, int]:
         """Return the position in each level above which the group's next claim will look. Any thread may call this."""
@@ -86,38 +94,34 @@ class Claims:
 
     # --- the kinds of jobs ------------------------------------------------------------------------------
 
-    def _claim_before_ready(self, group: QueueGroup, levels: list[Level]) -> Wanted | None:
-        """Claim the jobs that go before a group's ready jobs. Return which ready jobs to claim, or None to skip them."""
+    def _claim_before_ready(self, group: QueueGroup, levels: list[Level]) -> _Remaining:
+        """Claim the jobs that go before a group's ready jobs: a suspect, rate-limited jobs and parked jobs."""
         capacity = self._free_capacity(group)
-        if capacity and group.suspects and self.demand.suspects.may_claim():
+        has_suspects = bool(group.suspects)
+        if capacity and has_suspects and self.demand.suspects.may_claim():
             if group.threads.buffered:
                 # Claim nothing until the buffer is empty, or one of its jobs could start unnoticed beside the suspect.
-                self._suspects_left = True
-                return None
-            capacity -= self._claim_suspect(group)
-        elif group.suspects:
-            self._suspects_left = True
+                return _Remaining(ready=None, has_suspects=True, has_parked=False)
+            claimed = self._claim_suspect(group)
+            # More may be queued behind a claimed suspect. A claim that was cut has left one that needs a free child.
+            has_suspects = bool(claimed.deliveries) or claimed.is_cut
+            if claimed.deliveries and self.demand.suspects.admit(claimed.deliveries[0]):
+                capacity -= 1
 
         limit = min(capacity, MAX_JOBS_PER_CLAIM)
         if room := min(self.pacer.room(group), MAX_JOBS_PER_CLAIM):
             limit = max(0, limit - self._claim_rate_limited(group, levels, room))
             levels = group.levels(set(levels))  # The claim may have changed which queue is next.
 
-        if limit and self.demand.parked_keys.get(group):
-            self._has_more = True
-            if self._is_turn_of_parked:
-                self._claim_parked_by_older_worker(group, limit)
-                return None
-        return Wanted(levels, limit)
+        has_parked = bool(limit and self.demand.parked_keys.get(group))
+        if has_parked and self._is_turn_of_parked:
+            self._claim_parked_by_older_worker(group, limit)
+            return _Remaining(ready=None, has_suspects=has_suspects, has_parked=True)
+        return _Remaining(ready=Wanted(levels, limit), has_suspects=has_suspects, has_parked=has_parked)
 
-    def _claim_suspect(self, group: QueueGroup) -> int:
-        """Claim one suspect, if there is any. Return how much of the group's capacity that has used."""
-        deliveries, _, is_cut = self._claim_from_queues({group: Wanted(group.suspects, 1)})[group]
-        if not deliveries:
-            self._suspects_left |= is_cut
-            return 0
-        self._suspects_left = True  # More may be queued behind it.
-        return 1 if self.demand.suspects.admit(deliveries[0]) else 0
+    def _claim_suspect(self, group: QueueGroup) -> Claimed:
+        """Claim one suspect, if there is any."""
+        return self._claim_from_queues({group: Wanted(group.suspects, limit=1)})[group]
 
     def _claim_rate_limited(self, group: QueueGroup, levels: list[Level], limit: int) -> int:
         """Claim the jobs whose rate limit lets them start, straight from the parked jobs. Return their number."""
@@ -151,22 +155,28 @@ class Claims:
         if sum(len(one.deliveries) for one in claimed.values()) == limit:
             self.demand.parked_keys[group].append(key)
 
-    def _claim_ready(self, wanted: dict[QueueGroup, Wanted]) -> None:
-        """Claim the ready jobs of one group or two siblings, and record whether any may be left."""
+    def _claim_ready(self, wanted: dict[QueueGroup, Wanted]) -> bool:
+        """Claim the ready jobs of one group or two siblings. Return whether any may be left for which there is room."""
         claimed = self._claim_from_queues(wanted)
+        has_more = False
         for group, (levels, limit) in wanted.items():
-            if not levels or (limit and not claimed[group].has_more):
+            if not levels:
                 self.demand.on_emptied(group, levels)
-                continue
-            if limit and self._free_capacity(group):
-                self._has_more = True
-            self.demand.on_limit_reached(group)
+            elif not limit:
+                self.demand.on_limit_reached(group)
+            elif claimed[group].has_more:
+                has_more |= self._free_capacity(group) > 0
+                self.demand.on_limit_reached(group)
+            else:
+                self.demand.on_emptied(group, levels)
+        return has_more
 
     def _pop_siblings(self, wanted: dict[QueueGroup, Wanted]) -> dict[QueueGroup, Wanted]:
         """Remove and return the first group and its sibling. Throttled groups share their room, so they claim singly."""
         first = next(iter(wanted))
         siblings = {}
-        for group in [first] if first.is_throttled else [first, first.sibling]:
+        together = [first] if first.is_throttled else [first, first.sibling]
+        for group in together:
             if group in wanted:
                 levels, limit = wanted.pop(group)
                 # Another group's claim may have used up the throttle's room in the meantime.
@@ -183,14 +193,20 @@ class Claims:
         if not groups:
             return {}
         by_pool = {group.pool: wanted[group] for group in groups}
-        offers = (group.offer_children(self.intake.reserved(group)) for group in groups)
-        children = next(filter(None, offers), Children(free=0, ready=0))
+        children = self._children_of(groups)
         with self.idleness.sending_claim():
             claimed = self.claimer.claim_for_pools(by_pool, children, self.worker, self.lease, start)
         for group in groups:
             group.after_claim(claimed[group.pool])
         self._pass_on({group: claimed[group.pool].deliveries for group in groups})
         return {group: claimed[group.pool] for group in groups}
+
+    def _children_of(self, groups: list[QueueGroup]) -> Children:
+        """Describe the child processes of these groups. Of two siblings, only one has any."""
+        for group in groups:
+            if children := group.offer_children(self.intake.reserved(group)):
+                return children
+        return Children(free=0, ready=0)
 
     def _pass_on(self, claimed: dict[QueueGroup, list[Delivery]]) -> None:
         """Pass the jobs of one statement to the intake. After an error, the jobs of the remaining group are requeued."""

@@ -51,7 +51,8 @@ class Demand:
         self.fast_poll.start_claim()
         self.turns.before_claim()
         levels = self._levels_to_claim()
-        self.behind.update(levels)  # until `on_emptied()`, so that a claim that fails is made up for
+        # Each group counts as behind until `on_emptied()`. If this claim fails, the next one reads all of its levels.
+        self.behind.update(levels.keys())
         return levels
 
     def _levels_to_claim(self) -> dict[QueueGroup, list[Level]]:
@@ -59,13 +60,13 @@ class Demand:
             self.may_have_work = False  # Reset first, so that a concurrent on_capacity() call is not overwritten.
             return {group: group.levels() for group in self.groups}
         notified = {*self.notified.pending, *self.fast_poll.levels}
-        possible = notified.union(self.turns.levels())
+        notified_or_awaiting_turn = notified.union(self.turns.levels())
         levels = {}
         for group in self.groups:
             if group in self.behind:
                 levels[group] = group.levels()
             elif any(group.serves(level.queue) for level in notified) or self.pacer.room(group):
-                levels[group] = group.levels(possible)
+                levels[group] = group.levels(notified_or_awaiting_turn)
         return levels
 
     def on_claimed(self, deliveries: list[Delivery]) -> None:
@@ -88,6 +89,7 @@ class Demand:
     def end_claim(self, *, has_more: bool, suspects_left: bool) -> None:
         """Drop the reasons that the claim has used up."""
         self.notified.end_claim(self.claimer.any_pool_has_claimed)
-        self.suspects.waiting &= suspects_left
+        if not suspects_left:
+            self.suspects.waiting = False
         if has_more or self.suspects.waiting:
             self.may_have_work = True

@@ -14,14 +14,15 @@ class DueTimes:
     def __init__(self) -> None:
         self._at: dict[str, float] = {}
         self.soonest = float("inf")
-        self._unknown: set[str] = set()
-        self.read_at = float("inf")
-        self._own_until: dict[str, float] = {}
+        self._unknown: set[str] = set()  # the queues whose due times must be read from the database
+        self.read_at = float("inf")  # when to read them
+        self._own_until: dict[str, float] = {}  # by queue; see `own()`
 
     def add(self, queue: str, seconds: float) -> None:
         """Record that a job is due in `seconds`."""
         at = time.monotonic() + seconds
-        self._at[queue], self.soonest = min(at, self._at.get(queue, at)), min(at, self.soonest)
+        self._at[queue] = min(at, self._at.get(queue, at))
+        self.soonest = min(at, self.soonest)
 
     def replace(self, due_in: dict[str, float]) -> None:
         """Store the result of a poll."""
@@ -44,13 +45,17 @@ class DueTimes:
         self.read_at = min(self.read_at, time.monotonic() + seconds)
 
     def take(self) -> dict[str, float]:
-        """Remove and return the times that have passed."""
+        """Remove and return the times that have passed. First make the read that `read_in()` has planned, if it is due."""
         if time.monotonic() >= self.read_at:
-            queues, self._unknown, self.read_at = sorted(self._unknown), set(), float("inf")
+            queues = sorted(self._unknown)
+            self._unknown = set()
+            self.read_at = float("inf")
             for queue, seconds in NEXT_DUE.tuples(queues=queues):
                 self.add(queue, seconds)
         if (now := time.monotonic()) < self.soonest:
             return {}
-        due = {queue: self._at.pop(queue) for queue, at in list(self._at.items()) if at <= now}
+        due = {queue: at for queue, at in self._at.items() if at <= now}
+        for queue in due:
+            del self._at[queue]
         self.soonest = min(self._at.values(), default=float("inf"))
         return due

@@ -70,7 +70,8 @@ class NotifiedJobs:
     def add_due_rechecks(self) -> None:
         """Make the next claim read the levels for which a claim that `end_claim` scheduled is due."""
         now = time.monotonic()
-        for level in [level for level, at in self._recheck_at.items() if at <= now]:
+        due = [level for level, at in self._recheck_at.items() if at <= now]
+        for level in due:
             del self._recheck_at[level]
             self.add(level)
 
@@ -104,9 +105,10 @@ class FastPoll:
         now = time.monotonic()
         # Count as idle once the most recently claimed jobs have ended, even if an older job is still running. Otherwise one
         # long job would lengthen the pauses for the short jobs that run beside it.
-        is_any_idle = not all(group.running or (group.sibling and group.sibling.running) for group in groups)
-        if all(delivery.ended for delivery in self._latest) or is_any_idle:
-            self._idle_at, self._latest = now, []
+        all_are_busy = all(group.running or (group.sibling and group.sibling.running) for group in groups)
+        if all(delivery.ended for delivery in self._latest) or not all_are_busy:
+            self._idle_at = now
+            self._latest = []
         self._busy_seconds = now - self._idle_at
 
     def start_claim(self) -> None:
@@ -116,7 +118,8 @@ class FastPoll:
 
     def on_claimed(self, deliveries: list[Delivery]) -> None:
         """Record that a claim was not empty. `deliveries` are the jobs that went to the queue group."""
-        self._found, self._latest = True, deliveries
+        self._found = True
+        self._latest = deliveries
 
     @property
     def is_busy(self) -> bool:

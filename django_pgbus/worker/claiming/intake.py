@@ -47,7 +47,7 @@ class ContendedJobs:
     def take(self, wanted: Callable[[QueueGroup, Delivery], bool] = lambda group, delivery: True) -> list[Delivery]:
         """Remove and return the jobs for which `wanted` is true, by default all."""
         taken = [delivery for group, delivery in self._jobs if wanted(group, delivery)]
-        self._jobs = [job for job in self._jobs if job[1] not in taken]
+        self._jobs = [(group, delivery) for group, delivery in self._jobs if delivery not in taken]
         return taken
 
     def take_for_retry(self, group: QueueGroup) -> list[Delivery]:
@@ -64,8 +64,8 @@ class Intake:
     reporter: Reporter
     pacer: RatePacer
     requeuer: Requeuer
-    stop_run: Callable[[Delivery], None]
-    is_loss: Callable[[Exception], bool]
+    stop_run: Callable[[Delivery], None]  # stops the earlier run of a job that was claimed again
+    is_loss: Callable[[Exception], bool]  # whether an error means that the connection is lost
     is_draining: Callable[[], bool]
 
     _contended: ContendedJobs = field(default_factory=ContendedJobs)
@@ -104,11 +104,11 @@ class Intake:
         picked = try_acquire([one for one in deliveries if one.constraints is not None], self.is_loss)
         if any(constraints.readable(one.constraints).get(BoundRate) for one in picked.parked):
             self.pacer.scanner.on_parked()
-        self.pacer.paced.forgo((*picked.gone, *picked.contested))
-        dropped = picked.gone
-        self.reporter.ended(self.held.drop(dropped))
+        # This process no longer holds the jobs that are `gone`. It keeps the `contested` ones, and tries them again later.
+        self.pacer.paced.forgo((*picked.gone, *picked.contested))  # Neither needs its rate token.
+        self.reporter.ended(self.held.drop(picked.gone))
         self._contended.add(group, picked.contested)
-        cannot_run = {id(delivery) for delivery in (*dropped, *picked.contested)}
+        cannot_run = {id(delivery) for delivery in (*picked.gone, *picked.contested)}
         return [delivery for delivery in deliveries if id(delivery) not in cannot_run]
 
     def retry_contended(self) -> float:

@@ -56,7 +56,10 @@ class RatePacer:
 
     def next_round_at(self, now: float) -> float:
         """Return the monotonic time at which the rate limits need the consumer again."""
-        return min(self.scanner.next_due(), self.next_claim_at() or now + RATE_CHECK_SECONDS)
+        claim_at = self.next_claim_at()
+        if not claim_at:  # A job could start now, and only waits for capacity.
+            claim_at = now + RATE_CHECK_SECONDS
+        return min(self.scanner.next_due(), claim_at)
 
     def needs_thread(self, group: QueueGroup) -> bool:
         """Return whether a rate-limited job needs the next free thread of `group`. Any thread may call this."""
@@ -66,11 +69,13 @@ class RatePacer:
         """Return how many waiting jobs to claim now. Younger jobs in the group's buffer do not keep them out."""
         backlog = self._backlogs[group]
         if backlog.next_due():
-            return 0
+            return 0  # No waiting job is due yet.
         buffered, places = group.threads.overtakable()
         if buffered and not backlog.precedes(buffered):
             return 0  # A rate-limited job would overtake a buffered job that should start first.
-        room = max(group.capacity(), 0 if group.has_children else places)
+        room = group.capacity()
+        if not group.has_children:
+            room = max(room, places)  # Rate-limited jobs may also take the places of the jobs that they overtake.
         if group.threads.buffered_first > room:
             return 0  # The threads have work until a larger claim is possible.
         return max(0, room - self._reserved(group))

@@ -33,10 +33,11 @@ OTHER_WORKER_SECONDS: Final = 0.075
 BUSY_SECONDS: Final = 0.03  # A group leaves the line after working for this long. Shorter jobs cost no notification.
 REJOIN_SECONDS: Final = 0.05  # the least time out of the line, which limits the rate of `turn` notifications
 REJOIN_IF_LATE_SECONDS: Final = 5.0  # the same, for a process that has missed its turn
-HEAD_START_SECONDS: Final = 0.01  # that a busy process gives to those of which it does not know whether they are idle
+HEAD_START_SECONDS: Final = 0.01  # how long a busy process waits for processes that have announced nothing yet
 MAX_PEERS: Final = 1000
 MAX_CACHED_QUEUES: Final = 10_000
 NEVER: Final = float("inf")
+LONG_AGO: Final = float("-inf")
 
 
 class Due(NamedTuple):
@@ -62,9 +63,11 @@ class Peer(NamedTuple):
 
 
 class _Waiting(NamedTuple):
-    since: float
-    first: int  # the positions in the first and the latest notification
-    latest: int
+    """The notifications of one piece of work that waits for this process's turn."""
+
+    since: float  # the monotonic time of the first one
+    first_position: int
+    latest_position: int
 
 
 @lru_cache(MAX_PEERS)
@@ -79,6 +82,11 @@ def _overlap(one: QueueGroupSpec, other: QueueGroupSpec) -> bool:
     return any(one.serves(pattern) and other.serves(pattern) for pattern in (*one.queues, *other.queues))
 
 
+def _is_covered(own: QueueGroupSpec, others: list[QueueGroupSpec]) -> bool:
+    """Return whether one of the `others` lists all the queues of `own`, and excludes no more than `own` does."""
+    return any(set(own.queues) <= set(other.queues) and set(other.excluded) <= set(own.excluded) for other in others)
+
+
 class Turns:
     """Holds notified work until it is this process's turn. Only the consumer's thread uses it, except where noted."""
 
@@ -91,6 +99,7 @@ class Turns:
     ) -> None:
         """`reserved` counts the claimed jobs that a group has yet to get. `find_peers` asks for a call of `set_peers()`."""
         self._id = str(worker)
+        # A group's *number* is its index in this list. A group with children is represented by its sibling.
         self._groups = [group for group in groups if not group.has_children]
         self._reserved = reserved
         self._find_peers = find_peers
@@ -98,9 +107,11 @@ class Turns:
         self._rivals: set[str] = set()  # the other processes that share a queue with this one
         self._line: dict[str, list[int]] = {}  # the numbers of each process's idle groups; the first in line comes last
         self._offered: list[int] = []  # the groups that this process last announced as idle
-        self._is_active = self._must_announce = False
-        self._busy_since: dict[int, float] = {}
-        self._rejoin_at = self._head_start_until = 0.0
+        self._is_active = False  # whether this process takes turns; if not, it acts at once
+        self._must_announce = False  # send a `turn` notification even if nothing has changed
+        self._busy_since: dict[int, float] = {}  # by group number
+        self._rejoin_at = 0.0  # when a group that has left the line may join it again
+        self._head_start_until = 0.0  # see HEAD_START_SECONDS
         self._waiting: dict[Work, _Waiting] = {}
         self._taken: dict[Work, _Waiting] = {}  # released in this round
         self._late: set[str] = set()  # the processes that have missed their turn, until that is announced
@@ -117,30 +128,42 @@ class Turns:
         for id in self._peers.keys() - peers.keys():
             self._line.pop(id, None)
         self._peers = peers
-        self._rivals = {
-            id
-            for id, peer in peers.items()
-            if id != self._id and any(_overlap(spec, own.spec) for spec in peer.groups for own in self._groups)
-        }
+        self._rivals = {id for id, peer in peers.items() if id != self._id and self._shares_queue_with(peer)}
         self._ahead.cache_clear()
 
+    def _shares_queue_with(self, peer: Peer) -> bool:
+        return any(_overlap(spec, own.spec) for spec in peer.groups for own in self._groups)
+
     def on_turn(self, id: str, idle: list[int], late: list[str], done: int, *, needs_all: bool) -> None:
-        """Apply a notification that `announce()` has sent, in this process or another."""
-        if self._line.pop(id, None) is None and id not in self._peers:
+        """
+        Apply a notification that `announce()` has sent, in this process or another.
+
+        id: the sender, which moves to the front of the line.
+        idle: the numbers of its idle groups.
+        late: the processes that have missed their turn, and so leave the line.
+        done: the position of a notified job that the sender has claimed, leaving none behind it; or 0.
+        needs_all: the sender has more jobs than it can take, so every process is to act at once.
+        """
+        if id not in self._line and id not in self._peers:
             self._find_peers()
+        self._line.pop(id, None)
         self._line[id] = idle
         if len(self._line) > MAX_PEERS:
-            del self._line[next(iter(self._line))]
+            last_in_line = next(iter(self._line))
+            del self._line[last_in_line]
         self._line.update({other: [] for other in self._line if other in late})
         if self._id in late:
-            self._offered, self._rejoin_at = [], time.monotonic() + REJOIN_IF_LATE_SECONDS
+            self._offered = []
+            self._rejoin_at = time.monotonic() + REJOIN_IF_LATE_SECONDS
             self._must_announce = True  # An announcement that lists idle groups may be on its way.
         self._ahead.cache_clear()
-        if id in self._rivals:
+        if id not in self._rivals:
+            return
+        if done:
+            self._waiting = {work: one for work, one in self._waiting.items() if one.latest_position != done}
+        if needs_all:  # Without a first position, `on_claimed()` reports no process as late.
             self._waiting = {
-                work: _Waiting(-NEVER, 0, one.latest) if needs_all else one
-                for work, one in self._waiting.items()
-                if not done or one.latest != done
+                work: one._replace(since=LONG_AGO, first_position=0) for work, one in self._waiting.items()
             }
 
     def forget(self) -> None:
@@ -154,10 +177,12 @@ class Turns:
         return len(self._ahead(queue)) if self._is_active else 0
 
     def _find_ahead(self, queue: str | None) -> list[str]:
+        """Return the processes before this one in the line that have an idle group for a queue."""
         ahead = []
         for id, idle in reversed(self._line.items()):
             if id == self._id:
-                if self._covers([self._groups[number].spec for number in self._offered if number in idle], queue):
+                specs = [self._groups[number].spec for number in self._offered if number in idle]
+                if self._covers(specs, queue):
                     break
             elif id in self._rivals:
                 specs = [spec for number, spec in enumerate(self._peers[id].groups) if number in idle]
@@ -169,26 +194,33 @@ class Turns:
         """Return whether these groups serve a queue, or with None, all queues of this process."""
         if queue is not None:
             return any(spec.serves(queue) for spec in specs)
-        return all(
-            any({*own.spec.queues} <= {*spec.queues} and {*spec.excluded} <= {*own.spec.excluded} for spec in specs)
-            for own in self._groups
-        )
+        return all(_is_covered(own.spec, specs) for own in self._groups)
 
     def _turn_at(self, work: Work) -> float:
-        if not (place := self.place(work.queue)):
+        """Return the monotonic time at which this process acts on waiting work."""
+        place = self.place(work.queue)
+        if place == 0:
             return self._head_start_until
         delay = DELAYS[min(place, len(DELAYS) - 1)]
-        supervisors = {self._peers[id].supervisor for id in self._ahead(work.queue)}
-        if len(supervisors) == 1 and (own := self._peers.get(self._id)) and own.supervisor not in supervisors:
+        if self._is_behind_one_other_worker(work.queue):
             delay = min(delay, OTHER_WORKER_SECONDS)
         return self._waiting[work].since + delay
+
+    def _is_behind_one_other_worker(self, queue: str | None) -> bool:
+        """Return whether all processes ahead of this one share a supervisor, which is not this one's."""
+        supervisors = {self._peers[id].supervisor for id in self._ahead(queue)}
+        own = self._peers.get(self._id)
+        return len(supervisors) == 1 and own is not None and own.supervisor not in supervisors
 
     # --- the work ---------------------------------------------------------------------------------------
 
     def add(self, work: Work, position: int = 0, *, since: float | None = None) -> None:
         """Hold work until `take()` returns it. Several notifications share one turn."""
-        known = self._waiting.get(work) or _Waiting(time.monotonic() if since is None else since, position, position)
-        self._waiting[work] = _Waiting(known.since, known.first, position)
+        if known := self._waiting.get(work):
+            self._waiting[work] = _Waiting(known.since, known.first_position, latest_position=position)
+        else:
+            since = time.monotonic() if since is None else since
+            self._waiting[work] = _Waiting(since, first_position=position, latest_position=position)
 
     def holds(self, work: Work) -> bool:
         """Return whether a turn is already planned for this work. Any thread may call this."""
@@ -199,24 +231,36 @@ class Turns:
         self._waiting = {work: one for work, one in self._waiting.items() if not isinstance(work, kind)}
 
     def take(self, *, is_active: bool) -> dict[Work, int]:
-        """
-        Remove and return the work to do now, with the position of the job to expect, or 0 if another process may have it.
-
-        A group that is running a job passes its turn on, because another process would not share a CPU with that job.
-        """
+        """Remove and return the work to do now, with the position of the job to expect, or 0 if another may have it."""
         self._is_active = is_active and bool(self._rivals)
         now = time.monotonic()
-        if self._waiting and (busy := [number for number in self._offered if not self._is_idle(number)]):
-            mine = {work.queue for work in self._waiting if not self.place(work.queue)}
-            if passing := [n for n in busy if any(one is None or self._groups[n].spec.serves(one) for one in mine)]:
-                self._send([number for number in self._offered if number not in passing])
-                if self._rivals - self._line.keys():
-                    self._head_start_until = now + HEAD_START_SECONDS
-        self._taken = {work: self._waiting.pop(work) for work in list(self._waiting) if self._turn_at(work) <= now}
-        return {
-            work: 0 if self.place(work.queue) or now - one.since > BUSY_SECONDS else one.latest
-            for work, one in self._taken.items()
-        }
+        if self._waiting:
+            self._pass_turn_if_busy(now)
+        due = [work for work in self._waiting if self._turn_at(work) <= now]
+        self._taken = {work: self._waiting.pop(work) for work in due}
+        expected = {}
+        for work, waiting in self._taken.items():
+            is_first_to_act = self.place(work.queue) == 0 and now - waiting.since <= BUSY_SECONDS
+            expected[work] = waiting.latest_position if is_first_to_act else 0
+        return expected
+
+    def _pass_turn_if_busy(self, now: float) -> None:
+        """Take a group out of the line if its turn comes while it runs a job. Another process would not share its CPU."""
+        busy = [number for number in self._offered if not self._is_idle(number)]
+        if not busy:
+            return
+        first_in_line_for = {work.queue for work in self._waiting if self.place(work.queue) == 0}
+        passing = [number for number in busy if self._serves_any(number, first_in_line_for)]
+        if not passing:
+            return
+        self._send(idle=[number for number in self._offered if number not in passing])
+        unannounced = self._rivals - self._line.keys()
+        if unannounced:  # These processes may be idle.
+            self._head_start_until = now + HEAD_START_SECONDS
+
+    def _serves_any(self, number: int, queues: Iterable[str | None]) -> bool:
+        """Return whether a group serves one of these queues. None stands for any queue."""
+        return any(queue is None or self._groups[number].spec.serves(queue) for queue in queues)
 
     def levels(self) -> list[Level]:
         """Return the levels that wait for their turn. Every claim must include them, as they may have a higher priority."""
@@ -224,16 +268,22 @@ class Turns:
 
     def on_claimed(self, deliveries: list[Delivery]) -> None:
         """Record a claim's jobs. If this process has waited for one of them, those ahead of it have missed their turn."""
-        for job in deliveries if self._is_active and self._taken else ():
-            if (one := self._taken.get(job.level)) and one.first == job.position:
+        if not self._is_active or not self._taken:
+            return
+        for job in deliveries:
+            taken = self._taken.get(job.level)
+            if taken and taken.first_position == job.position:
                 self._late.update(self._ahead(job.queue)[:100])  # A notification holds at most 8,000 bytes.
                 return
 
     def on_emptied(self, levels: Iterable[Level], has_claimed: Callable[[Level, int], bool]) -> None:
         """Record that a claim has left no job in these levels."""
-        for level in levels if self._is_active and (self._waiting or self._taken) else ():
-            if (one := self._waiting.pop(level, None) or self._taken.get(level)) and has_claimed(level, one.latest):
-                self._done = one.latest
+        if not self._is_active or not (self._waiting or self._taken):
+            return
+        for level in levels:
+            notified = self._waiting.pop(level, None) or self._taken.get(level)
+            if notified and has_claimed(level, notified.latest_position):
+                self._done = notified.latest_position
 
     # --- this process's own place -----------------------------------------------------------------------
 
@@ -248,9 +298,12 @@ class Turns:
 
         `behind` has the groups that may have left jobs in their queues.
         """
-        now, next_at = time.monotonic(), NEVER
-        idle, needs_all = [], False
-        for number, group in enumerate(self._groups if self._is_active else ()):
+        now = time.monotonic()
+        next_at = NEVER
+        idle = []
+        needs_all = False
+        groups = self._groups if self._is_active else []
+        for number, group in enumerate(groups):
             is_offered = number in self._offered
             if self._is_idle(number):
                 self._busy_since.pop(number, None)
@@ -258,15 +311,22 @@ class Turns:
                     idle.append(number)
                 else:
                     next_at = min(next_at, self._rejoin_at)
+            elif not is_offered:
+                continue  # The group is busy, and has already left the line.
             elif full := [one for one in (group, group.sibling) if one and one in behind]:
-                # Passing the turn from one process to the next would be too slow for a large number of jobs.
-                needs_all |= is_offered and any(one.running + one.threads.buffered > 1 for one in full)
-            elif is_offered and now < (leaves_at := self._busy_since.setdefault(number, now) + BUSY_SECONDS):
-                idle.append(number)
-                next_at = min(next_at, leaves_at)
+                # The group has left jobs, so it leaves the line at once. If it got several, there may be many more, and
+                # passing the turn from one process to the next would be too slow.
+                needs_all |= any(one.running + one.threads.buffered > 1 for one in full)
+            else:  # The group keeps its place during a short job.
+                leaves_at = self._busy_since.setdefault(number, now) + BUSY_SECONDS
+                if now < leaves_at:
+                    idle.append(number)
+                    next_at = min(next_at, leaves_at)
         if idle != self._offered or self._late or (self._must_announce and self._is_active):
             self._send(idle, needs_all=needs_all)
-        return max(0.0, min([next_at, *map(self._turn_at, self._waiting)]) - now)
+        for work in self._waiting:
+            next_at = min(next_at, self._turn_at(work))
+        return max(0.0, next_at - now)
 
     def before_claim(self) -> None:
         """Note the groups that are idle, so that a series of short jobs does not count as one long one."""
@@ -279,14 +339,20 @@ class Turns:
         self._waiting.clear()
 
     def _is_idle(self, number: int) -> bool:
+        """Return whether a group and its sibling have no jobs, and could take one."""
         group = self._groups[number]
         return all(one.empty and one.room() > self._reserved(one) for one in (group, group.sibling) if one)
 
     def _send(self, idle: list[int], *, needs_all: bool = False) -> None:
-        if set(self._offered).difference(idle):
+        """Send a `turn` notification. `on_turn()` describes its fields."""
+        leaving = set(self._offered).difference(idle)
+        if leaving:
             self._rejoin_at = time.monotonic() + REJOIN_SECONDS
         notification = ["turn", self._id, idle, sorted(self._late), self._done, needs_all]
-        self._offered, self._late, self._done, self._must_announce = idle, set(), 0, False
+        self._offered = idle
+        self._late = set()
+        self._done = 0
+        self._must_announce = False
         self._ahead.cache_clear()
         try:
             wake.notify([notification])

@@ -85,7 +85,8 @@ class QueueGroup:
             scoreboard.disable,
             self._fail,
         )
-        self._taken_at = (0, time.monotonic())
+        self._last_taken = 0  # the value of `threads.taken` that was last seen
+        self._moved_at = time.monotonic()  # when the buffer was last seen to be empty or to have started a job
         self._filled_at = time.monotonic()  # when the buffer last went from empty to filled
         self._stale_after: int | None = None  # the value of `threads.taken` when the buffer last went stale
         self._wants_more = False
@@ -236,9 +237,8 @@ class QueueGroup:
         for delivery in deliveries:
             try:
                 runnable = known(delivery)
-            except (
-                BaseException
-            ):  # `Executor.prepare` meets the same error in a thread, and fails only this job with it.
+            except BaseException:
+                # `Executor.prepare` meets the same error in a thread, and fails only this job with it.
                 runnable = None
             if runnable is not None and runnable.is_async:
                 self._stale_after = None  # This job starts without a thread, so `threads.taken` does not count it.
@@ -262,19 +262,24 @@ class QueueGroup:
         return self.threads.wake_if_stalled() or bool(self.threads.unassigned)
 
     def take_stale(self) -> list[Delivery]:
-        """Remove and return the jobs that wait for a thread if none has started for a while, as slow jobs fill the pool."""
+        """If slow jobs have kept the buffered jobs from starting, remove and return those, and buffer fewer from now on."""
         now = time.monotonic()
-        taken, since = self._taken_at
-        if self.threads.taken != taken or not self.threads.buffered:
-            self._taken_at = (self.threads.taken, now)
+        has_moved = self.threads.taken != self._last_taken or not self.threads.buffered
+        if has_moved:
+            self._last_taken = self.threads.taken
+            self._moved_at = now
             return []
         # Measure the wait from the last job start or the last refill of the buffer, whichever is later. Otherwise newly
         # claimed jobs would be requeued and reclaimed in a tight loop.
-        if now - max(since, self._filled_at) < BUFFER_STALE_SECONDS:
+        if now - max(self._moved_at, self._filled_at) < BUFFER_STALE_SECONDS:
             return []
-        self._average_seconds = max(self._average_seconds, now - since)
-        self._stale_after = taken
+        self._shrink_buffer(stalled_for=now - self._moved_at)
         return self.threads.take_back()
+
+    def _shrink_buffer(self, stalled_for: float) -> None:
+        """Make `buffer_size()` return 0 until the next job starts, and then expect jobs as slow as the running ones."""
+        self._average_seconds = max(self._average_seconds, stalled_for)
+        self._stale_after = self._last_taken
 
     def close_idle_connections(self) -> None:
         """Close the database connections that no job is using."""

@@ -1,0 +1,89 @@
+"""
+Turn the rows of `claim_sql.POLL` into named values.
+
+To need only one round trip, the statement returns several kinds of rows, which share their columns. No other module reads
+those rows.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final, NamedTuple
+
+from django_pgbus.queues.message import Level
+
+# The states of a job.
+READY: Final = 0
+LEASED: Final = 1
+LEASE_EXPIRED: Final = 2
+
+
+class Snapshot(NamedTuple):
+    """The state of the database server during a poll."""
+
+    server: str  # changes with a restart, a failover or a restored dump
+    xmin: int  # all transactions with lower ids have ended
+    xid: int | None  # a transaction id taken after the snapshot, if the poll has asked for one
+    last_position: int  # the last queue position that the sequence has issued
+
+
+class SeenJob(NamedTuple):
+    """A job that a poll has read."""
+
+    id: int
+    level: Level
+    position: int
+    state: int  # READY, LEASED or LEASE_EXPIRED
+
+
+@dataclass(slots=True)
+class PollRows:
+    """The rows of one poll, by kind. `claimer.py` explains the floor and the base."""
+
+    snapshot: Snapshot
+    levels: dict[Level, bool] = field(default_factory=dict)  # whether each level is paused
+    paused: set[str] = field(default_factory=set)
+    due_in: dict[str, float] = field(default_factory=dict)  # seconds, by queue
+    rates_awaited: bool = False
+    features_awaited: bool = False
+    below_floor: defaultdict[Level, list[SeenJob]] = field(default_factory=lambda: defaultdict(list))  # in queue order
+    above_floor: list[SeenJob] = field(default_factory=list)
+    below_base: list[SeenJob] = field(default_factory=list)  # the jobs that were looked up by id
+
+
+def parse(rows: Sequence[Any]) -> PollRows:
+    """Sort the rows by kind, and name their values."""
+    found = PollRows(next(_snapshot(row) for row in rows if row.kind == "snapshot"))
+    for row in rows:
+        match row.kind:
+            case "level":
+                is_paused = bool(row.number)
+                found.levels[Level(row.queue, row.priority, row.suspect)] = is_paused
+            case "paused":
+                found.paused.add(row.queue)
+            case "due":  # A queue can have two rows: one for its delayed jobs and one for its parked jobs.
+                seconds = row.number
+                found.due_in[row.queue] = min(seconds, found.due_in.get(row.queue, seconds))
+            case "rate":
+                found.rates_awaited = True
+            case "feature":
+                found.features_awaited = True
+            case "below":
+                job = _job(row)
+                found.below_floor[job.level].append(job)
+            case "above":
+                found.above_floor.append(_job(row))
+            case "held":
+                found.below_base.append(_job(row))
+    return found
+
+
+def _snapshot(row: Any) -> Snapshot:
+    return Snapshot(server=row.queue, xmin=row.id, xid=row.position, last_position=int(row.number))
+
+
+def _job(row: Any) -> SeenJob:
+    state = int(row.number)
+    return SeenJob(row.id, Level(row.queue, row.priority, row.suspect), row.position, state)
