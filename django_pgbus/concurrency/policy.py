@@ -85,22 +85,21 @@ class Limit(Rule):
         """Return which of the task's other options would break the order or prevent a redrive, or None."""
         if not self.ordered:
             return None
+        unique = getattr(task, "unique", None)
         if task.priority:
-            found, remedy = f"priority={task.priority}", "Use a separate queue for urgent tasks"
-        elif task.run_after is not None:
-            found, remedy = "run_after", "Delay a plain task that enqueues this one"
-        elif rule := merging_rule(task):
-            found, remedy = rule.decorator, "Debounce a plain task that enqueues this one"
-        elif getattr(getattr(task, "unique", None), "strategy", None) == "while_executing":
-            found, remedy = 'strategy="while_executing"', "Ordered jobs of one key already run one at a time"
-        elif self.on_dead_letter == "halt" and getattr(task, "unique", None):
+            return _breaks_order(f"priority={task.priority}", "Use a separate queue for urgent tasks")
+        if task.run_after is not None:
+            return _breaks_order("run_after", "Delay a plain task that enqueues this one")
+        if rule := merging_rule(task):
+            return _breaks_order(rule.decorator, "Debounce a plain task that enqueues this one")
+        if getattr(unique, "strategy", None) == "while_executing":
+            return _breaks_order('strategy="while_executing"', "Ordered jobs of one key already run one at a time")
+        if self.on_dead_letter == "halt" and unique:
             return (
                 'has on_dead_letter="halt" and cannot be combined with ensures_uniqueness: a duplicate that waits behind '
                 'a dead letter would prevent its retry. Use on_dead_letter="continue", or remove ensures_uniqueness'
             )
-        else:
-            return None
-        return f"has ordered=True and cannot be combined with {found}, which would change the order. {remedy}"
+        return None
 
     def bind(self, key: str, name: str) -> BoundLimit:
         """Return the rule as it is stored with a job."""
@@ -124,6 +123,10 @@ class Limit(Rule):
     def keeps_order(self) -> bool:
         """Return whether jobs run in the order of their ids."""
         return self.ordered
+
+
+def _breaks_order(option: str, remedy: str) -> str:
+    return f"has ordered=True and cannot be combined with {option}, which would change the order. {remedy}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -197,7 +200,7 @@ class OrderedLimit(BoundLimit):
     The concurrency key of an ordered job.
 
     The job gets the slot only if no parked job precedes it, not even a locked or paused one. It then keeps the slot until
-    it has ended: the trigger `pgbus_keep_ordered_slot` skips every earlier deletion, whichever release runs it.
+    it has ended: the trigger `pgbus_keep_ordered_slot` skips every earlier deletion, even by an older version of pgbus.
     """
 
     ordered = True
@@ -218,5 +221,5 @@ class OrderedLimit(BoundLimit):
         return replace(self, duration=rule.seconds) if rule else self
 
     def for_backlog(self) -> BoundLimit:
-        """Share the key's one slot. The job cannot be ordered, because later jobs may already have run."""
+        """Return a plain limit of 1 for a job that predates the rule. It cannot be ordered: later jobs may have run."""
         return BoundLimit(key=self.key, name=self.name, to=1, duration=self.duration, on_conflict="block")

@@ -8,4 +8,5 @@ The rules that limit when a job may run: uniqueness, concurrency, rates and debo
     hooks.py      what the job core calls, including the release of slots and keys
 
 Each rule has a folder with its algorithm, and a `policy.py` with its `Rule` and `Bound` classes (see `tasks/rules.py`).
+`rate/` and `debounce/` are in this package. `uniqueness/` and `concurrency/` are beside it.
 """

@@ -3,6 +3,8 @@
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import first_parked
 
+# In these statements, `keys` is either an array of keys or NULL for all keys. Each case has its own branch of a UNION ALL.
+
 # A key is halted while a dead letter holds its slot. Up to `reach` slots of ordered jobs are examined.
 _HALTED = """
     SELECT slot.key, slot.message_id
@@ -54,6 +56,7 @@ def _overrides(condition: str) -> str:
 
 OVERRIDES = Statement(sql=f"{_overrides('kind = %(kind)s::text')} ORDER BY override.key")
 
+# List the halted keys, each with its dead letter as `job`, and then the paused keys.
 STOPPED = Statement(
     sql=f"""
     SELECT 'semaphore' AS kind, halted.key, coalesce(semaphore.name, '') AS name, true AS in_use, halted.message_id AS job

@@ -39,16 +39,20 @@ class Debounce(Rule):
 
     def problem(self) -> str | None:
         """Return why the terms are invalid, or None."""
-        if (problem := _duration_error("wait", self.wait)) or self.at_most is None:
+        if problem := _duration_error("wait", self.wait):
             return problem
+        if self.at_most is None:
+            return None
         if problem := _duration_error("at_most", self.at_most):
             return problem
-        wait, at_most = as_timedelta(self.wait).total_seconds(), as_timedelta(self.at_most).total_seconds()
+        wait = as_timedelta(self.wait).total_seconds()
+        at_most = as_timedelta(self.at_most).total_seconds()
         return f"at_most must be at least wait ({wait:g} seconds), got {at_most:g}" if at_most < wait else None
 
     def conflict(self, task: AnyTask) -> str | None:
         """Return which of the task's other rules could make a debounced call get lost, or None."""
-        unique, limit = getattr(task, "unique", None), getattr(task, "limit", None)
+        unique = getattr(task, "unique", None)
+        limit = getattr(task, "limit", None)
         if unique is not None and (unique.strategy, unique.on_conflict) != ("while_executing", "reject"):
             return (
                 f"cannot be combined with ensures_uniqueness(strategy={unique.strategy!r}, "

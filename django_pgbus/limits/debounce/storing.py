@@ -27,15 +27,18 @@ def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
 
     Locks: delayed.
     """
-    first, calls = jobs[0], [job.call for job in jobs if job.call]
-    if not isinstance(rule := merging_rule(calls[0].task), Debounce):
+    first = jobs[0]  # The jobs differ only in their arguments and keys.
+    calls = [job.call for job in jobs if job.call]
+    rule = merging_rule(calls[0].task)
+    if not isinstance(rule, Debounce):
         return None
     if first.due is not None:
         raise InvalidTask(
             f"{first.task} is debounced, so its due time comes from debounce(wait=...). Remove run_after."
         )
     keys = [_stored_key(rule, job.call, job.payload) for job in jobs if job.call]
-    last, wait = dict(zip(keys, jobs, strict=True)), as_timedelta(rule.wait)
+    last = dict(zip(keys, jobs, strict=True))  # the last job of each key
+    wait = as_timedelta(rule.wait)
     rows = sql.DEBOUNCE.rows(
         keys=texts(list(last)),
         payloads=texts([with_delay(job.payload, wait) for job in last.values()]),
@@ -47,11 +50,13 @@ def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
         wait=wait,
         at_most=None if rule.at_most is None else as_timedelta(rule.at_most),
     )
-    wake.after_commit({Level(first.queue, first.priority): 0}, {first.queue: max(0.0, min(row.due_in for row in rows))})
+    soonest_due = max(0.0, min(row.due_in for row in rows))
+    wake.after_commit({Level(first.queue, first.priority): 0}, {first.queue: soonest_due})
     by_key = {row.key: row for row in rows}
     outcomes: list[AdmissionResult] = []
     for key, job in zip(keys, jobs, strict=True):
-        row, job.call = by_key[key], last[key].call  # Each result shows the arguments that were stored.
+        row = by_key[key]
+        job.call = last[key].call  # Each result shows the arguments that were stored.
         outcomes.append(Enqueued(row.id, row.enqueued_at, is_new=row.is_new and job is last[key]))
     return outcomes
 

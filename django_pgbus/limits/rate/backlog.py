@@ -30,12 +30,14 @@ class Backlog:
         lead: Callable[[Level], int] = lambda level: 0,
         accepts: Callable[[str], bool] = lambda task: True,
     ) -> None:
-        self._rank, self._lead, self._accepts = rank, lead, accepts
-        self._heads: dict[str, list[Head]] = {}
+        self._rank = rank
+        self._lead = lead
+        self._accepts = accepts
+        self._heads: dict[str, list[Head]] = {}  # by key
         self._count = 0  # of all heads
-        # Heaps, by time and by age. An entry whose head is no longer in `_heads` is dropped when it reaches the top.
-        self._later: list[tuple[float, Head]] = []
-        self._due: dict[Level, list[Head]] = {}
+        # Each head is also in one of these heaps. A stale entry, which is no longer in `_heads`, is dropped at the top.
+        self._later: list[tuple[float, Head]] = []  # (due time, head), soonest first
+        self._due: dict[Level, list[Head]] = {}  # oldest job first
 
     @property
     def has_due(self) -> bool:
@@ -55,25 +57,46 @@ class Backlog:
                 self._count += len(served)
                 for head in served:
                     heapq.heappush(self._later, (head.due, head))
-        if len(self._later) + sum(map(len, self._due.values())) > 2 * self._count + KEYS_PER_PAGE:
-            self._due, self._later = {}, sorted((head.due, head) for some in self._heads.values() for head in some)
+        entries = len(self._later) + sum(map(len, self._due.values()))
+        if entries > 2 * self._count + KEYS_PER_PAGE:  # Most entries are stale, so rebuild the heaps.
+            self._later = sorted((head.due, head) for of_key in self._heads.values() for head in of_key)
+            self._due = {}
 
     def next_due(self) -> float:
         """Return the monotonic time from which a job can be claimed, which may have passed."""
+        self._update_heaps()
+        if self._due:
+            return 0.0
+        if not self._later:
+            return NEVER
+        soonest, _ = self._later[0]
+        return soonest
+
+    def _update_heaps(self) -> None:
+        """Move the heads whose time has come to `_due`. Leave `_due` empty if all of its entries are stale."""
         now = time.monotonic()
-        while self._later and (self._later[0][0] <= now or not self._is_current(self._later[0][1])):
-            head = heapq.heappop(self._later)[1]
+        while self._later:
+            due, head = self._later[0]
+            if due > now and self._is_current(head):
+                break
+            heapq.heappop(self._later)
             heapq.heappush(self._due.setdefault(Level(head.queue, head.priority), []), head)
-        while self._due and self._oldest(next(iter(self._due))) is None:
-            pass
-        return 0.0 if self._due else self._later[0][0] if self._later else NEVER
+        while self._due:
+            level = next(iter(self._due))
+            if self._oldest_or_forget(level) is not None:
+                break
 
     def precedes(self, job: Delivery) -> bool:
         """Return whether a head is due that should start before this claimed job."""
-        own, turn = Level(job.queue, job.priority), self._turn(job.level)
-        return any(
-            head.id < job.id if level == own else self._turn(level) <= turn for level, head in self._due_levels()
-        )
+        own_level = Level(job.queue, job.priority)
+        own_turn = self._turn(job.level)
+        for level, head in self._due_levels():
+            if level == own_level:
+                if head.id < job.id:
+                    return True
+            elif self._turn(level) <= own_turn:
+                return True
+        return False
 
     def choose(self, limit: int, queued: Mapping[Level, int], paused: Container[str]) -> dict[Head, int | None]:
         """
@@ -88,13 +111,22 @@ class Backlog:
             if level.queue in paused:
                 del self._due[level]  # The scan finds its heads again once the queue is resumed.
             elif first_ready is None or turn <= first_ready:
-                before, taken = queued.get(level), []
-                while len(chosen) < limit and (head := self._oldest(level)) and (before is None or head.id < before):
-                    taken.append(heapq.heappop(self._due[level]))
+                before = queued.get(level)
+                for head in self._peek(level, limit - len(chosen), before):
                     chosen[head] = before
-                for head in taken:
-                    heapq.heappush(self._due.setdefault(level, []), head)
         return chosen
+
+    def _peek(self, level: Level, limit: int, before: int | None) -> list[Head]:
+        """Return up to `limit` of a level's oldest due heads, with ids below `before` if given. They stay in the heap."""
+        heads: list[Head] = []
+        while len(heads) < limit:
+            head = self._oldest_or_forget(level)
+            if head is None or (before is not None and head.id >= before):
+                break
+            heads.append(heapq.heappop(self._due[level]))
+        for head in heads:
+            heapq.heappush(self._due.setdefault(level, []), head)
+        return heads
 
     def postpone(self, keys: Iterable[str]) -> None:
         """Leave these keys alone for a moment."""
@@ -104,13 +136,15 @@ class Backlog:
         )
 
     def _turn(self, level: Level) -> tuple[int | None, int, int]:
+        """Return a sort key for the order in which the group claims from levels."""
         return self._rank(level.queue), -level.priority, self._lead(level)
 
     def _due_levels(self) -> list[tuple[Level, Head]]:
-        self.next_due()
-        return [(level, head) for level in list(self._due) if (head := self._oldest(level))]
+        """Return each level that has a due head, with its oldest one."""
+        self._update_heaps()
+        return [(level, head) for level in list(self._due) if (head := self._oldest_or_forget(level))]
 
-    def _oldest(self, level: Level) -> Head | None:
+    def _oldest_or_forget(self, level: Level) -> Head | None:
         """Return the oldest due head of a level, or forget the level if it has none."""
         heap = self._due[level]
         while heap and not self._is_current(heap[0]):

@@ -6,7 +6,7 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from typing import Any, Final, Self
+from typing import Any, Final, NamedTuple, Self
 
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
@@ -27,7 +27,9 @@ MIN_ALLOWANCE_SECONDS: Final = 0.03
 MAX_ALLOWANCE_SECONDS: Final = 1.0
 # A high limit lengthens the period further, by up to this share of one second. See `Rate.reserve`.
 RESERVE_SHARE: Final = 0.04
-RESERVE_FROM, RESERVE_FULL_AT = 1000, 5000  # starts a second
+# The reserve grows from nothing to that share between these two limits, in starts a second.
+RESERVE_FROM: Final = 1000
+RESERVE_FULL_AT: Final = 5000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,8 +73,9 @@ class Rate(Rule):
 
         Under a high limit, a batch of ordinary tokens would expire before a process could start its jobs.
         """
-        share = (self.to / self.seconds - RESERVE_FROM) / (RESERVE_FULL_AT - RESERVE_FROM)
-        return min(max(share, 0.0), 1.0) * RESERVE_SHARE * min(self.seconds, 1.0)
+        starts_per_second = self.to / self.seconds
+        growth = (starts_per_second - RESERVE_FROM) / (RESERVE_FULL_AT - RESERVE_FROM)
+        return min(max(growth, 0.0), 1.0) * RESERVE_SHARE * min(self.seconds, 1.0)
 
     @property
     def interval(self) -> float:
@@ -89,7 +92,8 @@ class Rate(Rule):
 
     def tokens_within(self, seconds: float, next_at: float, now: float) -> int:
         """Return how many jobs the rate limit allows to start within the next `seconds`."""
-        return max(0, math.floor((seconds - max(0.0, next_at - now)) / self.interval) + self.burst)
+        wait = max(0.0, next_at - now)
+        return max(0, math.floor((seconds - wait) / self.interval) + self.burst)
 
     def problem(self) -> str | None:
         """Return why the terms are invalid, or None."""
@@ -165,23 +169,37 @@ Override = list[Any] | None  # [to, per] if the key's limit was set at run time
 
 def is_paused(override: Override) -> bool:
     """Return whether this override pauses its key."""
-    return override is not None and override[0] == 0
+    if override is None:
+        return False
+    to, _per = override
+    return bool(to == 0)
 
 
 def overridden(declared: Rate, override: Override) -> Rate:
     """Return the limit of a key that is not paused. The declared burst still applies, as far as the override allows."""
     if override is None:
         return declared
-    to, per = int(override[0]), override[1]
+    starts, per = override
+    to = int(starts)  # The SQL array holds floats.
     return Rate(to=to, per=per, burst=min(declared.burst, to))
 
 
 def current(path: str, bound: BoundRate, enqueued_at: datetime | None) -> Rate | None:
     """Return the rate limit that applies to a stored job now, or None if it was removed."""
-    return now.declared if (now := as_declared_now(path, bound, enqueued_at)) else None
+    applicable = as_declared_now(path, bound, enqueued_at)
+    return applicable.declared if applicable else None
 
 
-def of_parked(path: str, constraints: str, enqueued_at: datetime | None = None) -> tuple[str, Rate | None]:
-    """Return the display name of the rate limit key that a job waits for, and the job's current rate limit."""
-    bound = readable(constraints).get(BoundRate)  # A job whose column is invalid will fail without running.
-    return (bound.name, current(path, bound, enqueued_at)) if bound else ("", None)
+class ParkedRate(NamedTuple):
+    """The display name of the rate key that a job waits for, and the job's current limit, or None if it has none."""
+
+    name: str
+    rate: Rate | None
+
+
+def of_parked(path: str, constraints: str, enqueued_at: datetime | None = None) -> ParkedRate:
+    """Return the rate limit of a parked job, given its task's path and its stored constraints."""
+    bound = readable(constraints).get(BoundRate)
+    if bound is None:  # The constraints are invalid, so the job will fail without running.
+        return ParkedRate("", None)
+    return ParkedRate(bound.name, current(path, bound, enqueued_at))

@@ -8,7 +8,7 @@ import time
 from bisect import insort
 from collections import deque
 from collections.abc import Callable, Container, Iterable, Sequence
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from django_pgbus.limits.rate import pacing, tokens
 from django_pgbus.limits.rate.tokens import Token
@@ -20,7 +20,7 @@ TIMER_IDLE_SECONDS: Final = 1.0
 # jobs.
 CAPACITY_REPORT_SECONDS: Final = 0.05
 MAX_MISSES: Final = 20  # a job that has missed this many tokens in a row gives up its thread
-SWITCH_SECONDS: Final = 0.0005
+SWITCH_SECONDS: Final = 0.0005  # the shortened value for `sys.setswitchinterval()`
 
 
 class _SwitchInterval:
@@ -43,9 +43,12 @@ class _SwitchInterval:
         with self._lock:
             if not self._users:
                 self._usual = sys.getswitchinterval()
-            self._users ^= {user}
-            # Python truncates the value to whole microseconds.
-            sys.setswitchinterval((min(SWITCH_SECONDS, self._usual) if self._users else self._usual) + 1e-7)
+            if wanted:
+                self._users.add(user)
+            else:
+                self._users.discard(user)
+            interval = min(SWITCH_SECONDS, self._usual) if self._users else self._usual
+            sys.setswitchinterval(interval + 1e-7)  # Python truncates the value to whole microseconds.
 
 
 switch_interval: Final = _SwitchInterval()
@@ -56,6 +59,14 @@ class QueueGroup(Protocol):
 
     def put_first(self, delivery: Delivery) -> None:
         """Run the job next."""
+
+
+class _HeldJob(NamedTuple):
+    """A claimed job, and the monotonic time at which to pass it to its queue group."""
+
+    due: float
+    group: QueueGroup
+    delivery: Delivery
 
 
 class _Purse:
@@ -69,43 +80,51 @@ class _Purse:
         self.tokens: list[Token] = []  # earliest first
         self.expired: list[Token] = []  # to be given back
         self.jobs: set[Start] = set()  # the jobs that have not started
-        self.refilling = threading.Lock()
+        self.refilling = threading.Lock()  # held by the one thread that gets new tokens from the database
 
 
 class Start:
     """The `StartGate` of a claimed job. See `queues/message.py`."""
 
     def __init__(self, paced: PacedJobs, purse: _Purse, delivery: Delivery, first: Token) -> None:
-        self._paced, self.purse, self._delivery, self._first = paced, purse, delivery, first
-        self.token: Token | None = None
-        self._misses = 0
+        self._paced = paced
+        self.purse = purse
+        self._delivery = delivery
+        self._first = first  # the token that the job was claimed with, which tells its key and limit
+        self.token: Token | None = None  # the token that is set aside for the job
+        self._misses = 0  # how many of those have expired
 
     def reserve(self) -> bool:
         """Set a token aside for the job, from the database if necessary. Return False if none is due soon."""
         if self._misses > MAX_MISSES:
             return False
-        if self._pick():
+        if self._take_from_purse():
             return True
         with self.purse.refilling:
-            if self._pick():
-                return True
-            with self._paced.lock:
-                expired, self.purse.expired = self.purse.expired, []
-                count = sum(job.token is None for job in self.purse.jobs)
-            try:
-                fresh = pacing.exchange(self._first, expired, count)
-            except Exception as error:
-                report_error("replacement of a rate limit's token", error)
-                return False
-            with self._paced.lock:
-                if fresh is None:
-                    self.purse.expired += expired
-                elif fresh:
-                    self.token = fresh[0]
-                    self.purse.tokens = sorted(self.purse.tokens + fresh[1:])
+            # Another thread may have refilled the purse while this one waited for the lock.
+            return self._take_from_purse() or self._refill_purse()
+
+    def _refill_purse(self) -> bool:
+        """Exchange the expired tokens for new ones, for all jobs that lack one. Return whether this job got a token."""
+        with self._paced.lock:
+            expired = self.purse.expired
+            self.purse.expired = []
+            count = sum(job.token is None for job in self.purse.jobs)
+        try:
+            fresh = pacing.exchange(self._first, expired, count)
+        except Exception as error:
+            report_error("replacement of a rate limit's token", error)
+            return False
+        with self._paced.lock:
+            if fresh is None:  # Nothing was exchanged, so the tokens must still be given back.
+                self.purse.expired += expired
+            elif fresh:
+                self.token = fresh[0]
+                self.purse.tokens = sorted(self.purse.tokens + fresh[1:])
         return self.token is not None
 
-    def _pick(self) -> bool:
+    def _take_from_purse(self) -> bool:
+        """Set the earliest valid token aside, unless the job already has one. Return whether it has one now."""
         purse = self.purse
         with self._paced.lock:
             now = time.monotonic()
@@ -144,9 +163,12 @@ class Start:
                     insort(purse.tokens, self.token)
             if purse.jobs:
                 return
-            unspent, purse.expired, purse.tokens = purse.expired + purse.tokens, [], []
-            if self._paced.purses.get(name := (self._first.key, self._first.rate)) is purse:
-                del self._paced.purses[name]
+            unspent = purse.expired + purse.tokens
+            purse.expired = []
+            purse.tokens = []
+            purse_key = (self._first.key, self._first.rate)
+            if self._paced.purses.get(purse_key) is purse:
+                del self._paced.purses[purse_key]
         if unspent:
             self._paced.unspent.extend(unspent)
             self._paced.on_capacity()
@@ -167,12 +189,12 @@ class PacedJobs:
     def __init__(self, on_capacity: Callable[[], None]) -> None:
         self.on_capacity = on_capacity
         self.lock = threading.Lock()  # guards the purses
-        self.purses: dict[object, _Purse] = {}
+        self.purses: dict[object, _Purse] = {}  # by (key, limit)
         self.unspent: deque[Token] = deque()  # for the consumer to give back
         self.refused: deque[Delivery] = deque()  # for the consumer to park
-        self._changed = threading.Condition()
+        self._changed = threading.Condition()  # guards the next two fields, and wakes the timer
         self._has_timer = False
-        self._jobs: list[tuple[float, QueueGroup, Delivery]] = []
+        self._jobs: list[_HeldJob] = []  # soonest first
 
     def hold(self, group: QueueGroup, deliveries: Sequence[Delivery]) -> list[Delivery]:
         """Hold back the jobs that were claimed with a token, and return the others."""
@@ -182,13 +204,15 @@ class PacedJobs:
             for delivery in deliveries:
                 if (token := delivery.rate_token) is not None:
                     purse = self.purses.setdefault((token.key, token.rate), _Purse())
-                    delivery.start = start = Start(self, purse, delivery, token)
+                    start = Start(self, purse, delivery, token)
+                    delivery.start = start
                     delivery.rate_token = None
                     purse.jobs.add(start)
                     insort(purse.tokens, token)
-                    # Where threads compete for the GIL, a job needs a while to reach its task.
-                    due = token.earliest - min(tokens.clock.lead / 3, token.rate.interval / 4)
-                    insort(self._jobs, (due, group, delivery), key=lambda job: job[0])
+                    # Pass the job on a little early: while threads compete for the GIL, it takes a while to reach its task.
+                    head_start = min(tokens.clock.lead / 3, token.rate.interval / 4)
+                    held = _HeldJob(token.earliest - head_start, group, delivery)
+                    insort(self._jobs, held, key=lambda job: job.due)
             if not self._has_timer:
                 self._start_timer()
             self._changed.notify()
@@ -212,7 +236,9 @@ class PacedJobs:
         if not self.unspent:
             return False
         # After an error the tokens are dropped. The commit may have succeeded, and a second refund would break the limit.
-        self.unspent.extend(pacing.give_back([self.unspent.popleft() for _ in range(len(self.unspent))]))
+        unspent = [self.unspent.popleft() for _ in range(len(self.unspent))]
+        to_retry = pacing.give_back(unspent)
+        self.unspent.extend(to_retry)
         return True
 
     def count(self, group: QueueGroup) -> int:
@@ -220,13 +246,13 @@ class PacedJobs:
         if not self._jobs:
             return 0
         with self._changed:
-            return sum(owner is group for _, owner, _ in self._jobs)
+            return sum(job.group is group for job in self._jobs)
 
     def take(self, queues: Container[str] | None = None) -> list[Delivery]:
         """Remove and return the jobs of these queues, or all jobs."""
         with self._changed:
-            taken = [delivery for _, _, delivery in self._jobs if queues is None or delivery.queue in queues]
-            self._jobs = [job for job in self._jobs if job[2] not in taken]
+            taken = [job.delivery for job in self._jobs if queues is None or job.delivery.queue in queues]
+            self._jobs = [job for job in self._jobs if job.delivery not in taken]
         return taken
 
     def _start_timer(self) -> None:
@@ -235,8 +261,8 @@ class PacedJobs:
         except RuntimeError as error:
             report_error("start of a thread", error)
             # Pass the jobs on early. Each pool thread then sleeps until its job's start time.
-            for _, group, delivery in self._jobs:
-                group.put_first(delivery)
+            for job in self._jobs:
+                job.group.put_first(job.delivery)
             self._jobs = []
         else:
             self._has_timer = True
@@ -247,11 +273,11 @@ class PacedJobs:
         with self._changed:
             while self._jobs or self._changed.wait_for(lambda: self._jobs, TIMER_IDLE_SECONDS):
                 now = time.monotonic()
-                if (wait := self._jobs[0][0] - now) > 0:
+                if (wait := self._jobs[0].due - now) > 0:
                     self._changed.wait(wait)
                     continue
-                _, group, delivery = self._jobs.pop(0)
-                group.put_first(delivery)
+                job = self._jobs.pop(0)
+                job.group.put_first(job.delivery)
                 if not self._jobs or now - reported_at > CAPACITY_REPORT_SECONDS:
                     reported_at = now
                     self.on_capacity()

@@ -18,7 +18,7 @@ BATCH_SECONDS: Final = 0.04  # the claim also takes the tokens of this much more
 ROUND_TRIPS_UNTIL_START: Final = 6
 # The commit may also wait for a disk or a standby. A token leaves this many times the duration of recent commits for it.
 COMMITS_UNTIL_START: Final = 1.25
-MAX_LEAD_SECONDS: Final = 0.5
+MAX_LEAD_SECONDS: Final = 0.5  # the most time that a token leaves for those round trips and the commit
 MAX_AHEAD_SECONDS: Final = 1.5  # no worker, including one of 0.2.0, takes a token that is due later than this
 OLD_WORKER_WAKE_SECONDS: Final = 0.2  # a worker of 0.2.0 moves a job to its queue this long before its token
 # A job may start late by this fraction of the delay that its rate limit tolerates (`Rate.allowance`). The rest covers
@@ -26,8 +26,9 @@ OLD_WORKER_WAKE_SECONDS: Final = 0.2  # a worker of 0.2.0 moves a job to its que
 USABLE_ALLOWANCE: Final = 0.8
 # A job's token must be due at least this long before the job expires, or it could expire while it is passed to a thread.
 DEADLINE_MARGIN_SECONDS: Final = 0.02
-# While a high limit is not being reached, a token uses this many intervals, and stays valid for this many times
-# `Rate.reserve` longer. All such tokens that are late at one moment then fit into the reserve.
+DEADLINE_LOOKAHEAD_SECONDS: Final = 0.3  # a job that expires this long after the tokens of a claim may still wait
+# While a high limit is not being reached, jobs get *long* tokens. One costs this many intervals, and its validity grows by
+# this many times `Rate.reserve`. All long tokens that are late at one moment then fit into the reserve.
 LONG_TOKEN_INTERVALS: Final = 8
 MAX_CLOCK_DRIFT: Final = 0.0005  # seconds per second, the most that NTP slews a clock
 MAX_KEYS: Final = 200  # the most rate limit keys that one transaction handles
@@ -55,36 +56,42 @@ class _DatabaseClock:
     """
     Converts the database's time to this process's monotonic time, and measures how long a statement takes.
 
-    A request that was delayed makes the offset look smaller than it is, so the largest recent measurement is the best.
-    Replies are less useful, because a thread that waits for the GIL reads every one of them late.
+    The *offset* is the monotonic time at which a statement was sent, minus the database time that it read. A delayed
+    statement makes the offset too small, so the largest recent one is the best. The time of the reply is only an upper
+    bound, because a thread that waits for the GIL reads every reply late.
     """
 
     def __init__(self) -> None:
         self._sample = (float("-inf"), 0.0)  # (offset, when it was measured), one value because threads share it
-        self._round_trip = self._commit = 0.0
-        self._commits = [0.0] * 8
+        self._round_trip = 0.0  # the estimated duration of a short statement
+        self._commit = 0.0  # the estimated duration of a commit
+        self._commits = [0.0] * 8  # the durations of the latest commits
 
     def measure(self, sent: float, database_time: float, received: float) -> None:
         """Record that the database's clock showed `database_time` between two monotonic times."""
-        offset, measured = self._sample
-        offset -= (received - measured) * MAX_CLOCK_DRIFT
-        # An offset outside these bounds is less precise than this one, or else a clock was set or the server changed.
-        if not sent - database_time <= offset <= received - database_time:
-            self._sample = (sent - database_time, received)
+        offset, measured_at = self._sample
+        offset -= (received - measured_at) * MAX_CLOCK_DRIFT
+        lowest = sent - database_time
+        highest = received - database_time
+        # Below these bounds, the old offset is less precise. Above them, a clock was set or the server has changed.
+        if not lowest <= offset <= highest:
+            self._sample = (lowest, received)
 
     def time_round_trip(self, seconds: float) -> None:
         """Record the duration of a short statement."""
         change = min(seconds, MAX_LEAD_SECONDS / 4) - self._round_trip
-        self._round_trip += change / (2 if change > 0 else 8)  # Too low an estimate costs more than too high a one.
+        # The estimate rises quickly and falls slowly, because too low a value costs more than too high a one.
+        self._round_trip += change / (2 if change > 0 else 8)
 
     def time_commit(self, seconds: float) -> None:
         """Record the duration of a commit that has stored tokens."""
         self._commits = [*self._commits[1:], seconds]
-        self._commit = sorted(self._commits)[-2]  # A single slow commit must not delay the next jobs.
+        self._commit = sorted(self._commits)[-2]  # the second longest, so that one slow commit delays no job
 
     def monotonic(self, database_time: float) -> float:
         """Return the monotonic time at which the database's clock has reached `database_time`."""
-        return database_time + self._sample[0]
+        offset, _ = self._sample
+        return database_time + offset
 
     @property
     def lead(self) -> float:
@@ -113,14 +120,15 @@ def next_at_under(rate: Rate, row: Any) -> float:
     """Return the `next_at` that a key's row would have if its last starts had been counted under `rate`."""
     if (stored := _stored_rate(row)) is None or stored.interval == rate.interval:
         return float(row.next_at)
-    last = row.next_at - stored.interval
-    if last > row.now + MAX_AHEAD_SECONDS:  # A burst has used several tokens, each of which now costs the new interval.
-        last = row.now + (last - row.now) * rate.interval / stored.interval
-    return float(last + rate.interval)
+    last_start = row.next_at - stored.interval
+    if last_start > row.now + MAX_AHEAD_SECONDS:
+        # A burst has used several tokens in advance, each of which now costs the new interval.
+        last_start = row.now + (last_start - row.now) * rate.interval / stored.interval
+    return float(last_start + rate.interval)
 
 
 def furthest(rate: Rate, now: float) -> float:
-    """Return the latest `next_at` that starts under `rate` can cause. A later one is left from another limit or clock."""
+    """Return the latest `next_at` that is possible under `rate`. A later one is left from another limit or clock."""
     return now + MAX_AHEAD_SECONDS + rate.burst * rate.interval
 
 
@@ -144,9 +152,13 @@ class KeyState:
         """Apply the limit that this process declares, or its override, and record the key's display name."""
         if (self.starts, self.period, self.burst) != (rate.to, rate.seconds, rate.burst):
             self.next_at = next_at_under(rate, self)
-            self.starts, self.period, self.burst = rate.to, rate.seconds, rate.burst
-        self.is_ample |= self.next_at <= self.now
-        self.name, self.next_at = name, min(self.next_at, furthest(rate, self.now))
+            self.starts = rate.to
+            self.period = rate.seconds
+            self.burst = rate.burst
+        if self.next_at <= self.now:
+            self.is_ample = True
+        self.name = name
+        self.next_at = min(self.next_at, furthest(rate, self.now))
 
     def has_token(self, rate: Rate, ahead: float = 0.0) -> bool:
         """Return whether the next token is due soon enough to be taken."""
@@ -159,40 +171,50 @@ class KeyState:
 
     def is_too_late(self, rate: Rate, deadline: float | None) -> bool:
         """Return whether a job expires before the next token. A job with a more distant deadline may still wait."""
-        start = min(rate.token_at(self.next_at, self.now + clock.lead), self.now + _horizon(0.3))
+        next_token_at = rate.token_at(self.next_at, self.now + clock.lead)
+        start = min(next_token_at, self.now + _horizon(DEADLINE_LOOKAHEAD_SECONDS))
         return deadline is not None and deadline <= start + DEADLINE_MARGIN_SECONDS
 
     def take(self, rate: Rate) -> Token:
-        """Take the next token."""
+        """Take the next token. It is a long one if the limit has room to spare; see `LONG_TOKEN_INTERVALS`."""
         # Workers of 0.2.0, which list jobs in `released`, keep no reserve.
-        is_long = self.is_ample and not self.released and rate.reserve > 0 and self.next_at < self.now + BATCH_SECONDS
-        valid = rate.allowance * USABLE_ALLOWANCE + (rate.reserve * LONG_TOKEN_INTERVALS if is_long else 0.0)
-        at = rate.token_at(self.next_at, self.now + (clock.lead if clock.lead > valid / 4 else 0.0))
+        has_room = self.is_ample and not self.released and self.next_at < self.now + BATCH_SECONDS
+        is_long = has_room and rate.reserve > 0
+        valid_for = rate.allowance * USABLE_ALLOWANCE
+        if is_long:
+            valid_for += rate.reserve * LONG_TOKEN_INTERVALS
+        # If the commit would use up much of that time, the token is due only after the commit.
+        delay = clock.lead if clock.lead > valid_for / 4 else 0.0
+        at = rate.token_at(self.next_at, self.now + delay)
         self.next_at = rate.advance(self.next_at, at, LONG_TOKEN_INTERVALS if is_long else 1)
         earliest = clock.monotonic(at)
-        return Token(earliest, earliest + valid, at, self.next_at, self.key, rate, self.override)
+        return Token(earliest, earliest + valid_for, at, self.next_at, self.key, rate, self.override)
 
     def give_back(self, unspent: Iterable[Token]) -> None:
         """Undo the taking of these tokens, as far as the tokens that were taken after them allow."""
         for token in sorted(unspent, key=lambda token: token.next_at, reverse=True):
             interval = token.rate.interval
             if (self.starts, self.period) != (token.rate.to, token.rate.seconds):
-                continue
-            if abs(self.next_at - token.next_at) < min(1e-5, interval / 2):
+                continue  # The token was taken under another limit.
+            was_taken_last = abs(self.next_at - token.next_at) < min(1e-5, interval / 2)  # equal, apart from rounding
+            if was_taken_last:
                 self.next_at -= interval
-            else:  # Without this token, the later ones would have been counted from their own times.
-                self.next_at -= max(0.0, interval - max(0.0, self.now + MAX_AHEAD_SECONDS - token.at))
+            else:
+                # Later tokens may be due up to MAX_AHEAD_SECONDS from now. Refund only the part of the interval after that.
+                used = max(0.0, self.now + MAX_AHEAD_SECONDS - token.at)
+                self.next_at -= max(0.0, interval - used)
         if self.wake_at is not None:
             self.plan()
 
     def plan(self) -> None:
-        """Record that jobs wait for this key."""
+        """Record that jobs wait for this key, by setting `wake_at` to shortly before its next token."""
         rate = _stored_rate(self)
         due = self.now if rate is None else rate.token_at(self.next_at, self.now)
         self.wake_at = max(self.now, due - OLD_WORKER_WAKE_SECONDS)
 
 
 def _horizon(ahead: float) -> float:
+    """Return how many seconds from now a token that is taken now may be due. `ahead` extends the usual time."""
     return min(clock.claim_ahead + BATCH_SECONDS + ahead, MAX_AHEAD_SECONDS)
 
 
@@ -212,7 +234,12 @@ def _locked(statement: Statement, keys: Iterable[str]) -> dict[str, KeyState]:
     sent = time.monotonic()
     if rows := statement.rows(keys=wanted):
         clock.measure(sent, rows[0].now, time.monotonic())
-    return {row.key: KeyState(**row._asdict() | {"released": json.loads(row.released or "[]")}) for row in rows}
+    states = {}
+    for row in rows:
+        columns = row._asdict()
+        columns["released"] = json.loads(row.released or "[]")
+        states[row.key] = KeyState(**columns)
+    return states
 
 
 def save(states: Collection[KeyState], *, check_waiting: bool = False) -> None:
