@@ -54,12 +54,15 @@ def _declared() -> dict[str, Declaration]:
 
 
 def _resolve(name: str, declaration: Declaration | None) -> str | None:
-    """Return the handler's name in this code. Importing another service's module would subscribe its handlers here."""
-    path, before = path_of(name, declaration), set(handlers)
+    """Return this code's name for a handler that another release calls `name`, or None if this code lacks it."""
+    path = path_of(name, declaration)
+    loaded_before = set(handlers)
+    # Never import another service's module, because that would subscribe its handlers here.
     at_path = handler_at(path) if is_ours(path) else loaded_handler_at(path)
     handler = handler_named(name) or at_path
-    _strays.update({new: handlers[new] for new in set(handlers) - before})
-    if handler and handler.stored_name != name:  # An alias leads to it.
+    for new_path in set(handlers) - loaded_before:
+        _strays[new_path] = handlers[new_path]
+    if handler and handler.stored_name != name:  # This code keeps the old name as an alias, so it declares the handler.
         _strays.pop(handler.path, None)
     return handler.stored_name if handler else None
 

@@ -13,12 +13,14 @@ from django_pgbus.releases import known
 def check() -> Findings:
     """Check that every event handler that is subscribed in the database exists in this code, and under one name only."""
     paths = {row.handler for row in subscriptions.stored()}
-    first = names.first_names(known.view(fresh=True)) if paths else {}
-    unknown, by_handler = subscriptions.unknown(paths), defaultdict(list)
+    first_names = names.first_names(known.view(fresh=True)) if paths else {}
+    unknown = subscriptions.unknown(paths)
+    paths_by_handler = defaultdict(list)
     for path in sorted(paths):
-        name = handler.stored_name if (handler := handler_at(path)) else path
-        by_handler[first.get(name, name)].append(path)
-    doubled = [same for same in by_handler.values() if len(same) > 1]
+        handler = handler_at(path)
+        name = handler.stored_name if handler else path
+        paths_by_handler[first_names.get(name, name)].append(path)
+    doubled = [same for same in paths_by_handler.values() if len(same) > 1]
     for same in doubled:
         yield Finding(
             Grade.WARN,

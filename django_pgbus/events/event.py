@@ -18,8 +18,11 @@ def new_id() -> UUID:
     # The standard library has uuid7() from Python 3.14 on. For older versions, the UUID is built by hand below.
     if (make := getattr(uuid, "uuid7", None)) is not None:
         return make()  # type: ignore[no-any-return]
-    value = (time.time_ns() // 1_000_000 & 0xFFFF_FFFF_FFFF) << 80 | int.from_bytes(os.urandom(10))
-    return UUID(int=value & ~(0xF << 76) & ~(0b11 << 62) | 0x7 << 76 | 0b10 << 62)
+    milliseconds = (time.time_ns() // 1_000_000) & 0xFFFF_FFFF_FFFF
+    value = (milliseconds << 80) | int.from_bytes(os.urandom(10))  # 48 bits of time, then 80 random bits
+    value = (value & ~(0xF << 76)) | (7 << 76)  # Set the version.
+    value = (value & ~(0b11 << 62)) | (0b10 << 62)  # Set the variant.
+    return UUID(int=value)
 
 
 CORRELATION: Final = "correlation_id"

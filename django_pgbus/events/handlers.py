@@ -143,19 +143,28 @@ def subscribe(
             policy=policy,
             name=_checked_name(name),
         )
-        before = handlers.get(path)
-        if before is not None and inspect.unwrap(target, stop=lambda inner: inner is before.target) is before.target:
-            raise InvalidHandler(f"{path} is subscribed twice. Pass all of its patterns to a single subscribe() call.")
-        if (other := handler_named(handler.stored_name)) is not None and other.path != path:
-            raise InvalidHandler(
-                f"Two handlers have the name {handler.stored_name!r}: {other.path} and {path}. Give each a different name."
-            )
+        _check_not_declared(handler)
         handlers[path] = handler
         if policy.transactional:
             transactional_paths.add(path)
         return target
 
     return declare
+
+
+def _check_not_declared(handler: Handler) -> None:
+    """Raise InvalidHandler if the handler is already subscribed, or if another one has its name."""
+    path = handler.path
+    # A reloaded module declares a new function at the same path, which is allowed.
+    if (earlier := handlers.get(path)) is not None:
+        unwrapped = inspect.unwrap(handler.target, stop=lambda inner: inner is earlier.target)
+        if unwrapped is earlier.target:
+            raise InvalidHandler(f"{path} is subscribed twice. Pass all of its patterns to a single subscribe() call.")
+    other = handler_named(handler.stored_name)
+    if other is not None and other.path != path:
+        raise InvalidHandler(
+            f"Two handlers have the name {handler.stored_name!r}: {other.path} and {path}. Give each a different name."
+        )
 
 
 def as_callable(target: Any) -> Callable[..., Any]:
@@ -240,7 +249,7 @@ def handler_for_target(found: Any) -> Handler | None:
 def _loaded(path: str) -> Any:
     """Return the object at a dotted path in an already imported module, or None."""
     names = path.split(".")
-    for cut in range(len(names) - 1, 0, -1):
+    for cut in range(len(names) - 1, 0, -1):  # Try the longest module name first.
         if (found := sys.modules.get(".".join(names[:cut]))) is not None:
             for name in names[cut:]:
                 found = getattr(found, name, None)
@@ -275,8 +284,13 @@ def _checked_path(target: Any) -> str:
         raise InvalidHandler(f"Workers cannot import {short_repr(name)} from a script: move the handler into a module.")
     if is_class and not callable(getattr(target, "handle", None)):
         raise InvalidHandler(f"{path} has no method `handle(self, event)`.")
-    if error := (call_error(target, 0) or call_error(target.handle, 2)) if is_class else call_error(target, 1):
-        rule = "class must take no constructor arguments, and its `handle` method " if is_class else ""
+    if is_class:
+        error = call_error(target, 0) or call_error(target.handle, 2)  # Handler(), then handle(self, event)
+        rule = "class must take no constructor arguments, and its `handle` method "
+    else:
+        error = call_error(target, 1)
+        rule = ""
+    if error:
         raise InvalidHandler(f"{path} has the wrong signature: {error}. A handler {rule}must take one event.")
     if inspect.isgeneratorfunction(_function(target)) or inspect.isasyncgenfunction(_function(target)):
         raise InvalidHandler(
@@ -293,7 +307,7 @@ def _checked_name(value: object) -> str | None:
             "name must be a string of up to 200 ASCII letters, digits, '_', '-' and '.' that does not start with '-' or "
             f"'.', got {short_repr(value)}."
         )
-    return str.__str__(value)
+    return str.__str__(value)  # For a member of a (str, Enum) class, str() would return its name.
 
 
 def _checked_priority(value: object) -> int:

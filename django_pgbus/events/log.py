@@ -42,7 +42,8 @@ def _event_unrouted(*, topic: str, event_id: Any, **kwargs: Any) -> None:
 
 @logs_signal(signals.event_failed)
 def _event_failed(*, delivery: Any, exception: BaseException, delay: float | None, **kwargs: Any) -> None:
-    label, failure = job_label(delivery), with_traceback(**kwargs)
+    label = job_label(delivery)
+    failure = with_traceback(**kwargs)
     if delay is None:
         logger.error("%s failed.", label, **failure)
     else:

@@ -10,11 +10,11 @@ from collections.abc import Mapping
 from typing import Final
 
 from django_pgbus.events.declarations import HANDLERS
-from django_pgbus.events.handlers import Handler, handlers
+from django_pgbus.events.handlers import Handler, handler_named, handlers
 from django_pgbus.releases import known
 from django_pgbus.tasks import lookup
 
-# An entry never changes, because a claim must be completed under the name with which it was taken.
+# {name: first name}. An entry never changes, because a claim must be completed under the name with which it was taken.
 _remembered: Final[dict[str, str]] = {}
 
 
@@ -52,9 +52,11 @@ def handler_for(name: str) -> Handler | None:
     """Return this code's version of a handler that another release has under an earlier or later name, or None."""
     if not (known.has_own_release() or lookup.is_worker()):
         return None
-    first, loaded = first_name(name), list(handlers.values())
-    if same := next((one for one in loaded if _remembered.get(one.stored_name, one.stored_name) == first), None):
-        return same
+    first = first_name(name)
+    for handler in list(handlers.values()):
+        if _remembered.get(handler.stored_name, handler.stored_name) == first:
+            return handler
+    # No loaded handler shares the first name. Look at the path that the other release has declared.
     declaration = known.view().names(HANDLERS.name).get(name)
-    resolved = declaration and HANDLERS.resolve(name, declaration)
-    return next((one for one in list(handlers.values()) if one.stored_name == resolved), None)
+    own_name = HANDLERS.resolve(name, declaration) if declaration else None
+    return handler_named(own_name) if own_name else None

@@ -62,6 +62,7 @@ class CompletedCache:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
+        # {(claim, server): the monotonic time at which the entry expires}
         self._until: OrderedDict[tuple[Key, str | None], float] = OrderedDict()
 
     def add(self, deliveries: Iterable[Delivery]) -> None:
@@ -74,7 +75,10 @@ class CompletedCache:
                 self._until[key] = until
                 self._until.move_to_end(key)
             # The oldest entry is first. Drop expired ones too, or a worker would grow until the cache is full.
-            while self._until and (len(self._until) > MAX_CACHED_CLAIMS or next(iter(self._until.values())) <= now):
+            while self._until:
+                oldest_until = next(iter(self._until.values()))
+                if oldest_until > now and len(self._until) <= MAX_CACHED_CLAIMS:
+                    break
                 self._until.popitem(last=False)
 
     def __contains__(self, delivery: Delivery) -> bool:
@@ -100,6 +104,7 @@ def key_of(delivery: Delivery) -> Key:
 
 
 def _unowned_key(delivery: Delivery) -> Key:
+    """Return the key of the job's claim without the tenant that owns it."""
     assert delivery.event is not None
     return delivery.event, names.first_name(delivery.task)
 
@@ -108,18 +113,21 @@ def find_for(deliveries: Iterable[Delivery]) -> dict[Key, EventClaim]:
     """Return the claims that apply to these jobs, by `key_of()`. A claim without an owner applies to every tenant."""
     unowned = {key_of(delivery): _unowned_key(delivery) for delivery in deliveries}
     found = find([*unowned, *unowned.values()])
-    return {key: claim for key in unowned if (claim := found.get(key) or found.get(unowned[key]))}
+    claims = {}
+    for key, unowned_key in unowned.items():
+        if claim := found.get(key) or found.get(unowned_key):
+            claims[key] = claim
+    return claims
 
 
 def find(keys: Iterable[Key]) -> dict[Key, EventClaim]:
     """Return the existing claims for these (event id, handler name) pairs. Takes no lock."""
     if not (unique_keys := sorted(set(keys))):
         return {}
-    rows = sql.FIND.tuples(
+    rows = sql.FIND.rows(
         events=[event for event, _ in unique_keys], handlers=[handler for _, handler in unique_keys], lease=_lease()
     )
-    fields = EventClaim.__slots__
-    found = [EventClaim(**dict(zip(fields, row, strict=True))) for row in rows]
+    found = [EventClaim(**row._asdict()) for row in rows]
     return {claim.key: claim for claim in found}
 
 
@@ -151,7 +159,9 @@ def release(pairs: Sequence[tuple[int, int]]) -> set[int]:
 
     Locks: processed_events.
     """
-    rows = sql.RELEASE.tuples(ids=[id for id, _ in pairs], deliveries=[number for _, number in pairs]) if pairs else []
+    if not pairs:
+        return set()
+    rows = sql.RELEASE.tuples(ids=[id for id, _ in pairs], deliveries=[number for _, number in pairs])
     return {id for (id,) in rows}
 
 
@@ -175,7 +185,7 @@ def count_skipped(rows: Sequence[tuple[str, str]]) -> None:
 def _claim_arrays(deliveries: Sequence[Delivery]) -> dict[str, list[Any]]:
     return {
         "events": [delivery.event for delivery in deliveries],
-        "handlers": [key_of(delivery)[1] for delivery in deliveries],
+        "handlers": [handler for _event, handler in map(key_of, deliveries)],
         "ids": [delivery.id for delivery in deliveries],
         "deliveries": [delivery.delivery for delivery in deliveries],
     }

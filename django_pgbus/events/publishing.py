@@ -148,9 +148,12 @@ def _publish(
     topics = [topic for topic, _ in pairs]
     if not tracing.hooks:
         return _store_and_signal(ids, topics, [document.around(body) for body in bodies], options)
-    one = len(pairs) == 1
-    topic = topics[0] if one or len(set(topics)) == 1 else ""
-    about = tracing.Sending(operation="publish", destination=topic, count=len(pairs), id=str(ids[0]) if one else "")
+    about = tracing.Sending(
+        operation="publish",
+        destination=topics[0] if len(set(topics)) == 1 else "",
+        count=len(pairs),
+        id=str(ids[0]) if len(ids) == 1 else "",
+    )
     with tracing.sending(about):
         document = document._replace(trace=about.headers)
         return _store_and_signal(ids, topics, [document.around(body) for body in bodies], options)
@@ -189,8 +192,11 @@ def _store_one(id: UUID, topic: str, body: str, priority: int | None) -> int:
     rows = sql.PUBLISH_ONE.tuples(
         id=str(id), topic=topic, payload=body, prefixes=prefixes, suffixes=suffixes, priority=priority
     )
-    if rows:  # In descending order, each level ends up with its lowest position.
-        wake.after_commit({Level(*level): position for position, *level in sorted(rows, reverse=True)})
+    lowest_positions: dict[Level, int] = {}
+    for position, queue, job_priority in sorted(rows, reverse=True):  # The last position of a level is its lowest.
+        lowest_positions[Level(queue, job_priority)] = position
+    if lowest_positions:
+        wake.after_commit(lowest_positions)
     return len(rows)
 
 
@@ -208,14 +214,14 @@ def _store(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], op
     counts = [0] * len(topics)
     levels: dict[Level, int] = {}
     due: dict[str, float] = {}
-    for kind, number, queue, priority, copies in rows:
+    for kind, nth, copies, queue, priority, position in rows:
         match kind:
             case "event":
-                counts[number - 1] = copies
+                counts[nth - 1] = copies
             case "ready":
-                levels[Level(queue, priority)] = number
+                levels[Level(queue, priority)] = position
             case "later":
-                levels[Level(queue, priority)] = 0
+                levels[Level(queue, priority)] = 0  # A delayed job has no position yet.
                 due[queue] = options["delay"].total_seconds()
     if levels:
         wake.after_commit(levels, due)
@@ -251,6 +257,7 @@ def _checked_pair(index: int, pair: Any) -> tuple[str, str]:
 
 
 def _headers(headers: Mapping[str, Any] | None, correlation_id: str | None) -> str:
+    """Return the headers as JSON. Inside a handler, they link the new event to the one that is being handled."""
     if headers is not None and not isinstance(headers, Mapping):
         raise InvalidPayload(f"headers must be a dict, got {type(headers).__name__}.", path="headers")
     if correlation_id is not None and (not isinstance(correlation_id, str) or not correlation_id):

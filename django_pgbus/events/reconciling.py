@@ -6,6 +6,8 @@ so. Its name, queue and priority are those of the release whose terms apply.
 
 A worker of pgbus 0.3.0 stores no release. While one runs, whatever is stored may be its declaration and is kept, and a
 renamed handler keeps its stored name, which is the only one that such a worker may be able to run.
+
+Throughout, `first_names` maps each name of a handler to its first name, which identifies it across renames (see `names.py`).
 """
 
 from __future__ import annotations
@@ -53,13 +55,21 @@ class _State:
     """Everything from which the table is derived."""
 
     view: known.View
-    stored: Sequence[Any]
-    unbound: Sequence[tuple[str, str]]
-    has_legacy_worker: bool
+    stored: Sequence[Any]  # the rows of `sql.SUBSCRIPTIONS`
+    unbound: Sequence[tuple[str, str]]  # the (handler, pattern) pairs that operators have removed
+    has_legacy_worker: bool  # whether a worker of 0.3.0 is running
 
     @property
     def rows(self) -> set[Row]:
         return {Row(one.handler, one.pattern, one.queue, one.priority, one.idempotent) for one in self.stored}
+
+
+class _Change(NamedTuple):
+    """What one transaction did to the table."""
+
+    old_rows: set[Row]
+    new_rows: set[Row]
+    removed_handlers: set[str]
 
 
 def reconcile(*, own: Collection[str] = (), rebinds: bool = False, waits: bool = False) -> int:
@@ -72,40 +82,51 @@ def reconcile(*, own: Collection[str] = (), rebinds: bool = False, waits: bool =
 
     Locks: subscriptions, unbindings.
     """
+    # Plan before the transaction, because this imports modules, which can be slow.
     before = _read()
-    # Imports can be slow, so they precede the transaction.
     aliases = _unrecorded_aliases(before)
-    first = _first_names(before, aliases)
-    names.remember(first)
-    absent = {name for name in _undeclared(before, first) if known.has_own_release() and _is_absent(name, before.view)}
-    planned = _wanted(before, first, absent)
+    first_names = _first_names(before, aliases)
+    names.remember(first_names)
+    undeclared = _undeclared(before, first_names)
+    absent = {name for name in undeclared if known.has_own_release() and _is_absent(name, before.view)}
+    planned = _wanted(before, first_names, absent)
     if not own and planned == before.rows:
         return 0
+    own_first_names = {first_names.get(name, name) for name in own}
 
-    def transition() -> tuple[set[Row], set[Row], set[str]]:
+    def transition() -> _Change:
         with transaction.atomic(using=database()):
             sql.LOCK_WRITERS.tuples(lock_timeout=None if waits else WRITER_LOCK_TIMEOUT)
             sql.LOCK_SUBSCRIPTIONS.tuples(
                 handlers=sorted({row.handler for row in planned | before.rows}),
                 lock_timeout=None if waits else WORKER_LOCK_TIMEOUT,
             )
-            ours = {first.get(name, name) for name in own}
             if rebinds:
-                sql.REBIND.count(handlers=[*own, *(name for name in first if first[name] in ours)])
-            state = _read()
-            current = _first_names(state, aliases)
-            gone = absent & _undeclared(state, current)
-            rows, wanted = state.rows, _wanted(state, current, gone)
-            if stale := {row.identity for row in rows} - {row.identity for row in wanted}:
-                sql.DROP.count(handlers=[name for name, _ in stale], patterns=[pattern for _, pattern in stale])
-            write([row for row in wanted if row not in rows or current.get(row.handler, row.handler) in ours])
-            return rows, wanted, gone
+                own_aliases = [name for name, first in first_names.items() if first in own_first_names]
+                sql.REBIND.count(handlers=[*own, *own_aliases])
+            return _update_table(aliases, absent, own_first_names)
 
-    rows, wanted, gone = retrying(transition)
-    for name in sorted(gone):
-        patterns = sorted(row.pattern for row in rows if row.handler == name)
+    change = retrying(transition)
+    for name in sorted(change.removed_handlers):
+        patterns = sorted(row.pattern for row in change.old_rows if row.handler == name)
         signals.subscription_removed.send_robust(sender=None, handler=name, patterns=patterns, by="a worker")
-    return len({row.identity for row in rows ^ wanted})
+    return len({row.identity for row in change.old_rows ^ change.new_rows})
+
+
+def _update_table(aliases: Mapping[str, str], absent: set[str], own_first_names: set[str]) -> _Change:
+    """Read the state again under the caller's locks, and write the differences. This code lacks the `absent` handlers."""
+    state = _read()
+    first_names = _first_names(state, aliases)
+    removed_handlers = absent & _undeclared(state, first_names)
+    old_rows = state.rows
+    new_rows = _wanted(state, first_names, removed_handlers)
+    if stale := {row.identity for row in old_rows} - {row.identity for row in new_rows}:
+        sql.DROP.count(handlers=[name for name, _ in stale], patterns=[pattern for _, pattern in stale])
+    changed_rows = new_rows - old_rows
+    # The caller's own rows are written even if they are unchanged, to update their `declared_at`.
+    own_rows = {row for row in new_rows if first_names.get(row.handler, row.handler) in own_first_names}
+    write(list(changed_rows | own_rows))
+    return _Change(old_rows, new_rows, removed_handlers)
 
 
 def write(rows: Sequence[Row]) -> None:
@@ -125,86 +146,116 @@ def write(rows: Sequence[Row]) -> None:
 
 
 def _read() -> _State:
-    # A starting worker's row names no release at first. Reading it before the releases counts the worker in either case.
-    other = sql.UNBOUND_AND_LEGACY.row(limit=MAX_SUBSCRIPTIONS)
+    # Read the workers before the releases. A starting worker names no release at first, so in this order we see either a
+    # legacy worker or its release, and never miss both.
+    row = sql.UNBOUND_AND_LEGACY.row(limit=MAX_SUBSCRIPTIONS)
     return _State(
-        known.view(fresh=True),
-        sql.SUBSCRIPTIONS.rows(limit=MAX_SUBSCRIPTIONS),
-        list(zip(other.handlers, other.patterns, strict=True)),
-        other.has_legacy_worker,
+        view=known.view(fresh=True),
+        stored=sql.SUBSCRIPTIONS.rows(limit=MAX_SUBSCRIPTIONS),
+        unbound=list(zip(row.handlers, row.patterns, strict=True)),
+        has_legacy_worker=row.has_legacy_worker,
     )
 
 
 def _unrecorded_aliases(state: _State) -> dict[str, str]:
-    """Return this code's name for each stored alias that no release knows, as a worker of 0.3.0 may have added."""
+    """Return {stored name: this code's name} for the names that no release knows. Workers of 0.3.0 store such names."""
     unrecorded = {row.handler for row in state.stored} - names.first_names(state.view).keys()
     return {name: ours for name in sorted(unrecorded) if (ours := HANDLERS.resolve(name, None))}
 
 
 def _first_names(state: _State, aliases: Mapping[str, str]) -> dict[str, str]:
-    first = names.first_names(state.view)
-    return {alias: first.get(name, name) for alias, name in aliases.items()} | first
+    """Return the first name for each name that a release knows, and for each of the unrecorded `aliases`."""
+    recorded = names.first_names(state.view)
+    unrecorded = {alias: recorded.get(name, name) for alias, name in aliases.items()}
+    return unrecorded | recorded
 
 
-def _in_force(view: known.View, first: Mapping[str, str]) -> dict[str, list[known.Found]]:
-    """Return the declarations in force by first name, the one whose terms apply first."""
+def _in_force(view: known.View, first_names: Mapping[str, str]) -> dict[str, list[known.Found]]:
+    """Return {first name: the handler's declarations in force}. Each list starts with the one whose terms apply."""
     rank = {release.fingerprint: nth for nth, release in enumerate(view.releases)}
-    every = [found for name in sorted(view.names(HANDLERS.name)) for found in view.in_force(HANDLERS.name, name)]
+    declarations: list[known.Found] = []
+    for name in sorted(view.names(HANDLERS.name)):
+        declarations += view.in_force(HANDLERS.name, name)
     by_handler = defaultdict(list)
-    for found in sorted(every, key=lambda found: rank[found.release.fingerprint]):
-        by_handler[first[found.name]].append(found)
+    for found in sorted(declarations, key=lambda found: rank[found.release.fingerprint]):
+        by_handler[first_names[found.name]].append(found)
     return dict(by_handler)
 
 
-def _wanted(state: _State, first: Mapping[str, str], removed: Collection[str]) -> set[Row]:
+def _wanted(state: _State, first_names: Mapping[str, str], removed: Collection[str]) -> set[Row]:
     """Return the whole table as it should be."""
-    in_force, stored = _in_force(state.view, first), defaultdict(list)
+    in_force = _in_force(state.view, first_names)
+    stored_rows = defaultdict(list)
     for row in state.rows:
-        stored[first.get(row.handler, row.handler)].append(row)
-    unbound = {(first.get(name, name), pattern) for name, pattern in state.unbound}
-    wanted = {row for one in stored.keys() - in_force.keys() for row in stored[one] if row.handler not in removed}
-    for handler, found in in_force.items():
-        name, terms = found[0].name, [one.declaration.terms for one in found]
-        patterns = {pattern for one in terms for pattern in one["patterns"] if (handler, pattern) not in unbound}
-        idempotent = any(one["idempotent"] for one in terms)
-        if state.has_legacy_worker and (rows := stored[handler]):
-            name = min({row.handler for row in rows}, key=lambda one: (one == found[0].name, one))
-            patterns |= {row.pattern for row in rows}
-            idempotent = idempotent or any(row.idempotent for row in rows)
-        wanted |= {Row(name, pattern, terms[0]["queue"], terms[0]["priority"], idempotent) for pattern in patterns}
+        stored_rows[first_names.get(row.handler, row.handler)].append(row)
+    unbound_patterns = defaultdict(set)
+    for name, pattern in state.unbound:
+        unbound_patterns[first_names.get(name, name)].add(pattern)
+
+    wanted: set[Row] = set()
+    # A handler that no release in force declares keeps its rows until it counts as removed.
+    for handler in stored_rows.keys() - in_force.keys():
+        wanted |= {row for row in stored_rows[handler] if row.handler not in removed}
+    for handler, declarations in in_force.items():
+        legacy_rows = stored_rows[handler] if state.has_legacy_worker else []
+        wanted |= _merged_rows(declarations, unbound_patterns[handler], legacy_rows)
     return wanted
 
 
-def _undeclared(state: _State, first: Mapping[str, str]) -> set[str]:
+def _merged_rows(
+    declarations: Sequence[known.Found], unbound_patterns: set[str], legacy_rows: Sequence[Row]
+) -> set[Row]:
+    """Return the subscriptions of one handler. `legacy_rows` are stored rows that a worker of 0.3.0 may rely on."""
+    leading = declarations[0]
+    all_terms = [found.declaration.terms for found in declarations]
+    patterns = {pattern for terms in all_terms for pattern in terms["patterns"]}
+    patterns -= unbound_patterns
+    patterns |= {row.pattern for row in legacy_rows}
+    idempotent = any(terms["idempotent"] for terms in all_terms) or any(row.idempotent for row in legacy_rows)
+    # A worker of 0.3.0 may know the handler only by its old name.
+    old_names = {row.handler for row in legacy_rows} - {leading.name}
+    name = min(old_names, default=leading.name)
+    terms = leading.declaration.terms
+    return {Row(name, pattern, terms["queue"], terms["priority"], idempotent) for pattern in patterns}
+
+
+def _undeclared(state: _State, first_names: Mapping[str, str]) -> set[str]:
     """Return the stored names that no deployed code can still declare."""
-    if state.has_legacy_worker or (now := state.view.now) is None:
+    now = state.view.now
+    if state.has_legacy_worker or now is None:
         return set()
-    declaring = defaultdict(list)
+    releases_by_handler = defaultdict(list)
     for release in state.view.releases:
         for name in release.declarations.get(HANDLERS.name, ()):
-            declaring[first[name]].append(release)
-    in_force = _in_force(state.view, first)
+            releases_by_handler[first_names[name]].append(release)
+    in_force = _in_force(state.view, first_names)
     recorded_since = min(release.deployed_at for release in state.view.releases)
 
-    def is_undeclared(row: Any) -> bool:
-        handler = first.get(row.handler, row.handler)
-        if not (releases := declaring[handler]):  # A worker of 0.3.0 may have stored it, and be restarting.
-            since = max(row.declared_at, recorded_since)
-            return bool(now - (timezone.make_aware(since) if timezone.is_naive(since) else since) > known.GRACE)
-        return handler not in in_force and not _may_return(releases)
+    def may_be_declared(row: Any) -> bool:
+        handler = first_names.get(row.handler, row.handler)
+        if releases := releases_by_handler[handler]:
+            return handler in in_force or _may_return(releases)
+        # No release knows the handler. A worker of 0.3.0 may have stored it, and gets a grace period to restart.
+        since = max(row.declared_at, recorded_since)
+        if timezone.is_naive(since):
+            since = timezone.make_aware(since)
+        return bool(now - since <= known.GRACE)
 
-    return {row.handler for row in state.stored} - {row.handler for row in state.stored if not is_undeclared(row)}
+    kept = {row.handler for row in state.stored if may_be_declared(row)}
+    return {row.handler for row in state.stored} - kept
 
 
 def _may_return(releases: Iterable[known.Release]) -> bool:
     """
-    Return whether the workers of a handler that only these replaced releases declare may merely be restarting.
+    Return whether a handler's workers may merely be restarting. `releases` declare it, but have all been replaced.
 
     If `migrate` has never seen the handler, it may exist only in the environment of some workers. A newer release without
     it then proves nothing.
     """
     releases = list(releases)
-    return not any(release.is_migrated for release in releases) and any(release.state for release in releases)
+    if any(release.is_migrated for release in releases):
+        return False
+    return any(release.state != known.State.GONE for release in releases)
 
 
 def _is_absent(name: str, view: known.View) -> bool:
@@ -217,13 +268,23 @@ def _is_absent(name: str, view: known.View) -> bool:
     declaring = [release for release in view.releases if name in release.declarations.get(HANDLERS.name, ())]
     if declaring and all(release.is_other_service(installed) for release in declaring):
         return False
+    if _has_broken_module(path) or handler_at(name) is not None:
+        return False
+    if name == path:
+        return True
+    # A handler with its own name may have moved to any module that fails to import.
+    failed_imports = autodiscover(send_signal=False)
+    return not failed_imports
+
+
+def _has_broken_module(path: str) -> bool:
+    """Return whether a module on this dotted path exists, but fails to import."""
     parts = path.split(".")
-    for module in (".".join(parts[:count]) for count in range(1, len(parts))):
+    for count in range(1, len(parts)):
+        module = ".".join(parts[:count])
         try:
             import_module(module)
         except (Exception, SystemExit) as error:  # Importing runs the project's code, which may raise anything.
-            if isinstance(error, ModuleNotFoundError) and error.name == module:
-                break
-            return False
-    # A named handler may have moved to any module that fails to import.
-    return handler_at(name) is None and (name == path or not autodiscover(send_signal=False))
+            is_missing = isinstance(error, ModuleNotFoundError) and error.name == module
+            return not is_missing
+    return False

@@ -45,7 +45,7 @@ class RunnableHandler(Runnable):
         call.args = (call.subject,)
 
     def lacks(self, call: Call, error: BaseException | None) -> Need | None:
-        """Return a subscription to the event's topic, if this code's handler has none."""
+        """Return what this worker lacks if its version of the handler does not subscribe to the event's topic."""
         topic = call.delivery.topic or ""
         if any(matches(pattern, topic) for pattern in self.handler.patterns):
             return None

@@ -19,6 +19,8 @@ def _subscribers(topic: str, prefixes: str, suffixes: str, words: str) -> str:
     confirms the match. Compiling one takes about 30 microseconds and a session caches only a few, so it is evaluated only
     if the topic contains all literal words of the pattern. The CASE enforces that order, because the planner assumes that
     the regular expression is the cheaper test.
+
+    The arguments are SQL expressions. `words` is an array of the topic's words and the two wildcards.
     """
     return f"""
         SELECT DISTINCT ON (subscription.handler)
@@ -35,7 +37,10 @@ def _subscribers(topic: str, prefixes: str, suffixes: str, words: str) -> str:
     """
 
 
-# Publish any number of events in one statement.
+# Publish any number of events in one statement. The result has three kinds of row:
+# - 'event': the `nth` event got `copies` jobs. An event without a handler has no row.
+# - 'ready': `queue` and `priority` got ready jobs, starting at `position`.
+# - 'later': `queue` and `priority` got delayed jobs.
 PUBLISH = Statement(
     sql=f"""
     WITH published AS MATERIALIZED (
@@ -78,15 +83,16 @@ PUBLISH = Statement(
         GROUP BY published.topic
         ORDER BY published.topic
     )
-    SELECT 'event' AS kind, routed.nth AS number, NULL::text AS queue, NULL::smallint AS priority, count(*) AS copies
+    SELECT 'event' AS kind, routed.nth, count(*) AS copies,
+           NULL::text AS queue, NULL::smallint AS priority, NULL::bigint AS position
     FROM routed
     GROUP BY routed.nth
     UNION ALL
-    SELECT 'ready', min(sent.position), sent.queue, sent.priority, count(*)
+    SELECT 'ready' AS kind, NULL AS nth, NULL AS copies, sent.queue, sent.priority, min(sent.position) AS position
     FROM sent
     GROUP BY sent.queue, sent.priority
     UNION ALL
-    SELECT 'later', 0, routed.queue, routed.priority, count(*)
+    SELECT 'later' AS kind, NULL AS nth, NULL AS copies, routed.queue, routed.priority, NULL AS position
     FROM routed
     WHERE %(delay)s::interval IS NOT NULL
     GROUP BY routed.queue, routed.priority
@@ -94,10 +100,10 @@ PUBLISH = Statement(
 )
 
 _SUBSCRIBERS_OF_ONE = _subscribers(
-    "%(topic)s::text",
-    "string_to_array(%(prefixes)s::text, ' ')",
-    "string_to_array(%(suffixes)s::text, ' ')",
-    "string_to_array(%(topic)s::text || '.*.#', '.')",
+    topic="%(topic)s::text",
+    prefixes="string_to_array(%(prefixes)s::text, ' ')",
+    suffixes="string_to_array(%(suffixes)s::text, ' ')",
+    words="string_to_array(%(topic)s::text || '.*.#', '.')",
 )
 # The usual case of PUBLISH, which is cheaper to plan: one event without a delay. Returns one row per job.
 PUBLISH_ONE = Statement(
@@ -191,6 +197,8 @@ DECLARE = Statement(
     locks=("subscriptions",),
 )
 
+# Remove a handler's subscription to `pattern`, or all of them if it is NULL. Record that, so that sweeps do not restore
+# them.
 UNBIND = Statement(
     sql="""
     WITH mine AS (
@@ -262,9 +270,9 @@ SUBSCRIPTIONS = Statement(
 # stay valid. OFFSET 0 forces a lookup by key, even in a cached plan that was made while the table was empty.
 FIND = Statement(
     sql=f"""
-    SELECT claim.event_id,
+    SELECT claim.event_id AS event,
            claim.handler,
-           claim.message_id,
+           claim.message_id AS message,
            claim.delivery,
            claim.completed_at IS NOT NULL AS completed,
            extract(epoch FROM statement_timestamp() - coalesce(claim.completed_at, claim.claimed_at))::float8 AS age,
@@ -465,8 +473,10 @@ SUM_COUNTS = Statement(
 
 # Delete old completed claims. A claim is kept while a job or dead letter exists for the same event and handler, because
 # the handler could otherwise run again. OFFSET 0 makes PostgreSQL check the claims one by one, oldest first, until it
-# reaches the limit. With joins it would read all jobs and all claims. The job of a `renamed` handler has another name than
-# its claim, so it keeps all claims of its event.
+# reaches the limit. With joins it would read all jobs and all claims.
+#
+# A claim's `handler` is the job's `task`, followed by "@schema" for a tenant; starts_with() matches both forms. The job of a
+# `renamed` handler has another name than its claim, so it keeps all claims of its event.
 PURGE_CLAIMS = Statement(
     sql="""
     WITH old AS (
@@ -532,6 +542,7 @@ PURGE_ORPHANED = Statement(
     locks=("processed_events",),
 )
 
+# Delete the counts of topics without a handler that were last published more than `age` ago.
 PURGE_COUNTS = Statement(
     sql="""
     DELETE FROM pgbus_event_counts
@@ -549,4 +560,5 @@ PURGE_COUNTS = Statement(
 )
 
 _HAS_SUBSCRIPTIONS = "(SELECT min(id) FROM pgbus_subscriptions) IS NOT NULL"
+# The conditions that the sweeps in `sweeps.py` name as `needs`.
 IN_USE = {"subscriptions": _HAS_SUBSCRIPTIONS, "subscriptions_in_deploy": f"{_HAS_SUBSCRIPTIONS} AND {IS_DEPLOYING}"}

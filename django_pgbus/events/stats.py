@@ -47,6 +47,7 @@ class Copy:
     state: "ready", "running", "delayed", "parked" or "dead" or, for a finished job, its outcome (such as "succeeded").
     reason: why the job is delayed, why it became a dead letter, or the note of a finished job.
     ended_at: when the job finished or became a dead letter.
+    waits_for, key: what a parked job waits for.
     """
 
     place: str
@@ -213,19 +214,19 @@ class UnroutedTopic:
 
 def counters() -> Counters:
     """Count the idempotency claims, the skipped duplicates and the events without a handler, using one query."""
-    rows = stats_sql.COUNTERS.rows(limit=MAX_COUNT, lease=_lease())
-    skipped = {
-        row.reason: Skipped(reason=row.reason, number=Count(row.amount, row.rows > MAX_COUNT), last_at=row.last_at)
-        for row in rows
-    }
-    row = rows[0]
+    row = stats_sql.COUNTERS.row(limit=MAX_COUNT, lease=_lease())
+    by_reason = zip(row.skip_reasons, row.skip_amounts, row.skip_rows, row.skip_last_at, strict=True)
+    skipped = [
+        Skipped(reason=reason, number=Count(amount, more=rows > MAX_COUNT), last_at=last_at)
+        for reason, amount, rows, last_at in by_reason
+    ]
     more = row.pending > MAX_COUNT
     return Counters(
         running=Count.capped(row.pending - row.silent, MAX_COUNT, more=more),
         silent=Count.capped(row.silent, MAX_COUNT, more=more),
         completed=Count.capped(row.completed, MAX_COUNT),
-        unrouted=skipped.pop(None).number,
-        skipped=list(skipped.values()),
+        unrouted=Count(row.unrouted, more=row.unrouted_rows > MAX_COUNT),
+        skipped=skipped,
     )
 
 
@@ -256,10 +257,5 @@ def _lease() -> str:
 
 
 def _copy(row: Any) -> Copy:
-    fields = row._asdict()
-    note = fields.pop("note")
-    if row.place == "parked":
-        return Copy(**fields | {"reason": ""}, state=row.place, waits_for=requirements.WAITS_FOR, key=row.reason)
-    if row.place == "done":
-        return Copy(**fields | {"reason": note}, state=row.reason)
-    return Copy(**fields, state=row.place if row.place != "line" else "running" if row.leased_until else "ready")
+    waits_for = requirements.WAITS_FOR if row.place == "parked" else ""
+    return Copy(**row._asdict(), waits_for=waits_for)

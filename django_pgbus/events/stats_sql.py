@@ -11,11 +11,11 @@ from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
 
 # The parked handler jobs. They only ever wait for a newer worker, and no index lists them by event, so `reach` limits the
-# read. `reason` carries the key under which a job is parked.
-_PARKED = """SELECT 'parked', parked.id, parked.event_id, parked.topic, parked.task, parked.queue, parked.attempts,
-                   parked.suspect, false, NULL, NULL,
-                   parked.due_at, parked.key, '', parked.enqueued_at,
-                   NULL, NULL
+# read.
+_PARKED = """SELECT 'parked' AS place, 'parked' AS state, parked.id, parked.event_id, parked.topic, parked.task,
+                   parked.queue, parked.attempts, parked.suspect, false AS discard_requested, NULL AS leased_until,
+                   NULL AS worker, parked.due_at, '' AS reason, parked.key, parked.enqueued_at, NULL AS started_at,
+                   NULL AS ended_at
             FROM (
                 SELECT blocked.id, blocked.event_id, blocked.topic, blocked.task, blocked.queue, blocked.attempts,
                        blocked.suspect, blocked.due_at, blocked.key, blocked.enqueued_at
@@ -78,15 +78,15 @@ COUNTS = Statement(
 # List the unfinished handler jobs. The oldest events come first, because they are the most likely to be overdue.
 PENDING = Statement(
     sql=f"""
-    SELECT copy.place, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts, copy.suspect,
-           copy.discard_requested, copy.leased_until, copy.worker, copy.due_at, copy.reason, copy.note, copy.enqueued_at,
-           copy.started_at, copy.ended_at
+    SELECT copy.place, copy.state, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts,
+           copy.suspect, copy.discard_requested, copy.leased_until, copy.worker, copy.due_at, copy.reason, copy.key,
+           copy.enqueued_at, copy.started_at, copy.ended_at
     FROM (
         (
-            SELECT 'line' AS place, line.id, line.event_id, line.topic, line.task, line.queue, line.attempts,
-                   line.suspect, line.discard_requested, line.leased_until, line.worker,
-                   NULL::timestamptz AS due_at, '' AS reason, '' AS note, line.enqueued_at,
-                   line.claimed_at AS started_at, NULL::timestamptz AS ended_at
+            SELECT 'line' AS place, CASE WHEN line.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
+                   line.id, line.event_id, line.topic, line.task, line.queue, line.attempts, line.suspect,
+                   line.discard_requested, line.leased_until, line.worker, NULL::timestamptz AS due_at, '' AS reason,
+                   '' AS key, line.enqueued_at, line.claimed_at AS started_at, NULL::timestamptz AS ended_at
             FROM (
                 SELECT message.id, message.event_id, message.topic, message.task, message.queue, message.attempts,
                        message.suspect, message.discard_requested, message.leased_until, message.worker,
@@ -103,10 +103,10 @@ PENDING = Statement(
         )
         UNION ALL
         (
-            SELECT 'delayed', later.id, later.event_id, later.topic, later.task, later.queue, later.attempts,
-                   false, false, NULL, NULL,
-                   later.due_at, later.reason, '', later.enqueued_at,
-                   NULL, NULL
+            SELECT 'delayed' AS place, 'delayed' AS state, later.id, later.event_id, later.topic, later.task,
+                   later.queue, later.attempts, false AS suspect, false AS discard_requested, NULL AS leased_until,
+                   NULL AS worker, later.due_at, later.reason, '' AS key, later.enqueued_at, NULL AS started_at,
+                   NULL AS ended_at
             FROM (
                 SELECT delayed.id, delayed.event_id, delayed.topic, delayed.task, delayed.queue, delayed.attempts,
                        delayed.due_at, delayed.reason, delayed.enqueued_at
@@ -134,11 +134,13 @@ PENDING = Statement(
     """
 )
 
+# List the dead letters of handlers, newest event first.
 DEAD = Statement(
     sql="""
-    SELECT 'dead' AS place, dead.id, dead.event_id, dead.topic, dead.task, dead.queue, dead.attempts, false AS suspect,
-           false AS discard_requested, NULL::timestamptz AS leased_until, dead.worker, NULL::timestamptz AS due_at,
-           dead.reason, '' AS note, dead.enqueued_at, dead.started_at, dead.died_at AS ended_at
+    SELECT 'dead' AS place, 'dead' AS state, dead.id, dead.event_id, dead.topic, dead.task, dead.queue, dead.attempts,
+           false AS suspect, false AS discard_requested, NULL::timestamptz AS leased_until, dead.worker,
+           NULL::timestamptz AS due_at, dead.reason, '' AS key, dead.enqueued_at, dead.started_at,
+           dead.died_at AS ended_at
     FROM (
         SELECT letter.id, letter.event_id, letter.topic, letter.task, letter.queue, letter.attempts, letter.worker,
                letter.reason, letter.enqueued_at, letter.started_at, letter.died_at
@@ -154,11 +156,13 @@ DEAD = Statement(
     """
 )
 
+# List the archived handler jobs, newest event first.
 PROCESSED = Statement(
     sql="""
-    SELECT 'done' AS place, done.id, done.event_id, done.topic, done.task, done.queue, done.attempts, false AS suspect,
-           false AS discard_requested, NULL::timestamptz AS leased_until, done.worker, NULL::timestamptz AS due_at,
-           done.outcome AS reason, done.note, done.enqueued_at, done.started_at, done.finished_at AS ended_at
+    SELECT 'done' AS place, done.outcome AS state, done.id, done.event_id, done.topic, done.task, done.queue,
+           done.attempts, false AS suspect, false AS discard_requested, NULL::timestamptz AS leased_until, done.worker,
+           NULL::timestamptz AS due_at, done.note AS reason, '' AS key, done.enqueued_at, done.started_at,
+           done.finished_at AS ended_at
     FROM (
         SELECT archived.id, archived.event_id, archived.topic, archived.task, archived.queue, archived.attempts,
                archived.worker, archived.outcome, archived.note, archived.enqueued_at, archived.started_at,
@@ -179,14 +183,15 @@ PROCESSED = Statement(
 # exactly once.
 COPIES = Statement(
     sql=f"""
-    SELECT copy.place, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts, copy.suspect,
-           copy.discard_requested, copy.leased_until, copy.worker, copy.due_at, copy.reason, copy.note, copy.enqueued_at,
-           copy.started_at, copy.ended_at
+    SELECT copy.place, copy.state, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts,
+           copy.suspect, copy.discard_requested, copy.leased_until, copy.worker, copy.due_at, copy.reason, copy.key,
+           copy.enqueued_at, copy.started_at, copy.ended_at
     FROM (
         (
-            SELECT 'line' AS place, message.id, message.event_id, message.topic, message.task, message.queue,
-                   message.attempts, message.suspect, message.discard_requested, message.leased_until, message.worker,
-                   NULL::timestamptz AS due_at, '' AS reason, '' AS note, message.enqueued_at,
+            SELECT 'line' AS place, CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
+                   message.id, message.event_id, message.topic, message.task, message.queue, message.attempts,
+                   message.suspect, message.discard_requested, message.leased_until, message.worker,
+                   NULL::timestamptz AS due_at, '' AS reason, '' AS key, message.enqueued_at,
                    message.claimed_at AS started_at, NULL::timestamptz AS ended_at
             FROM pgbus_messages AS message
             WHERE message.event_id BETWEEN %(event)s::uuid AND %(event)s::uuid
@@ -195,10 +200,10 @@ COPIES = Statement(
         )
         UNION ALL
         (
-            SELECT 'delayed', delayed.id, delayed.event_id, delayed.topic, delayed.task, delayed.queue,
-                   delayed.attempts, false, false, NULL, NULL,
-                   delayed.due_at, delayed.reason, '', delayed.enqueued_at,
-                   NULL, NULL
+            SELECT 'delayed' AS place, 'delayed' AS state, delayed.id, delayed.event_id, delayed.topic, delayed.task,
+                   delayed.queue, delayed.attempts, false AS suspect, false AS discard_requested, NULL AS leased_until,
+                   NULL AS worker, delayed.due_at, delayed.reason, '' AS key, delayed.enqueued_at, NULL AS started_at,
+                   NULL AS ended_at
             FROM pgbus_delayed AS delayed
             WHERE delayed.event_id BETWEEN %(event)s::uuid AND %(event)s::uuid
             ORDER BY delayed.event_id, delayed.id
@@ -213,10 +218,10 @@ COPIES = Statement(
         )
         UNION ALL
         (
-            SELECT 'dead', letter.id, letter.event_id, letter.topic, letter.task, letter.queue,
-                   letter.attempts, false, false, NULL, letter.worker,
-                   NULL, letter.reason, '', letter.enqueued_at,
-                   letter.started_at, letter.died_at
+            SELECT 'dead' AS place, 'dead' AS state, letter.id, letter.event_id, letter.topic, letter.task,
+                   letter.queue, letter.attempts, false AS suspect, false AS discard_requested, NULL AS leased_until,
+                   letter.worker, NULL AS due_at, letter.reason, '' AS key, letter.enqueued_at, letter.started_at,
+                   letter.died_at AS ended_at
             FROM pgbus_dead_letters AS letter
             WHERE letter.event_id BETWEEN %(event)s::uuid AND %(event)s::uuid
             ORDER BY letter.event_id, letter.id
@@ -224,10 +229,10 @@ COPIES = Statement(
         )
         UNION ALL
         (
-            SELECT 'done', archived.id, archived.event_id, archived.topic, archived.task, archived.queue,
-                   archived.attempts, false, false, NULL, archived.worker,
-                   NULL, archived.outcome, archived.note, archived.enqueued_at,
-                   archived.started_at, archived.finished_at
+            SELECT 'done' AS place, archived.outcome AS state, archived.id, archived.event_id, archived.topic,
+                   archived.task, archived.queue, archived.attempts, false AS suspect, false AS discard_requested,
+                   NULL AS leased_until, archived.worker, NULL AS due_at, archived.note AS reason, '' AS key,
+                   archived.enqueued_at, archived.started_at, archived.finished_at AS ended_at
             FROM pgbus_archive AS archived
             WHERE archived.event_id BETWEEN %(event)s::uuid AND %(event)s::uuid
             ORDER BY archived.event_id, archived.id
@@ -290,14 +295,15 @@ HANDLED = Statement(
 )
 
 
-# --- The read-only statements behind `stats.py` -------------------------------------------------------------
-# Each reads a bounded number of rows.
+# --- Idempotency claims and event counts --------------------------------------------------------------------
 
 # Count, for each reason, the handler jobs that were skipped as duplicates. The result is a lower bound if a reason has more
-# than `limit` rows, which happens until the periodic sweep merges them. The row without a reason counts the events that
-# matched no handler.
+# than `limit` rows, which happens until the periodic sweep merges them. Returns one row of parallel arrays.
 _SKIPPED = """
-    SELECT kind.reason, counted.amount, counted.rows, counted.last_at
+    SELECT array_agg(kind.reason) AS skip_reasons,
+           array_agg(counted.amount) AS skip_amounts,
+           array_agg(counted.rows) AS skip_rows,
+           array_agg(counted.last_at) AS skip_last_at
     FROM (VALUES ('completed'), ('cached'), ('owned')) AS kind (reason)
     CROSS JOIN LATERAL (
         SELECT coalesce(sum(first.amount), 0)::bigint AS amount, count(*) AS rows, max(first.last_at) AS last_at
@@ -310,8 +316,11 @@ _SKIPPED = """
             LIMIT %(limit)s::int + 1
         ) AS first
     ) AS counted
-    UNION ALL
-    SELECT NULL, coalesce(sum(first.amount), 0)::bigint, count(*), NULL
+"""
+
+# Count the events that matched no handler, with the same limit.
+_UNROUTED_TOTAL = """
+    SELECT coalesce(sum(first.amount), 0)::bigint AS amount, count(*) AS rows
     FROM (
         SELECT one.amount
         FROM pgbus_event_counts AS one
@@ -322,10 +331,12 @@ _SKIPPED = """
 """
 
 # Count the idempotency claims in each state. A pending claim is `silent` if its lease and its job's lease have both
-# expired, which means that its worker has stopped sending heartbeats. Each row of `_SKIPPED` repeats these counts.
+# expired, which means that its worker has stopped sending heartbeats. The single row also has the two counts above.
 COUNTERS = Statement(
     sql=f"""
-    SELECT skipped.reason, skipped.amount, skipped.rows, skipped.last_at,
+    SELECT skipped.skip_reasons, skipped.skip_amounts, skipped.skip_rows, skipped.skip_last_at,
+           unrouted.amount AS unrouted,
+           unrouted.rows AS unrouted_rows,
            pending.number AS pending,
            pending.silent,
            (
@@ -354,6 +365,7 @@ COUNTERS = Statement(
         LEFT JOIN pgbus_messages AS holder ON holder.id = first.message_id AND holder.delivery = first.delivery
     ) AS pending
     CROSS JOIN ({_SKIPPED}) AS skipped
+    CROSS JOIN ({_UNROUTED_TOTAL}) AS unrouted
     """
 )
 
@@ -386,7 +398,7 @@ CLAIMS = Statement(
         UNION ALL
         (
             SELECT completed.event_id, completed.handler, completed.message_id, completed.delivery,
-                   completed.claimed_at, completed.processed_at, completed.completed_at, NULL
+                   completed.claimed_at, completed.processed_at, completed.completed_at, NULL AS leased_until
             FROM (
                 SELECT done.event_id, done.handler, done.message_id, done.delivery, done.claimed_at, done.processed_at,
                        done.completed_at
@@ -408,6 +420,7 @@ CLAIMS = Statement(
     """
 )
 
+# List the claims of all handlers on one event.
 OF_EVENT = Statement(
     sql=f"""
     SELECT claim.event_id, claim.handler, claim.message_id, claim.delivery, claim.claimed_at, claim.processed_at,
@@ -431,6 +444,8 @@ OF_EVENT = Statement(
     """
 )
 
+# List the topics that matched no handler. `rows` is the number of rows behind all of the sums; above `limit`, they are
+# lower bounds.
 UNROUTED = Statement(
     sql="""
     SELECT first.name AS topic,

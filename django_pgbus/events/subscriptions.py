@@ -47,6 +47,7 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
         with transaction.atomic(using=database()):
             sql.LOCK_WRITERS.tuples(lock_timeout=lock_timeout)
             others = [row for row in stored() if row.handler not in chosen] if declared is None else []
+            # A stored name that is not declared, but leads to a loaded handler, is an alias from before a rename.
             old = [row for row in others if loaded_handler_at(row.handler)]
             sql.LOCK_SUBSCRIPTIONS.tuples(handlers=[*names, *(row.handler for row in old)], lock_timeout=lock_timeout)
             sql.DROP_OTHERS.count(handlers=names, patterns=[row.pattern for row in rows])
@@ -110,7 +111,8 @@ def unbind(handler: str, pattern: str | None = None, by: str = "") -> list[str]:
 
     Locks: subscriptions.
     """
-    removed = sorted(found for (found,) in retrying(lambda: sql.UNBIND.tuples(handler=handler, pattern=pattern)))
+    rows = retrying(lambda: sql.UNBIND.rows(handler=handler, pattern=pattern))
+    removed = sorted(row.pattern for row in rows)
     if removed:
         signals.subscription_removed.send_robust(sender=None, handler=handler, patterns=removed, by=by)
     return removed

@@ -61,9 +61,8 @@ def purge_counts() -> int:
 
 SWEEPS: Final = (
     Sweep("reconcile subscriptions", 10, reconciling.reconcile, needs="subscriptions_in_deploy"),
-    Sweep(
-        "expire subscriptions", 300, reconciling.reconcile, needs="subscriptions"
-    ),  # A release lapses without an event.
+    # A release can also go out of force through time alone, when no deploy is in progress.
+    Sweep("expire subscriptions", 300, reconciling.reconcile, needs="subscriptions"),
     Sweep("purge event claims", 120, purge_claims, MAX_ROWS, resumes=True),
     Sweep("purge orphaned event claims", 300, purge_orphaned, MAX_ROWS),
     Sweep("merge event counts", 60, sum_counts, MAX_MERGED_ROWS),

@@ -20,7 +20,8 @@ from typing import Final
 from django_pgbus.exceptions import InvalidTopic
 
 MAX_LENGTH: Final = 255
-ONE, ANY = "*", "#"
+ONE: Final = "*"  # matches exactly one word
+ANY: Final = "#"  # matches zero or more words
 _WORD: Final = re.compile(r"[A-Za-z0-9_-]+")
 _ALLOWED: Final = "ASCII letters, digits, '-' and '_'"
 
@@ -57,19 +58,32 @@ def compiled(pattern: object) -> Pattern:
 @lru_cache(maxsize=4096)
 def _compiled(pattern: str) -> Pattern:
     words = pattern.split(".")
-    if problem := _problem(".".join("x" if word in {ONE, ANY} else word for word in words), pattern):
+    as_topic = ".".join(
+        "x" if word in {ONE, ANY} else word for word in words
+    )  # The rules for topics apply to the rest.
+    if problem := _problem(as_topic):
         raise InvalidTopic(
             f"The pattern {_quoted(pattern)} {problem}. A whole word may also be '*' (one word) or '#' (zero or more)."
         )
-    words = [word for nth, word in enumerate(words) if not (nth and word == ANY == words[nth - 1])]
-    wild = [nth for nth, word in enumerate(words) if word in {ONE, ANY}]
-    first, last = (wild[0], wild[-1]) if wild else (len(words), -1)
+    words = _without_repeated_any(words)
+    wildcards = [index for index, word in enumerate(words) if word in {ONE, ANY}]
+    prefix = words[: wildcards[0]] if wildcards else words
+    suffix = words[wildcards[-1] + 1 :] if wildcards else words
     return Pattern(
         text=pattern,
-        prefix=".".join(words[:first]),
-        suffix=".".join(words[last + 1 :]),
+        prefix=".".join(prefix),
+        suffix=".".join(suffix),
         regex="^" + "".join(_word_regex(word) for word in words) + "$",
     )
+
+
+def _without_repeated_any(words: list[str]) -> list[str]:
+    """Shorten each "#.#" to "#", which matches the same topics."""
+    kept = words[:1]
+    for word in words[1:]:
+        if word != ANY or kept[-1] != ANY:
+            kept.append(word)
+    return kept
 
 
 def matches(pattern: str, topic: str) -> bool:
@@ -78,14 +92,14 @@ def matches(pattern: str, topic: str) -> bool:
 
     The running time is proportional to the length of the pattern times the length of the topic.
     """
-    compiled(pattern)
+    compiled(pattern)  # Validate the pattern.
     words = check_topic(topic).split(".")
     # reached[n] is True if the pattern words processed so far can match exactly the first n words of the topic.
     reached = [True] + [False] * len(words)
     for part in pattern.split("."):
-        if part == ANY:
+        if part == ANY:  # Every position from the first reached one onward is now reached.
             reached = list(accumulate(reached, operator.or_))
-        else:
+        else:  # Each reached position advances by one word, if that word matches.
             reached = [False] + [
                 before and part in {ONE, word} for before, word in zip(reached[:-1], words, strict=True)
             ]
@@ -111,10 +125,10 @@ def _word_regex(word: str) -> str:
     return {ONE: r"\.[^.]+", ANY: r"(?:\.[^.]+)*"}.get(word, rf"\.{word}")
 
 
-def _problem(text: str, whole: str | None = None) -> str | None:
+def _problem(text: str) -> str | None:
     if not text:
         return "is empty"
-    if len(text if whole is None else whole) > MAX_LENGTH:
+    if len(text) > MAX_LENGTH:
         return f"is longer than {MAX_LENGTH} characters"
     return _word_problem(text)
 

@@ -61,20 +61,20 @@ def park(parks: Iterable[ParkRequest]) -> dict[int, ParkResult]:
 
     Locks: messages.
     """
-    rows = sorted(parks, key=lambda one: one.delivery.id)
-    if not rows:
+    requests = sorted(parks, key=lambda one: one.delivery.id)
+    if not requests:
         return {}
-    gone = sql.PARK.rows(
-        **token_arrays([one.delivery for one in rows]),
-        waits_for=[one.rule.waits_for for one in rows],
-        keys=[one.rule.key for one in rows],
-        semaphores=[one.limit and one.limit.key for one in rows],
-        due_in=[one.due_in for one in rows],
-        raised=[int(one.fenced) for one in rows],
-        dropped=[one.dropped for one in rows],
-        deadlines=[one.deadline for one in rows],
+    rows = sql.PARK.rows(
+        **token_arrays([one.delivery for one in requests]),
+        waits_for=[one.rule.waits_for for one in requests],
+        keys=[one.rule.key for one in requests],
+        semaphores=[one.limit.key if one.limit else None for one in requests],
+        due_in=[one.due_in for one in requests],
+        raised=[int(one.fenced) for one in requests],
+        dropped=[one.dropped for one in requests],
+        deadlines=[one.deadline for one in requests],
     )
-    return {row.id: ParkResult(row.discarded, row.batch_id, row.has_failure_task) for row in gone}
+    return {row.id: ParkResult(row.discarded, row.batch_id, row.has_failure_task) for row in rows}
 
 
 def make_due(queues: Sequence[str], limit: int = MAX_ROWS) -> set[Awaited]:
@@ -135,11 +135,15 @@ def set_due(waits_for: str, ids: Sequence[int], seconds: float | None) -> list[i
     """
     Make parked jobs due in `seconds`, and return their ids. A worker of their queue then calls `promote` for their key.
 
-    None removes the due time without that call. Locks: blocked_executions (skipping).
+    If `seconds` is None, the jobs are due at once, but no worker is prompted to promote them.
+
+    Locks: blocked_executions (skipping).
     """
     rows = sql.SET_DUE.rows(waits_for=waits_for, ids=list(ids), seconds=seconds) if ids else []
     if rows and seconds is not None:
-        wake.after_commit({Level(row.queue, row.priority): 0 for row in rows}, {row.queue: seconds for row in rows})
+        positions = {Level(row.queue, row.priority): 0 for row in rows}  # A parked job has no position yet.
+        due_in = {row.queue: seconds for row in rows}
+        wake.after_commit(positions, due_in)
     return [row.id for row in rows]
 
 

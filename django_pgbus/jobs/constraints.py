@@ -110,7 +110,7 @@ class FailureTask(NamedTuple):
 
 
 B = TypeVar("B", bound=Bound)
-# Starts the key that a cancelled job holds until it stops, once a new job has taken its uniqueness key.
+# When a new job takes the uniqueness key of a cancelled job, the cancelled job holds a key with this prefix until it stops.
 STOPPING_PREFIX = "pgbus-stopping:"
 
 
@@ -132,7 +132,8 @@ class Constraints:
 
     def changed(self, change: Callable[[Bound], Bound | None]) -> Constraints:
         """Return a copy with each rule replaced by the result of `change`, or left out if that is None."""
-        return replace(self, rules=tuple(filter(None, map(change, self.rules))))
+        results = [change(rule) for rule in self.rules]
+        return replace(self, rules=tuple(rule for rule in results if rule))
 
     def requiring(self, feature: str) -> Constraints:
         """Return a copy that also requires this feature."""
@@ -150,7 +151,11 @@ class Constraints:
         return next((rule.name for rule in self.rules if rule.key == key and rule.name), key)
 
     def text(self) -> str | None:
-        """Return the JSON to store with the job, or None if it has no constraints."""
+        """
+        Return the JSON to store with the job, or None if it has no constraints.
+
+        It is an object with one member per constraint or, if the job requires features, the pair [features, object].
+        """
         members: dict[str, Any] = {
             rule.option: {field.name: getattr(rule, field.name) for field in fields(rule)} for rule in self.rules
         }
@@ -202,19 +207,23 @@ def read(text: str | None) -> Constraints:
     """
     if text is None:
         return NO_CONSTRAINTS
-    members, requires = json.loads(text), frozenset[str]()
+    members = json.loads(text)
+    requires: frozenset[str] = frozenset()
     match members:
-        case [list(names), dict(members)]:
+        case [list(names), dict(inner)]:  # the form with required features; see `Constraints.text()`
+            members = inner
             requires = frozenset(map(str, names))
             if missing := requires - requirements.supported():
                 raise ValueError(f"The job requires {', '.join(sorted(missing))}, which this pgbus lacks. Upgrade it.")
     if not isinstance(members, dict):
         raise ValueError(f"The job's stored constraints must be a JSON object, got {type(members).__name__}.")
     on_failure = _parse_failure_task(members.get("on_failure"))
+    if on_failure:
+        requires -= {requirements.ON_FAILURE}  # `text()` adds it again.
     return Constraints(
         rules=tuple(_parse(kind, member) for kind in kinds() if (member := members.get(kind.option)) is not None),
         idempotent=members.get("idempotent") is True,
-        requires=requires - {requirements.ON_FAILURE} if on_failure else requires,  # `text()` adds it again.
+        requires=requires,
         on_failure=on_failure,
     )
 

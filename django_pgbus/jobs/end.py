@@ -67,7 +67,10 @@ def end(jobs: Iterable[EndedJob]) -> list[Callable[[], None]]:
         or job.has_failure_task
         or job.outcome
     ]
-    return list(filter(None, hooks.on_end(sorted(affected, key=lambda job: job.id)))) if affected else []
+    if not affected:
+        return []
+    affected.sort(key=lambda job: job.id)
+    return [afterwards for afterwards in hooks.on_end(affected) if afterwards]
 
 
 def complete(outcomes: Sequence[Success], now: float) -> dict[int, bool]:
@@ -79,9 +82,11 @@ def complete(outcomes: Sequence[Success], now: float) -> dict[int, bool]:
 
     def write(ordered: Sequence[Success]) -> dict[int, bool]:
         rows = outcome_sql.SUCCEED.tuples(**success_arrays(ordered, now))
-        written = {id: False for id, _ in rows}
-        followed = (one.delivery for one in ordered if one.delivery.next_link is not None)
-        if restarting := [run.id for run in followed if run.id in written and not document.has_chain(run.payload)]:
+        written = {id: False for id, _ in rows}  # {job id: whether it was discarded}
+        # A job with a successor is either a link of a chain, or has called restart().
+        with_successor = (one.delivery for one in ordered if one.delivery.next_link is not None)
+        restarting = [run.id for run in with_successor if run.id in written and not document.has_chain(run.payload)]
+        if restarting:
             written |= {id: True for (id,) in DISCARD_IF_REQUESTED.tuples(ids=restarting)}
         return written
 
@@ -107,25 +112,35 @@ def complete_transactional(success: Success, *, may_commit: bool = False) -> boo
         "ran_for": f"{success.ran_for:.6f}",
     }
     if may_commit and not _uses_feature(success) and can_append_commit():
-        run.ended = True  # The job's row is archived on purpose: the heartbeat must not report a lost lease.
-        try:
-            outcome_sql.SUCCEED_AND_COMMIT.count(**params)
-        except DatabaseError as error:
-            run.ended = False
-            if outcome_sql.LEASE_LOST not in str(error).partition("\n")[0]:  # Later lines may quote the statement.
-                raise
-            return False
-        return True
+        return _archive_and_commit(run, params)
 
     def write(ordered: Sequence[Success]) -> dict[int, bool]:
         ((archived,),) = outcome_sql.SUCCEED_ONE.tuples(**params)
         return {run.id: False} if archived else {}
 
-    if not (may_commit and _uses_feature(success)):
-        return bool(_store(write, [success], "succeeded"))
-    if not write([success]):
+    if may_commit and _uses_feature(success):
+        # Avoid the savepoint of `_store()`: if the result is False, the caller rolls everything back.
+        return bool(write([success])) and _end_succeeded(success)
+    return bool(_store(write, [success], "succeeded"))
+
+
+def _archive_and_commit(run: Delivery, params: dict[str, str]) -> bool:
+    """Archive a job and commit in one round trip. Return False if the job had lost its lease."""
+    run.ended = True  # The job's row is archived on purpose: the heartbeat must not report a lost lease.
+    try:
+        outcome_sql.SUCCEED_AND_COMMIT.count(**params)
+    except DatabaseError as error:
+        run.ended = False
+        first_line = str(error).partition("\n")[0]  # Later lines may quote the statement.
+        if outcome_sql.LEASE_LOST not in first_line:
+            raise
         return False
-    try:  # This needs no savepoint, because the caller rolls everything back.
+    return True
+
+
+def _end_succeeded(success: Success) -> bool:
+    """Let the features clean up after an archived job. Return False if one of them refuses the outcome."""
+    try:
         afterwards = end([EndedJob.from_outcome(success, "succeeded")])
     except OutcomesRefused:
         return False
@@ -154,8 +169,10 @@ def snooze(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
     """
     # Parking would lose the error of an excused failure. Such a job asks for a slot after its next claim instead.
     constrained = [one for one in outcomes if one.delivery.constraints is not None and one.error is None]
-    found = hooks.park_snoozed(constrained) if constrained else []
-    parked = {job.id: job.state == "discarded" for jobs in found for job in jobs}
+    parked: dict[int, bool] = {}
+    if constrained:
+        for jobs in hooks.park_snoozed(constrained):
+            parked |= {job.id: job.state == "discarded" for job in jobs}
     rest = [one for one in outcomes if one.delivery.id not in parked]
     return parked | _store(lambda ordered: _reschedule(ordered, now), rest, "waiting")
 
@@ -208,7 +225,9 @@ def transition_for(outcome: StoredOutcome) -> Transition:
     if type(outcome) is Success:
         return complete
     if type(outcome) is Rescheduled:
-        return await_code if outcome.need else snooze if outcome.reason == "snoozed" else retry
+        if outcome.need:
+            return await_code
+        return snooze if outcome.reason == "snoozed" else retry
     return dead_letter if type(outcome) is DeadLettered else archive_cancelled
 
 
@@ -216,7 +235,9 @@ def _reschedule(ordered: Sequence[Rescheduled], now: float) -> dict[int, bool]:
     rows = outcome_sql.RESCHEDULE.tuples(**_failure_arrays(ordered, now), delays=[one.delay for one in ordered])
     written = {id: discarded for id, discarded, _ in rows}
     for one in ordered:
-        if (new := one.replacement) is not None and written.get(one.delivery.id) is False:
+        new = one.replacement
+        was_delayed = written.get(one.delivery.id) is False  # The outcome was stored, and the job was not discarded.
+        if new is not None and was_delayed:
             outcome_sql.REPLACE_DELAYED.count(
                 id=one.delivery.id, payload=new.payload, queue=new.queue, priority=new.priority
             )
@@ -252,16 +273,18 @@ def _store(
     If no job uses a feature, the statement runs alone, without BEGIN. `state` is that of the jobs that are not discarded.
     """
     ordered = sorted(outcomes, key=attrgetter("delivery.id"))
-    if not (affected := {one.delivery.id: one for one in filter(_uses_feature, ordered)}):
+    affected = {one.delivery.id: one for one in filter(_uses_feature, ordered)}
+    if not affected:
         return retrying(lambda: write(ordered)) if ordered else {}
 
     def transition() -> tuple[dict[int, bool], list[Callable[[], None]]]:
         written = write(ordered)
-        return written, end(
-            EndedJob.from_outcome(one, "discarded" if written[id] else state)
-            for id, one in affected.items()
-            if id in written
-        )
+        ended = []
+        for id, outcome in affected.items():
+            if id in written:
+                was_discarded = written[id]
+                ended.append(EndedJob.from_outcome(outcome, "discarded" if was_discarded else state))
+        return written, end(ended)
 
     try:
         written, afterwards = atomically(transition)
@@ -273,22 +296,31 @@ def _store(
 
 
 def _uses_feature(outcome: StoredOutcome) -> bool:
+    """Return whether storing this outcome may take more than one statement, as when an `on_end` hook has work to do."""
     run = outcome.delivery
     if run.batch is not None or run.next_link is not None or run.has_compensations or run.reports_success:
         return True
+    if type(outcome) is Success:
+        return run.constraints is not None and _success_needs_cleanup(constraints.readable(run.constraints))
     if run.constraints is not None:
-        bound = constraints.readable(run.constraints)
-        if type(outcome) is not Success or not (bound.requires or bound.rules or bound.on_failure):
-            return True
-        return bound.idempotent or any(rule.needs_cleanup for rule in bound.rules)
-    if type(outcome) is Rescheduled and outcome.replacement is not None:
         return True
-    return type(outcome) is not Success and (getattr(outcome, "wait", None) is not None or is_expired_parent(outcome))
+    if type(outcome) is Rescheduled:
+        return outcome.replacement is not None or outcome.wait is not None
+    return is_expired_parent(outcome)
+
+
+def _success_needs_cleanup(stored: constraints.Constraints) -> bool:
+    if stored.idempotent:
+        return True
+    if stored.requires or stored.rules or stored.on_failure:
+        return any(rule.needs_cleanup for rule in stored.rules)
+    return True  # The column is set, but has nothing that this release can read, so the job may hold anything.
 
 
 def settled_before(deliveries: Sequence[Delivery]) -> set[int]:
     """Return the ids of the claimed jobs whose outcome is already stored. Use this after losing the reply to a COMMIT."""
     by_id = {d.id: d for d in deliveries}
+    # After a failover that lost commits, another job can have the same id. Its enqueue time tells it apart.
     rows = [
         row
         for row in outcome_sql.SETTLED.rows(ids=sorted(by_id))

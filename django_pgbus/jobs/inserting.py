@@ -23,7 +23,6 @@ from django_pgbus.queues import insert_sql, level_sql, wake
 from django_pgbus.queues.message import Level
 
 MAX_ROWS_PER_INSERT: Final = 1000
-# fmt: on
 
 
 class Allocation(NamedTuple):
@@ -35,31 +34,55 @@ class Allocation(NamedTuple):
 
 
 def insert(jobs: Sequence[NewJob], allocation: Allocation | None = None) -> list[AdmissionResult]:
-    """Insert jobs for `create()`, or for a hook that it has called. Jobs without rules take the cheapest statement."""
+    """
+    Insert jobs for `create()`, or for a hook that it has called. Jobs without rules take the cheapest statement.
+
+    The first job decides how all of them are inserted.
+    """
     first = jobs[0]
     if allocation is not None:
-        more = {"constraints": first.constraints.text(), **allocation.params}
-        if first.due is None:
-            return [_insert_single(allocation.send, first, **more)]
-        return [*_insert_later(allocation.send_later, first, payload=first.payload, **more)]
-    created: list[AdmissionResult] = []
-    is_single = len(jobs) == 1 and first.due is None and first.batch is None
-    if first.id is not None or first.constraints is not constraints.NO_CONSTRAINTS:
-        if is_single and first.id is not None and first.enqueued_at is None and not first.constraints.rules:
+        return _insert_allocated(first, allocation)
+    is_plain = first.id is None and first.constraints is constraints.NO_CONSTRAINTS
+    if len(jobs) == 1 and first.due is None and first.batch is None:
+        if is_plain:
+            return [_insert_single(insert_sql.SEND, first)]
+        is_redriven = first.enqueued_at is not None
+        if first.id is not None and not is_redriven and not first.constraints.rules:
             return [_insert_single(insert_sql.SEND_WITH_ID, first, id=first.id, constraints=first.constraints.text())]
-        for _, same_due in groupby(jobs, key=lambda job: job.due):
-            created += hooks.admit(list(same_due))[0]
-    elif is_single:
-        return [_insert_single(insert_sql.SEND, first)]
-    else:
-        with transaction.atomic(using=database()) if len(jobs) > MAX_ROWS_PER_INSERT else nullcontext():
-            for start in range(0, len(jobs), MAX_ROWS_PER_INSERT):
-                created += _insert_plain(jobs[start : start + MAX_ROWS_PER_INSERT])
+    created = _insert_in_chunks(jobs) if is_plain else _admit(jobs)
     if first.batch is not None or first.id is not None:
-        stored = (job for job, outcome in zip(jobs, created, strict=True) if isinstance(outcome, Enqueued))
-        if members := [job for job in stored if job.batch is not None]:
-            hooks.members_added(members)
+        _count_batch_members(jobs, created)
     return created
+
+
+def _insert_allocated(job: NewJob, allocation: Allocation) -> list[AdmissionResult]:
+    more = {"constraints": job.constraints.text(), **allocation.params}
+    if job.due is None:
+        return [_insert_single(allocation.send, job, **more)]
+    return [*_insert_later(allocation.send_later, job, payload=job.payload, **more)]
+
+
+def _insert_in_chunks(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
+    created: list[AdmissionResult] = []
+    needs_transaction = len(jobs) > MAX_ROWS_PER_INSERT
+    with transaction.atomic(using=database()) if needs_transaction else nullcontext():
+        for start in range(0, len(jobs), MAX_ROWS_PER_INSERT):
+            created += _insert_plain(jobs[start : start + MAX_ROWS_PER_INSERT])
+    return created
+
+
+def _admit(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
+    """Insert the jobs that their rules accept."""
+    created: list[AdmissionResult] = []
+    for _, same_due in groupby(jobs, key=lambda job: job.due):
+        created += hooks.admit(list(same_due))[0]  # Only one feature defines this hook.
+    return created
+
+
+def _count_batch_members(jobs: Sequence[NewJob], created: Sequence[AdmissionResult]) -> None:
+    stored = (job for job, outcome in zip(jobs, created, strict=True) if isinstance(outcome, Enqueued))
+    if members := [job for job in stored if job.batch is not None]:
+        hooks.members_added(members)
 
 
 def _insert_single(statement: Statement, job: NewJob, **more: Any) -> Enqueued:
@@ -78,12 +101,14 @@ def _insert_plain(jobs: Sequence[NewJob]) -> list[Enqueued]:
             queue=first.queue, priority=first.priority, task=first.task, backend=first.backend, **more
         )
     )
-    wake.after_commit({Level(first.queue, first.priority): min(position for _, position, _ in ready)})
-    return [Enqueued(id, from_microseconds(at)) for id, _, at in ready]
+    lowest_position = min(position for _id, position, _enqueued_at in ready)
+    wake.after_commit({Level(first.queue, first.priority): lowest_position})
+    return [Enqueued(id, from_microseconds(enqueued_at)) for id, _position, enqueued_at in ready]
 
 
 def _insert_later(statement: Statement, first: NewJob, **more: Any) -> list[Enqueued]:
-    level, due = Level(first.queue, first.priority), first.due
+    level = Level(first.queue, first.priority)
+    due = first.due
     rows = statement.rows(
         queue=first.queue,
         priority=first.priority,
@@ -95,5 +120,8 @@ def _insert_later(statement: Statement, first: NewJob, **more: Any) -> list[Enqu
     )
     # Jobs that are already due have gone straight to their queue, and have a position.
     positions = [row.position for row in rows if row.position is not None]
-    wake.after_commit({level: min(positions, default=0)}, None if positions else {first.queue: rows[0].due_in})
+    if positions:
+        wake.after_commit({level: min(positions)})
+    else:
+        wake.after_commit({level: 0}, {first.queue: rows[0].due_in})
     return [Enqueued(row.id, row.enqueued_at) for row in rows]

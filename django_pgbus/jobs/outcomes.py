@@ -164,16 +164,15 @@ class EndedJob:
     @classmethod
     def from_row(cls, row: DiscardedRow) -> EndedJob:
         """Return the job that a statement has archived as discarded."""
-        is_parent = getattr(row, "is_parent", False)
         return cls(
             row.id,
             "discarded",
-            row.batch_id,
-            row.constrained,
-            row.event_id,
-            row.delivery,
-            is_parent,
-            row.has_compensations,
+            batch=row.batch_id,
+            constrained=row.constrained,
+            event=row.event_id,
+            delivery=row.delivery,
+            is_parent=getattr(row, "is_parent", False),
+            has_compensations=row.has_compensations,
             has_failure_task=row.has_failure_task,
         )
 
@@ -181,16 +180,16 @@ class EndedJob:
     def from_outcome(cls, outcome: StoredOutcome, state: EndState) -> EndedJob:
         """Return the job whose outcome has been stored."""
         run = outcome.delivery
-        constrained, expired = run.constraints is not None, is_expired_parent(outcome)
+        expired_parent = is_expired_parent(outcome)
         return cls(
             run.id,
             state,
-            run.batch,
-            constrained,
-            run.event,
-            run.delivery,
-            expired,
-            expired or run.has_compensations,
+            batch=run.batch,
+            constrained=run.constraints is not None,
+            event=run.event,
+            delivery=run.delivery,
+            is_parent=expired_parent,
+            has_compensations=expired_parent or run.has_compensations,
             outcome=outcome,
             has_failure_task=readable(run.constraints).on_failure is not None,
         )

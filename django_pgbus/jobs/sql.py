@@ -19,20 +19,28 @@ from django_pgbus.queues.fragments import (
 
 RELEASED_RECHECK = "interval '2 seconds'"  # how often a job whose slot was released checks for its turn
 _HAS_STEPS = "EXISTS (SELECT FROM pgbus_steps AS step WHERE step.job_id = {}.id OFFSET 0)"
+_KEY_HOLDER_IS_CANCELLED = """(
+    SELECT holder.discard_requested
+    FROM pgbus_messages AS holder
+    WHERE holder.id = (SELECT message_id FROM pgbus_uniqueness_keys WHERE key = held.key)
+)"""
 
 # Move claimed jobs to `pgbus_blocked_executions`, to wait for a slot or a uniqueness key. No attempt is counted. A job
 # is archived as discarded instead if an operator asked to discard it, or if `dropped` gives a reason to drop it. A
 # workflow that has stored a step is never dropped, because its work would stay half done. Nor is a job whose
 # key is held by a cancelled job, which will not do the work.
+# `raised` is added to the delivery number: 1 keeps the current run from storing an outcome. See `ParkRequest`.
 PARK = Statement(
     sql=f"""
     WITH mine AS (
         SELECT message.id, held.waits_for, held.key, held.semaphore, held.due_in, held.raised, held.deadline,
-               CASE WHEN held.dropped <> '' AND NOT {_HAS_STEPS.format("message")} AND (
-                   SELECT holder.discard_requested
-                   FROM pgbus_messages AS holder
-                   WHERE holder.id = (SELECT message_id FROM pgbus_uniqueness_keys WHERE key = held.key)
-               ) IS NOT TRUE THEN held.dropped ELSE '' END AS dropped
+               CASE
+                   WHEN held.dropped <> ''
+                    AND NOT {_HAS_STEPS.format("message")}
+                    AND {_KEY_HOLDER_IS_CANCELLED} IS NOT TRUE
+                   THEN held.dropped
+                   ELSE ''
+               END AS dropped
         FROM pgbus_messages AS message
         JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(waits_for)s::text[],
                     %(keys)s::text[], %(semaphores)s::text[], %(due_in)s::float8[], %(raised)s::int[],
@@ -73,6 +81,7 @@ PARK = Statement(
 
 # Move jobs that waited for a slot or a uniqueness key to the messages table, and create a slot for each job that is
 # given a slot number. `constraints` replaces the stored constraints of a job whose task no longer declares a limit.
+# The parameters are parallel arrays, and `nth` is a job's index in them.
 PROMOTE = Statement(
     sql=f"""
     WITH gone AS (
@@ -141,7 +150,8 @@ AWAITED_KEYS = Statement(sql=awaited_keys("%(waits_for)s::text"))
 # Mark waiting jobs as due once their scheduled time has passed, so that they can get a slot or a uniqueness key. Their
 # waiting time is measured from the scheduled time. Only the returned rows are locked.
 #
-# A job whose slot was released is postponed instead, while a job that was parked before it is among the next of its key.
+# A job whose slot was released lets older jobs go first. If one of the next 1,000 due jobs of its key was parked before it,
+# the job `yields`: it is postponed by RELEASED_RECHECK. For all other jobs `due_at` becomes NULL, which means due.
 MAKE_DUE = Statement(
     sql=f"""
     WITH due AS MATERIALIZED (
@@ -201,6 +211,7 @@ MAKE_DUE_NOW = Statement(
     locks=("blocked_executions",),
 )
 
+# List the queues that have parked jobs with a due time, by a loose index scan.
 FIND_DUE_QUEUES = Statement(
     sql="""
     WITH RECURSIVE used AS (
@@ -243,6 +254,7 @@ NEXT_OF_KEY = Statement(
     locks=("blocked_executions",),
 )
 
+# Make parked jobs due in `seconds`, or at once if that is NULL.
 SET_DUE = Statement(
     sql="""
     WITH mine AS (
@@ -336,6 +348,7 @@ COUNT_OF_KEYS = Statement(
     """
 )
 
+# Archive parked jobs as discarded.
 DISCARD_PARKED = Statement(
     sql=f"""
     WITH mine AS (
@@ -383,52 +396,50 @@ FIRST_PARKED_JOBS = """scheduled AS ( -- the first scheduled parked job of each 
     )"""
 
 
-# ------------------------------------------------------------------------------------------------------------
-# Job statements that span several tables, such as finding a job, or inserting one with a uniqueness key or a limit.
+# --- Statements that span several tables --------------------------------------------------------------------
 
 # Finds a job by id in all job tables. One statement uses one snapshot, so a job that is moving between tables is found in
-# exactly one of them.
+# exactly one of them. See `FoundJobRow` for the columns. The types of a typed `result` follow it on a second line.
 FIND = Statement(
     sql="""
-    SELECT CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
-           message.id, message.queue, message.priority, message.task, message.backend,
-           message.payload::text AS payload, message.delivery, message.attempts, message.enqueued_at,
+    SELECT CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state, message.id, message.queue,
+           message.priority, message.task, message.backend, message.payload::text AS payload, message.delivery,
+           message.attempts, message.enqueued_at,
            CASE WHEN message.leased_until IS NOT NULL THEN message.claimed_at END AS started_at,
            NULL::timestamptz AS finished_at, message.errors::text AS errors, NULL::text AS result,
            CASE WHEN message.leased_until IS NOT NULL THEN message.worker END AS worker, '' AS note,
-           message.constraints::text AS constraints, message.batch_id,
-           message.event_id, message.topic, message.discard_requested
+           message.constraints::text AS constraints, message.batch_id, message.event_id, message.topic,
+           message.discard_requested
     FROM pgbus_messages AS message
     WHERE message.id = %(id)s::bigint
     UNION ALL
-    SELECT 'delayed', delayed.id, delayed.queue, delayed.priority, delayed.task, delayed.backend,
-           delayed.payload::text, delayed.delivery, delayed.attempts, delayed.enqueued_at,
-           NULL, NULL, delayed.errors::text, NULL, NULL, delayed.reason, delayed.constraints::text, delayed.batch_id,
-           delayed.event_id, delayed.topic, false
+    SELECT 'delayed' AS state, delayed.id, delayed.queue, delayed.priority, delayed.task, delayed.backend,
+           delayed.payload::text, delayed.delivery, delayed.attempts, delayed.enqueued_at, NULL AS started_at,
+           NULL AS finished_at, delayed.errors::text, NULL AS result, NULL AS worker, delayed.reason AS note,
+           delayed.constraints::text, delayed.batch_id, delayed.event_id, delayed.topic, false AS discard_requested
     FROM pgbus_delayed AS delayed
     WHERE delayed.id = %(id)s::bigint
     UNION ALL
-    SELECT 'parked', parked.id, parked.queue, parked.priority, parked.task, parked.backend,
-           parked.payload::text, parked.delivery, parked.attempts, parked.enqueued_at,
-           NULL, NULL, parked.errors::text, NULL, NULL, parked.waits_for, parked.constraints::text, parked.batch_id,
-           parked.event_id, parked.topic, false
+    SELECT 'parked' AS state, parked.id, parked.queue, parked.priority, parked.task, parked.backend,
+           parked.payload::text, parked.delivery, parked.attempts, parked.enqueued_at, NULL AS started_at,
+           NULL AS finished_at, parked.errors::text, NULL AS result, NULL AS worker, parked.waits_for AS note,
+           parked.constraints::text, parked.batch_id, parked.event_id, parked.topic, false AS discard_requested
     FROM pgbus_blocked_executions AS parked
     WHERE parked.id = %(id)s::bigint
     UNION ALL
-    SELECT archived.outcome, archived.id, archived.queue, archived.priority, archived.task, archived.backend,
-           archived.payload::text, archived.delivery, archived.attempts, archived.enqueued_at,
-           archived.started_at, archived.finished_at, archived.errors::text,
-           archived.result::text || coalesce(chr(10) || archived.result_types::text, ''),
-           archived.worker, archived.note, archived.constraints::text, archived.batch_id,
-           archived.event_id, archived.topic, false
+    SELECT archived.outcome AS state, archived.id, archived.queue, archived.priority, archived.task, archived.backend,
+           archived.payload::text, archived.delivery, archived.attempts, archived.enqueued_at, archived.started_at,
+           archived.finished_at, archived.errors::text,
+           archived.result::text || coalesce(chr(10) || archived.result_types::text, '') AS result, archived.worker,
+           archived.note, archived.constraints::text, archived.batch_id, archived.event_id, archived.topic,
+           false AS discard_requested
     FROM pgbus_archive AS archived
     WHERE archived.id = %(id)s::bigint
     UNION ALL
-    SELECT 'dead', letter.id, letter.queue, letter.priority, letter.task, letter.backend,
-           letter.payload::text, letter.delivery, letter.attempts, letter.enqueued_at,
-           letter.started_at, letter.died_at, letter.errors::text, NULL, letter.worker, letter.reason,
-           letter.constraints::text, letter.batch_id,
-           letter.event_id, letter.topic, false
+    SELECT 'dead' AS state, letter.id, letter.queue, letter.priority, letter.task, letter.backend, letter.payload::text,
+           letter.delivery, letter.attempts, letter.enqueued_at, letter.started_at, letter.died_at AS finished_at,
+           letter.errors::text, NULL AS result, letter.worker, letter.reason AS note, letter.constraints::text,
+           letter.batch_id, letter.event_id, letter.topic, false AS discard_requested
     FROM pgbus_dead_letters AS letter
     WHERE letter.id = %(id)s::bigint
     """
@@ -452,6 +463,7 @@ SERVER = Statement(
 )
 
 # Deletes the uniqueness keys of finished or missing batches. Such keys remain only after manual changes to the tables.
+# It reads one page of keys. The returned `after` is where the next page starts, or '' after the last page.
 FREE_BATCH_KEYS = Statement(
     sql="""
     WITH page AS MATERIALIZED (
@@ -496,7 +508,8 @@ ANY_WAITING = Statement(
     """
 )
 
-# Counts the jobs that a scheduled job has started as jobs of its schedule, if that has overlap="skip".
+# If a schedule with overlap="skip" waits for `job`, makes it also wait for the jobs `ids`, which that job has started. They
+# share one row, which is stored under the first of their ids.
 TRACK_STARTED_JOBS = Statement(
     sql="""
     INSERT INTO pgbus_schedule_jobs (schedule_id, job_id, started_ids)
@@ -604,7 +617,8 @@ LOCK_DELAYED_AS_SEEN = Statement(
 # All job ids come from one sequence, so the primary keys order jobs across all tables. A page continues below the last id
 # of the previous page, so every page costs the same. One statement finds the ids of a page, and another reads those rows.
 
-# The id that follows `rows` jobs from `start` in any of these tables, or NULL if none has more.
+# Where an id range that begins at `start` must end (exclusive) to have at most `rows` jobs in each of the tables `places`.
+# It is NULL if no table has more than that.
 END_OF_RANGE = Statement(
     sql="""
     SELECT least(
@@ -672,7 +686,7 @@ NEWEST = Statement(
 
 # The jobs that wait for these concurrency or uniqueness keys, in the order in which they will get them, and the jobs and
 # batches that hold them. `due_at` is NULL for every waiting job that is already due; it is in the ORDER BY only to match the
-# index.
+# index. `how` tells whether `id` is a 'parked' job, holds a 'slot', holds a uniqueness key ('lock'), or is a 'batch'.
 AT_KEYS = Statement(
     sql="""
     (
@@ -729,102 +743,110 @@ AT_KEYS = Statement(
 # Errors are read only for these rows.
 JOBS = Statement(
     sql="""
-    SELECT message.id, 'line' AS place,
-           CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
-           message.queue, message.priority, message.task, message.attempts,
-           message.batch_id, message.event_id, message.topic, message.enqueued_at,
+    SELECT message.id, 'line' AS place, CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
+           message.queue, message.priority, message.task, message.attempts, message.batch_id, message.event_id,
+           message.topic, message.enqueued_at,
            CASE WHEN message.leased_until IS NULL THEN message.ready_at ELSE message.claimed_at END AS since,
            NULL::timestamptz AS due_at, '' AS reason, '' AS waits_for, '' AS key, NULL::text AS constraints,
            message.suspect, message.discard_requested, message.leased_until,
            CASE WHEN message.leased_until IS NOT NULL THEN message.worker END AS worker,
            message.errors -> -1 ->> 'exception' AS exception,
-           right(message.errors -> -1 ->> 'traceback', 2000) AS traceback,
-           NULL::text AS own_max_attempts,
+           right(message.errors -> -1 ->> 'traceback', 2000) AS traceback, NULL::text AS own_max_attempts,
            CASE WHEN message.leased_until IS NOT NULL THEN message.claimed_at END AS started_at
     FROM pgbus_messages AS message
     WHERE message.id = ANY (%(ids)s::bigint[])
       AND 'line' = ANY (%(places)s::text[])
     UNION ALL
-    SELECT delayed.id, 'delayed', 'delayed', delayed.queue, delayed.priority, delayed.task, delayed.attempts,
-           delayed.batch_id, delayed.event_id, delayed.topic, delayed.enqueued_at,
-           NULL, delayed.due_at, delayed.reason, '', '', NULL,
-           false, false, NULL, NULL,
-           delayed.errors -> -1 ->> 'exception', right(delayed.errors -> -1 ->> 'traceback', 2000),
-           delayed.errors -> -1 ->> 'max_attempts', NULL
+    SELECT delayed.id, 'delayed' AS place, 'delayed' AS state, delayed.queue, delayed.priority, delayed.task,
+           delayed.attempts, delayed.batch_id, delayed.event_id, delayed.topic, delayed.enqueued_at, NULL AS since,
+           delayed.due_at, delayed.reason, '' AS waits_for, '' AS key, NULL AS constraints, false AS suspect,
+           false AS discard_requested, NULL AS leased_until, NULL AS worker,
+           delayed.errors -> -1 ->> 'exception' AS exception,
+           right(delayed.errors -> -1 ->> 'traceback', 2000) AS traceback,
+           delayed.errors -> -1 ->> 'max_attempts' AS own_max_attempts, NULL AS started_at
     FROM pgbus_delayed AS delayed
     WHERE delayed.id = ANY (%(ids)s::bigint[])
       AND 'delayed' = ANY (%(places)s::text[])
     UNION ALL
-    SELECT parked.id, 'parked', 'parked', parked.queue, parked.priority, parked.task, parked.attempts,
-           parked.batch_id, parked.event_id, parked.topic, parked.enqueued_at,
-           parked.parked_at, parked.due_at, '', parked.waits_for, parked.key, parked.constraints::text,
-           parked.suspect, false, NULL, NULL,
-           parked.errors -> -1 ->> 'exception', right(parked.errors -> -1 ->> 'traceback', 2000), NULL, NULL
+    SELECT parked.id, 'parked' AS place, 'parked' AS state, parked.queue, parked.priority, parked.task, parked.attempts,
+           parked.batch_id, parked.event_id, parked.topic, parked.enqueued_at, parked.parked_at AS since, parked.due_at,
+           '' AS reason, parked.waits_for, parked.key, parked.constraints::text, parked.suspect,
+           false AS discard_requested, NULL AS leased_until, NULL AS worker,
+           parked.errors -> -1 ->> 'exception' AS exception,
+           right(parked.errors -> -1 ->> 'traceback', 2000) AS traceback, NULL AS own_max_attempts, NULL AS started_at
     FROM pgbus_blocked_executions AS parked
     WHERE parked.id = ANY (%(ids)s::bigint[])
       AND 'parked' = ANY (%(places)s::text[])
     UNION ALL
-    SELECT archived.id, 'done', archived.outcome, archived.queue, archived.priority, archived.task, archived.attempts,
-           archived.batch_id, archived.event_id, archived.topic, archived.enqueued_at,
-           archived.finished_at, NULL, archived.note, '', '', NULL,
-           false, false, NULL, archived.worker, NULL, NULL, NULL, archived.started_at
+    SELECT archived.id, 'done' AS place, archived.outcome AS state, archived.queue, archived.priority, archived.task,
+           archived.attempts, archived.batch_id, archived.event_id, archived.topic, archived.enqueued_at,
+           archived.finished_at AS since, NULL AS due_at, archived.note AS reason, '' AS waits_for, '' AS key,
+           NULL AS constraints, false AS suspect, false AS discard_requested, NULL AS leased_until, archived.worker,
+           NULL AS exception, NULL AS traceback, NULL AS own_max_attempts, archived.started_at
     FROM pgbus_archive AS archived
     WHERE archived.id = ANY (%(ids)s::bigint[])
       AND 'done' = ANY (%(places)s::text[])
     UNION ALL
-    SELECT letter.id, 'dead', 'dead', letter.queue, letter.priority, letter.task, letter.attempts,
-           letter.batch_id, letter.event_id, letter.topic, letter.enqueued_at,
-           letter.died_at, NULL, letter.reason, '', '', letter.constraints::text,
-           false, false, NULL, letter.worker,
-           letter.errors -> -1 ->> 'exception', right(letter.errors -> -1 ->> 'traceback', 2000), NULL, letter.started_at
+    SELECT letter.id, 'dead' AS place, 'dead' AS state, letter.queue, letter.priority, letter.task, letter.attempts,
+           letter.batch_id, letter.event_id, letter.topic, letter.enqueued_at, letter.died_at AS since, NULL AS due_at,
+           letter.reason, '' AS waits_for, '' AS key, letter.constraints::text, false AS suspect,
+           false AS discard_requested, NULL AS leased_until, letter.worker,
+           letter.errors -> -1 ->> 'exception' AS exception,
+           right(letter.errors -> -1 ->> 'traceback', 2000) AS traceback, NULL AS own_max_attempts, letter.started_at
     FROM pgbus_dead_letters AS letter
     WHERE letter.id = ANY (%(ids)s::bigint[])
       AND 'dead' = ANY (%(places)s::text[])
-    ORDER BY 1 DESC
+    ORDER BY id DESC
     """
 )
 
 # All stored data of one job, from whichever table holds it. Columns that this table lacks are empty.
 ONE_JOB = Statement(
     sql="""
-    SELECT 'line' AS place, CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
-           message.id, message.queue, message.priority, message.task, message.backend, message.delivery,
-           message.attempts, message.batch_id, message.event_id, message.topic, message.enqueued_at,
-           message.payload::text AS payload, message.constraints::text AS constraints, message.errors::text AS errors,
-           message.position, message.suspect, message.discard_requested, message.leased_until, message.worker,
-           message.ready_at AS since, NULL::timestamptz AS due_at, '' AS reason, '' AS waits_for, '' AS key,
-           NULL::text AS semaphore, NULL::text AS result, message.claimed_at AS started_at,
-           NULL::timestamptz AS ended_at, statement_timestamp() AS now
+    SELECT 'line' AS place, CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state, message.id,
+           message.queue, message.priority, message.task, message.backend, message.delivery, message.attempts,
+           message.batch_id, message.event_id, message.topic, message.enqueued_at, message.payload::text AS payload,
+           message.constraints::text AS constraints, message.errors::text AS errors, message.position, message.suspect,
+           message.discard_requested, message.leased_until, message.worker, message.ready_at AS since,
+           NULL::timestamptz AS due_at, '' AS reason, '' AS waits_for, '' AS key, NULL::text AS semaphore,
+           NULL::text AS result, message.claimed_at AS started_at, NULL::timestamptz AS ended_at,
+           statement_timestamp() AS now
     FROM pgbus_messages AS message
     WHERE message.id = %(id)s::bigint
     UNION ALL
-    SELECT 'delayed', 'delayed', delayed.id, delayed.queue, delayed.priority, delayed.task, delayed.backend,
-           delayed.delivery, delayed.attempts, delayed.batch_id, delayed.event_id, delayed.topic, delayed.enqueued_at,
-           delayed.payload::text, delayed.constraints::text, delayed.errors::text, 0, false, false, NULL, NULL, NULL,
-           delayed.due_at, delayed.reason, '', '', NULL, NULL, NULL, NULL, statement_timestamp()
+    SELECT 'delayed' AS place, 'delayed' AS state, delayed.id, delayed.queue, delayed.priority, delayed.task,
+           delayed.backend, delayed.delivery, delayed.attempts, delayed.batch_id, delayed.event_id, delayed.topic,
+           delayed.enqueued_at, delayed.payload::text, delayed.constraints::text, delayed.errors::text, 0 AS position,
+           false AS suspect, false AS discard_requested, NULL AS leased_until, NULL AS worker, NULL AS since,
+           delayed.due_at, delayed.reason, '' AS waits_for, '' AS key, NULL AS semaphore, NULL AS result,
+           NULL AS started_at, NULL AS ended_at, statement_timestamp() AS now
     FROM pgbus_delayed AS delayed
     WHERE delayed.id = %(id)s::bigint
     UNION ALL
-    SELECT 'parked', 'parked', blocked.id, blocked.queue, blocked.priority, blocked.task, blocked.backend,
-           blocked.delivery, blocked.attempts, blocked.batch_id, blocked.event_id, blocked.topic, blocked.enqueued_at,
-           blocked.payload::text, blocked.constraints::text, blocked.errors::text, 0, blocked.suspect, false, NULL,
-           NULL, blocked.parked_at, blocked.due_at, '', blocked.waits_for, blocked.key, blocked.semaphore, NULL, NULL,
-           NULL, statement_timestamp()
+    SELECT 'parked' AS place, 'parked' AS state, blocked.id, blocked.queue, blocked.priority, blocked.task,
+           blocked.backend, blocked.delivery, blocked.attempts, blocked.batch_id, blocked.event_id, blocked.topic,
+           blocked.enqueued_at, blocked.payload::text, blocked.constraints::text, blocked.errors::text, 0 AS position,
+           blocked.suspect, false AS discard_requested, NULL AS leased_until, NULL AS worker,
+           blocked.parked_at AS since, blocked.due_at, '' AS reason, blocked.waits_for, blocked.key, blocked.semaphore,
+           NULL AS result, NULL AS started_at, NULL AS ended_at, statement_timestamp() AS now
     FROM pgbus_blocked_executions AS blocked
     WHERE blocked.id = %(id)s::bigint
     UNION ALL
-    SELECT 'done', archived.outcome, archived.id, archived.queue, archived.priority, archived.task, archived.backend,
-           archived.delivery, archived.attempts, archived.batch_id, archived.event_id, archived.topic,
-           archived.enqueued_at, archived.payload::text, archived.constraints::text, archived.errors::text, 0, false,
-           false, NULL, archived.worker, NULL, NULL, archived.note, '', '', NULL, archived.result::text,
-           archived.started_at, archived.finished_at, statement_timestamp()
+    SELECT 'done' AS place, archived.outcome AS state, archived.id, archived.queue, archived.priority, archived.task,
+           archived.backend, archived.delivery, archived.attempts, archived.batch_id, archived.event_id, archived.topic,
+           archived.enqueued_at, archived.payload::text, archived.constraints::text, archived.errors::text,
+           0 AS position, false AS suspect, false AS discard_requested, NULL AS leased_until, archived.worker,
+           NULL AS since, NULL AS due_at, archived.note AS reason, '' AS waits_for, '' AS key, NULL AS semaphore,
+           archived.result::text, archived.started_at, archived.finished_at AS ended_at, statement_timestamp() AS now
     FROM pgbus_archive AS archived
     WHERE archived.id = %(id)s::bigint
     UNION ALL
-    SELECT 'dead', 'dead', letter.id, letter.queue, letter.priority, letter.task, letter.backend, letter.delivery,
-           letter.attempts, letter.batch_id, letter.event_id, letter.topic, letter.enqueued_at, letter.payload::text,
-           letter.constraints::text, letter.errors::text, 0, false, false, NULL, letter.worker, NULL, NULL,
-           letter.reason, '', '', NULL, NULL, letter.started_at, letter.died_at, statement_timestamp()
+    SELECT 'dead' AS place, 'dead' AS state, letter.id, letter.queue, letter.priority, letter.task, letter.backend,
+           letter.delivery, letter.attempts, letter.batch_id, letter.event_id, letter.topic, letter.enqueued_at,
+           letter.payload::text, letter.constraints::text, letter.errors::text, 0 AS position, false AS suspect,
+           false AS discard_requested, NULL AS leased_until, letter.worker, NULL AS since, NULL AS due_at,
+           letter.reason, '' AS waits_for, '' AS key, NULL AS semaphore, NULL AS result, letter.started_at,
+           letter.died_at AS ended_at, statement_timestamp() AS now
     FROM pgbus_dead_letters AS letter
     WHERE letter.id = %(id)s::bigint
     """

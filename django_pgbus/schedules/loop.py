@@ -38,30 +38,38 @@ class Scheduler(ConnectedLoop):
         self._plan = plan
         self._version = CodeVersion(schedules_in_code, lease_seconds=plan.lease)
         self._firer = Firer(self._version.fingerprint)
+
+        # Other threads write these to signal the loop.
         self._table_has_rows: bool | None = None  # whether any schedule exists; None until the first heartbeat
         self._notified = False  # whether a notification of a schedule change has arrived since the last heartbeat
+        self._finished = False  # set by `drain()`, and by the loop at the end of a burst
+
+        # Monotonic times, which only the loop's thread writes.
         self._next_sync = 0.0
         self._next_clock_check = math.inf  # The first check follows the first connection.
         self._next_full_clock_check = 0.0
-        self._last_now: datetime | None = None
+        self._may_roll_back_at = 0.0  # from when this code may overwrite schedules that newer code wrote
+
         self._has_connected = False
-        self._may_roll_back_at = 0.0
-        self._burst_began: datetime | None = None
-        self._finished = False
+        self._last_now: datetime | None = None  # the database's time at the previous step
+        self._burst_began: datetime | None = None  # the database's time at the first step of `--burst`
         self.burst_done_at: float | None = None  # monotonic time at which `--burst` finished enqueuing scheduled jobs
 
     def table_has_rows(self, has_rows: bool) -> None:  # noqa: FBT001
         """Record whether any schedule exists in the database. The heartbeat thread calls this after each heartbeat."""
         # A notification overrides `has_rows=False`: the heartbeat may have read the table just before the first schedule
         # was committed.
-        has_rows, self._notified = has_rows or self._notified, False
-        before, self._table_has_rows = self._table_has_rows, has_rows
-        if has_rows != before:
+        if self._notified:
+            self._notified = False
+            has_rows = True
+        if has_rows != self._table_has_rows:
+            self._table_has_rows = has_rows
             self.wake()
 
     def schedules_changed(self) -> None:
         """Wake the loop to look up the next run time again, because a schedule was created or changed."""
-        self._notified = self._table_has_rows = True
+        self._notified = True
+        self._table_has_rows = True
         self.wake()
 
     def drain(self) -> None:
@@ -87,13 +95,18 @@ class Scheduler(ConnectedLoop):
         if self._has_connected:
             self._may_roll_back_at = time.monotonic() + self._plan.lease
         self._has_connected = True
-        self._next_sync = self._next_clock_check = self._next_full_clock_check = 0.0
+        self._next_sync = 0.0
+        self._next_clock_check = 0.0
+        self._next_full_clock_check = 0.0
 
     def work(self) -> float:
         """Enqueue the jobs of one batch of due schedules, if any. Return the seconds until the next step."""
         self._sync_if_due()
         now, due_at = self._firer.next_due()
-        if self._check_clock(now):
+        stepped_back = self._last_now is not None and now < self._last_now
+        self._last_now = now
+        if stepped_back or time.monotonic() >= self._next_clock_check:
+            self._check_clock(stepped_back=stepped_back)
             now, due_at = self._firer.next_due()
         if self._plan.burst:
             return self._work_in_burst(now, due_at)
@@ -115,19 +128,15 @@ class Scheduler(ConnectedLoop):
             complete = self._version.sync(may_roll_back=now >= self._may_roll_back_at)
             self._next_sync = time.monotonic() + (self._plan.beat if complete else SYNC_RETRY_SECONDS)
 
-    def _check_clock(self, now: datetime) -> bool:
-        """Undo the effects of a wrong clock once a minute, and when the clock steps back. Return whether it did."""
-        before, self._last_now = self._last_now or now, now
-        if now >= before and time.monotonic() < self._next_clock_check:
-            return False
+    def _check_clock(self, *, stepped_back: bool) -> None:
+        """Undo the effects of a wrong database clock. This runs once a minute, and when that clock has stepped back."""
         self._next_clock_check = time.monotonic() + CLOCK_CHECK_SECONDS
         clock.shorten_leases(timedelta(seconds=self._plan.lease))
-        needs_full_check = now < before or time.monotonic() >= self._next_full_clock_check
+        needs_full_check = stepped_back or time.monotonic() >= self._next_full_clock_check
         if needs_full_check or clock.find_ahead(limit=CLOCK_CHECK_SCHEDULES):
             # After a wrong clock, the next check is a full one too, for the rows that are now locked or uncommitted.
-            was_wrong = clock.rewind() or now < before
+            was_wrong = clock.rewind() or stepped_back
             self._next_full_clock_check = 0.0 if was_wrong else time.monotonic() + FULL_CLOCK_CHECK_SECONDS
-        return True
 
     def _work_in_burst(self, now: datetime, due_at: datetime | None) -> float:
         self._burst_began = self._burst_began or now
