@@ -50,6 +50,7 @@ FREE_THREADED = "--free-threaded"
 FREE_THREADED_PYTHON, FREE_THREADED_PACKAGE = "python3.14t", "python-freethreading=3.14"
 IN_ONE_PROCESS = "not (processes or mutation)"
 GIL_CHECK = "import sys, psycopg, django_pgbus; sys.exit('Expected the GIL to be off.' if sys._is_gil_enabled() else 0)"
+LINT_IMPORTS = "from importlinter.cli import lint_imports_command; lint_imports_command()"
 ROOT_POSTGRES_PREFIX = "/var/cache/django-pgbus"
 OLDEST_POSTGRES = 15
 MAX_TEST_PROCESSES = 6  # Each test process runs a separate PostgreSQL server.
@@ -71,6 +72,7 @@ COMMANDS = {
             ["python", "-m", "ruff", "check", "."],
             ["python", "-m", "ruff", "format", "--check", "."],
             ["python", "-m", "codespell_lib"],
+            ["python", "-c", LINT_IMPORTS],
             ["python", "-m", "mypy"],
         ],
         {"PGBUS_EMBEDDED": "0"},
