@@ -228,6 +228,7 @@ queue_resumed = Signal()  # queue, by
 # --- Uniqueness, limits and batches ---------------------------------------------------------------------
 
 # A job was dropped because the job or batch with the id `holder` has its uniqueness key. `policy` is "discard" or "log".
+# If it is "keep_last", `holder` is the waiting job that has replaced the dropped one.
 job_not_unique = Signal()  # task, key, holder, policy
 
 # A job was dropped at enqueue because its concurrency limit was reached and on_conflict is "discard".

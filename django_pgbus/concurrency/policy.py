@@ -18,6 +18,7 @@ from django_pgbus.tasks.rules import Key, Rule, choice_problem, count_problem, m
 
 OnConflict = Literal["block", "discard", "raise"]
 OnDeadLetter = Literal["continue", "halt"]
+OnRetry = Literal["hold", "release"]
 
 ON_CONFLICT: Final[tuple[str, ...]] = get_args(OnConflict)
 ON_DEAD_LETTER: Final[tuple[str, ...]] = get_args(OnDeadLetter)
@@ -40,6 +41,8 @@ class Limit(Rule):
     ordered: whether the jobs of a key run strictly in the order in which they were enqueued. This requires `to=1`.
     on_dead_letter: what follows when an ordered job becomes a dead letter. "continue" starts the next job, and "halt"
         stops the key until the dead letter is retried or discarded.
+    on_retry: what a failed job does with its slot until its retry. "hold" keeps the slot. "release" gives it to the next
+        job, and the retry then waits for a new one.
     """
 
     option = "limit"
@@ -53,6 +56,7 @@ class Limit(Rule):
     on_conflict: OnConflict = "block"
     ordered: bool = False
     on_dead_letter: OnDeadLetter = "continue"
+    on_retry: OnRetry = "hold"
 
     @property
     def seconds(self) -> float:
@@ -69,6 +73,7 @@ class Limit(Rule):
             count_problem("to", self.to, MAX_LIMIT)
             or choice_problem("on_conflict", self.on_conflict, ON_CONFLICT)
             or choice_problem("on_dead_letter", self.on_dead_letter, ON_DEAD_LETTER)
+            or choice_problem("on_retry", self.on_retry, get_args(OnRetry))
             or self._order_problem()
         )
 
@@ -77,6 +82,8 @@ class Limit(Rule):
             return f"ordered must be True or False, got {self.ordered!r}"
         if not self.ordered:
             return 'on_dead_letter="halt" requires ordered=True' if self.on_dead_letter == "halt" else None
+        if self.on_retry == "release":
+            return 'ordered=True requires on_retry="hold", because "release" would let later jobs overtake the retry'
         if self.to != 1:
             return f"ordered=True requires to=1, got to={self.to}"
         return f'ordered=True requires on_conflict="block", got {self.on_conflict!r}' if self.may_reject else None
@@ -105,7 +112,8 @@ class Limit(Rule):
         """Return the rule as it is stored with a job."""
         if self.ordered:
             return OrderedLimit(key=key, name=name, duration=self.seconds, on_dead_letter=self.on_dead_letter)
-        return BoundLimit(key=key, name=name, to=self.to, duration=self.seconds, on_conflict=self.on_conflict)
+        kind = ReleasingLimit if self.on_retry == "release" else BoundLimit
+        return kind(key=key, name=name, to=self.to, duration=self.seconds, on_conflict=self.on_conflict)
 
     @property
     def phrase(self) -> str:
@@ -158,7 +166,8 @@ class BoundLimit(Bound):
                 if 1 <= to < 2**31 and 0 < duration < 1e9 and on_conflict in ON_CONFLICT:
                     if (mode := terms.get("on_dead_letter")) in ON_DEAD_LETTER:
                         return OrderedLimit(key=key, name=name, duration=float(duration), on_dead_letter=str(mode))
-                    return cls(key=key, name=name, to=to, duration=float(duration), on_conflict=on_conflict)
+                    kind = ReleasingLimit if terms.get("on_retry") == "release" else cls
+                    return kind(key=key, name=name, to=to, duration=float(duration), on_conflict=on_conflict)
         return None
 
     def describe(self, formats: Formats) -> str:
@@ -192,6 +201,13 @@ class BoundLimit(Bound):
     def without_rejection(self) -> Self:
         """Make the job wait for a slot."""
         return replace(self, on_conflict="block")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReleasingLimit(BoundLimit):
+    """The concurrency key of a job that gives up its slot until its retry. A worker of 0.5.0 keeps the slot instead."""
+
+    on_retry: str = "release"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

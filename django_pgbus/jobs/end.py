@@ -151,7 +151,7 @@ def _end_succeeded(success: Success) -> bool:
 
 def retry(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
     """
-    Delay jobs until their next attempt. They keep their concurrency slots.
+    Delay jobs until their next attempt. By default, they keep their concurrency slots.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """

@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
-from typing import Any, Final, Literal, Self, get_args
+from dataclasses import dataclass
+from typing import Any, Final, Literal, get_args
 
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
+from django_pgbus.compat import AnyTask
 from django_pgbus.jobs.constraints import Bound, Constraints, Formats, Texts
 from django_pgbus.tasks.rules import Key, Rule, choice_problem
 
 Strategy = Literal["until_executed", "while_executing"]
-OnConflict = Literal["reject", "discard", "log"]
+OnConflict = Literal["reject", "discard", "log", "keep_last"]
 
 STRATEGIES: Final[tuple[str, ...]] = get_args(Strategy)
-ON_CONFLICT: Final[tuple[str, ...]] = get_args(OnConflict)
+ON_CONFLICT: Final = ("reject", "discard", "log")  # as a job stores it, and as a batch accepts it
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,6 +31,7 @@ class Unique(Rule):
         "while_executing" holds it only while the job runs.
     on_conflict: what happens to a second job with the same key. "reject" raises JobNotUnique, or makes the job wait if
         the strategy is "while_executing". "discard" drops the job. "log" drops the job and logs a message.
+        "keep_last" requires "while_executing": the job waits, and replaces the older waiting jobs of its task.
     """
 
     option = "unique"
@@ -46,12 +48,26 @@ class Unique(Rule):
 
     def problem(self) -> str | None:
         """Return why the terms are invalid, or None."""
-        return choice_problem("strategy", self.strategy, STRATEGIES) or choice_problem(
-            "on_conflict", self.on_conflict, ON_CONFLICT
-        )
+        if problem := choice_problem("strategy", self.strategy, STRATEGIES):
+            return problem
+        if self.on_conflict == "keep_last" and self.strategy != "while_executing":
+            return f'on_conflict="keep_last" requires strategy="while_executing", got {self.strategy!r}'
+        return choice_problem("on_conflict", self.on_conflict, get_args(OnConflict))
+
+    def conflict(self, task: AnyTask) -> str | None:
+        """Return why the task's concurrency limit could refuse the call that "keep_last" must keep, or None."""
+        limit = getattr(task, "limit", None)
+        if self.on_conflict == "keep_last" and isinstance(limit, Rule) and limit.may_reject:
+            return (
+                f'has on_conflict="keep_last", but the task {limit.phrase}, so the last call could be lost. '
+                'Give the limit on_conflict="block"'
+            )
+        return None
 
     def bind(self, key: str, name: str) -> BoundKey:
         """Return the rule as it is stored with a job."""
+        if self.on_conflict == "keep_last":
+            return KeepLastKey(key=key, name=name)
         return BoundKey(key=key, name=name, strategy=self.strategy, on_conflict=self.on_conflict)
 
     @property
@@ -80,8 +96,11 @@ class BoundKey(Bound):
     on_conflict: str
 
     @classmethod
-    def parse(cls, key: str, name: str, terms: dict[str, Any]) -> Self | None:
+    def parse(cls, key: str, name: str, terms: dict[str, Any]) -> BoundKey | None:
         """Return the stored rule, or None if it is invalid."""
+        match terms:
+            case {"strategy": "while_executing", "on_conflict": "reject", "unstarted_delivery": int(number)}:
+                return KeepLastKey(key=key, name=name, unstarted_delivery=number)
         if terms.get("strategy") in STRATEGIES and terms.get("on_conflict") in ON_CONFLICT:
             return cls(key=key, name=name, strategy=terms["strategy"], on_conflict=terms["on_conflict"])
         return None
@@ -92,14 +111,27 @@ class BoundKey(Bound):
             return gettext("at most one job with this key, from enqueueing until it has run")
         return gettext("at most one job with this key runs at a time")
 
-    def without_rejection(self) -> Self:
-        """Make the job wait for the key before each run."""
-        return replace(self, strategy="while_executing", on_conflict="reject")
+    def without_rejection(self) -> BoundKey:
+        """Make the job wait for the key before each run, without being dropped or replaced."""
+        return BoundKey(key=self.key, name=self.name, strategy="while_executing", on_conflict="reject")
 
     @property
     def is_held_from_enqueue(self) -> bool:
         """Return whether the enqueue takes the key. Otherwise the worker takes it before each run."""
         return self.strategy == "until_executed"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeepLastKey(BoundKey):
+    """
+    The key of a job with `on_conflict="keep_last"`. See `keep_last.py`.
+
+    It is stored as "reject" with one more field, so that a worker of 0.5.0 lets the job wait.
+    """
+
+    strategy: str = "while_executing"
+    on_conflict: str = "reject"
+    unstarted_delivery: int = 0  # The job has never started while its row has this delivery number.
 
 
 def until_executed(constraints: Constraints) -> BoundKey | None:

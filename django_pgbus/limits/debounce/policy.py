@@ -53,7 +53,7 @@ class Debounce(Rule):
         """Return which of the task's other rules could make a debounced call get lost, or None."""
         unique = getattr(task, "unique", None)
         limit = getattr(task, "limit", None)
-        if unique is not None and (unique.strategy, unique.on_conflict) != ("while_executing", "reject"):
+        if unique is not None and (unique.locks_at_enqueue or unique.on_conflict not in ("reject", "keep_last")):
             return (
                 f"cannot be combined with ensures_uniqueness(strategy={unique.strategy!r}, "
                 f"on_conflict={unique.on_conflict!r}): a call during a run would be lost. To keep runs from overlapping, "

@@ -1,0 +1,121 @@
+"""
+`on_conflict="keep_last"`: a job that is parked for its key replaces the older jobs of its task that are parked there.
+
+The replaced jobs were committed before their *successor* starts, so its run sees what their callers wrote. Replacing is a
+separate transaction after the one that parks. It waits for no lock, and after a race or a crash both jobs run.
+
+Only a job that has never started may replace or be replaced. The number of attempts cannot prove that, because a snooze
+or a shutdown gives its attempt back. So the job stores the last delivery number at which it is known not to have started.
+Any claim that does not end in `record_unstarted()` makes that number stale for good.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final, NamedTuple
+
+from django_pgbus.formats import document
+from django_pgbus.jobs import constraints
+from django_pgbus.jobs.claim import set_constraints
+from django_pgbus.jobs.end import end
+from django_pgbus.jobs.outcomes import EndedJob, KeyConflict
+from django_pgbus.postgres import atomically
+from django_pgbus.postgres.after_commit import collect
+from django_pgbus.queues.message import Delivery
+from django_pgbus.uniqueness import sql
+from django_pgbus.uniqueness.policy import KeepLastKey
+
+# How many of a key's parked jobs are looked at, besides the new ones. Usually there is one.
+MAX_OLDER_JOBS: Final = 100
+
+
+class _Waiter(NamedTuple):
+    """A parked `keep_last` job that is due and has never started."""
+
+    id: int
+    delivery: int
+    task: str
+    key: KeepLastKey
+    deadline: float  # when the job expires
+    stands_alone: bool  # No batch, chain or workflow waits for its result.
+
+    def replaces(self, other: _Waiter) -> bool:
+        is_older_twin = other.id < self.id and other.task == self.task and other.key.key == self.key.key
+        return is_older_twin and other.stands_alone and other.deadline <= self.deadline
+
+
+def record_unstarted(jobs: Iterable[Delivery]) -> None:
+    """Record that the `keep_last` jobs among these locked jobs are about to be parked without having started."""
+    changed = {}
+    for job in jobs:
+        stored = constraints.readable(job.constraints)
+        key = stored.get(KeepLastKey)
+        # The claim has raised the delivery number by one, and parking does so again.
+        if key and key.unstarted_delivery == job.delivery - 1:
+            renewed = replace(key, unstarted_delivery=job.delivery + 1)
+            rules = tuple(renewed if rule is key else rule for rule in stored.rules)
+            changed[job] = replace(stored, rules=rules).text()
+    if changed:
+        set_constraints(changed)
+
+
+def replace_after_commit(parked: Iterable[Delivery]) -> None:
+    """Let the `keep_last` jobs among these replace older ones. Promote afterwards: others skip the jobs meanwhile."""
+    keys = (constraints.readable(job.constraints).get(KeepLastKey) for job in parked)
+    collect(_replace_older, [key.key for key in keys if key])
+
+
+def _replace_older(newly_parked: Counter[str]) -> None:
+    rows = sql.NEWEST_WAITERS.rows(keys=sorted(newly_parked), limit=MAX_OLDER_JOBS + max(newly_parked.values()))
+    successors = _choose_successors([waiter for row in rows if (waiter := _as_waiter(row))])
+    if not successors:
+        return
+    replaced = atomically(partial(_archive, successors))
+    for job, successor in successors.items():
+        if job.id in replaced:
+            KeyConflict(key=job.key.label, holder=successor.id, on_conflict="keep_last").report(job.task)
+
+
+def _as_waiter(row: Any) -> _Waiter | None:
+    key = constraints.readable(row.constraints).get(KeepLastKey)
+    if key is None or key.unstarted_delivery != row.delivery:
+        return None
+    return _Waiter(
+        id=row.id,
+        delivery=row.delivery,
+        task=row.task,
+        key=key,
+        deadline=document.options_in(row.payload).deadline(row.enqueued_at) or math.inf,
+        stands_alone=row.batch_id is None and not document.has_chain(row.payload),
+    )
+
+
+def _choose_successors(waiters: Sequence[_Waiter]) -> dict[_Waiter, _Waiter]:
+    """Return each job that is to be replaced, with the newest job that can replace it."""
+    successors = {}
+    kept: list[_Waiter] = []
+    for job in sorted(waiters, key=lambda waiter: waiter.id, reverse=True):
+        if successor := next((newer for newer in kept if newer.replaces(job)), None):
+            successors[job] = successor
+        else:
+            kept.append(job)
+    return successors
+
+
+def _archive(successors: dict[_Waiter, _Waiter]) -> set[int]:
+    """Archive each job if it and its successor are still parked as they were read. Return the archived ids."""
+    involved = sorted({job.id for pair in successors.items() for job in pair})
+    locked = dict(sql.LOCK_WAITERS.tuples(ids=involved))
+    notes = {
+        job.id: f"Replaced by job {successor.id}."
+        for job, successor in successors.items()
+        if locked.get(job.id) == job.delivery and locked.get(successor.id) == successor.delivery
+    }
+    if notes:
+        sql.ARCHIVE_REPLACED.count(ids=list(notes), notes=list(notes.values()))
+        end(EndedJob(id, "discarded", None, constrained=True, parked_for=KeepLastKey.waits_for) for id in notes)
+    return set(notes)

@@ -1,0 +1,237 @@
+"""With `on_conflict="keep_last"`, one job runs and the last one waits."""
+
+from __future__ import annotations
+
+import pytest
+
+from django_pgbus import (
+    Batch,
+    Limit,
+    Unique,
+    cancel,
+    debounce,
+    ensures_uniqueness,
+    limits_concurrency,
+    signals,
+    task,
+    workflows,
+)
+from django_pgbus.compat import InvalidTask
+from django_pgbus.jobs.claim import pick_up
+from django_pgbus.models import Archived
+from django_pgbus.uniqueness import keep_last
+from tests.support.constrained import claim_and_pick_up, enqueue, parked, slots
+from tests.support.guards import run_without_blocking, started
+from tests.support.mutations import fails_if, without, without_code
+from tests.support.queueing import COMMITTED, claim, complete, fail, make_due, requeue, snooze, state
+from tests.support.sessions import sessions
+
+pytestmark = [COMMITTED, pytest.mark.races]
+
+keeps_last = ensures_uniqueness(key=lambda key: f"index-{key}", strategy="while_executing", on_conflict="keep_last")
+
+
+@task
+def afterwards(key): ...
+
+
+@keeps_last
+@task(on_failure=afterwards)
+def reindex(key): ...
+
+
+@keeps_last
+@task
+def other_task(key): ...
+
+
+@keeps_last
+@limits_concurrency(to=2)
+@task
+def limited(key): ...
+
+
+@keeps_last
+@debounce(key=lambda key: key, wait=60)
+@limits_concurrency(to=2)
+@task
+def debounced(key): ...
+
+
+def park(declared=reindex, key="a"):
+    id = enqueue(declared, key)
+    claim_and_pick_up()
+    return id
+
+
+def test_only_the_last_of_many_calls_runs_next(request):
+    sent = []
+
+    def receiver(holder, policy, **named):
+        sent.append((holder, policy))
+
+    signals.job_not_unique.connect(receiver)
+    request.addfinalizer(lambda: signals.job_not_unique.disconnect(receiver))
+    running = started(reindex, "a")
+    first = park()
+    second = enqueue(reindex, "a")
+    last = park()
+    assert parked() == [last]
+    assert sent == [(last, "keep_last")] * 2
+    for id in (first, second):
+        assert reindex.get_result(str(id)).status == "FAILED"
+        assert str(last) in Archived.objects.get(id=id).note
+    complete(running)
+    assert [job.id for job in claim_and_pick_up().taken] == [last]  # No `on_failure` task was enqueued either.
+
+
+def test_jobs_of_another_key_or_task_are_kept():
+    started(reindex, "a")
+    started(reindex, "b")
+    waiting = [enqueue(reindex, "a"), enqueue(reindex, "b"), park(other_task)]
+    assert parked() == waiting
+
+
+@pytest.mark.parametrize("stop", [fail, snooze, requeue])
+@fails_if(without_code("key and key.unstarted_delivery == job.delivery - 1", "key"))
+def test_a_job_that_has_started_is_kept(stop):
+    earlier = started(reindex, "a")
+    enqueue(reindex, "a")
+    holder = claim()
+    stop(earlier)
+    pick_up(holder)
+    make_due(earlier.id)
+    claim_and_pick_up()
+    last = park()
+    assert parked() == [earlier.id, last]
+
+
+def in_batch():
+    with Batch():
+        reindex.enqueue("a")
+
+
+@pytest.mark.parametrize(
+    "send", [in_batch, lambda: workflows.chain(reindex, afterwards).enqueue("a")], ids=["batch", "chain"]
+)
+def test_a_job_whose_result_is_awaited_is_kept(send):
+    started(reindex, "a")
+    send()
+    park()
+    assert len(parked()) == 2
+
+
+def test_a_job_that_is_not_due_is_kept():
+    started(limited, "a")
+    later = enqueue(limited, "a", after=60)
+    last = park(limited)
+    assert parked() == [later, last]
+
+
+def test_a_job_is_not_replaced_by_one_that_expires_first():
+    started(reindex, "a")
+    waiting = [park(), park(reindex.using(expires=60))]
+    assert parked() == waiting
+    last = park()
+    assert parked() == [last]
+
+
+def test_it_combines_with_debouncing_and_a_limit():
+    ids = []
+    for _ in range(3):
+        ids.append(enqueue(debounced, "a"))
+        make_due(ids[-1])
+        claim_and_pick_up()  # The job asks for a slot,
+        claim_and_pick_up()  # and then for its key.
+    assert state(ids[1]) == "discarded"
+    assert parked() == [ids[2]]
+    assert list(slots()) == [ids[0]]
+
+
+def test_a_call_in_an_open_transaction_blocks_nobody_and_still_runs():
+    running = started(reindex, "a")
+    with sessions(2) as (importer, web):
+        importer.open()
+        late = importer.do(enqueue, reindex, "a")
+        run_without_blocking(web, park)
+        complete(running)
+        complete(*claim_and_pick_up().taken)
+        importer.commit()
+    assert [job.id for job in claim_and_pick_up().taken] == [late]
+
+
+@fails_if(without("LOCK_WAITERS", "SKIP LOCKED"))
+def test_a_locked_job_is_kept():
+    started(reindex, "a")
+    first = park()
+    with sessions(2) as (operator, worker):
+        operator.open()
+        operator.sql("SELECT FROM pgbus_blocked_executions FOR UPDATE")
+        try:
+            last = run_without_blocking(worker, park)
+        finally:
+            operator.roll_back()
+    assert parked() == [first, last]
+
+
+def before(monkeypatch, name, action):
+    """Call `action` on another connection, just before a step of the replacement."""
+    step = getattr(keep_last, name)
+
+    def delayed_step(*args):
+        with sessions() as other:
+            other.do(action)
+        return step(*args)
+
+    monkeypatch.setattr(keep_last, name, delayed_step)
+
+
+@fails_if(without_code(" and locked.get(successor.id) == successor.delivery", ""))
+def test_a_job_whose_successor_is_cancelled_meanwhile_is_kept(monkeypatch):
+    started(reindex, "a")
+    first = park()
+    before(monkeypatch, "_archive", lambda: cancel(str(parked()[-1])))
+    park()
+    assert parked() == [first]
+
+
+def test_a_job_that_gets_the_key_meanwhile_is_kept(monkeypatch):
+    running = started(reindex, "a")
+    first = park()
+    before(monkeypatch, "_archive", lambda: complete(running))
+    last = park()
+    assert state(first) == "ready"
+    assert parked() == [last]
+
+
+def test_the_successor_gets_a_key_that_is_freed_while_both_jobs_are_locked(monkeypatch):
+    running = started(reindex, "a")
+    first = park()
+    before(monkeypatch, "end", lambda: complete(running))
+    last = park()
+    assert (state(first), state(last)) == ("discarded", "ready")
+
+
+def test_a_failed_replacement_keeps_both_jobs(monkeypatch):
+    started(reindex, "a")
+    before(monkeypatch, "end", lambda: 1 / 0)
+    waiting = [park(), park()]
+    assert parked() == waiting
+
+
+def undeclared(key): ...
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"unique": Unique(key="index", on_conflict="keep_last")},
+        {"unique": reindex.unique, "limit": Limit(to=2, on_conflict="discard")},
+        {"unique": reindex.unique, "limit": Limit(to=2, on_conflict="raise")},
+        {"unique": reindex.unique, "limit": Limit(to=1, ordered=True)},
+    ],
+    ids=["until_executed", "discard", "raise", "ordered"],
+)
+def test_a_combination_that_could_lose_the_last_call_is_refused(options):
+    with pytest.raises(InvalidTask):
+        task(**options)(undeclared)
