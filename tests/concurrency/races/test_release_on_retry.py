@@ -6,6 +6,7 @@ import pytest
 
 from django_pgbus import Limit, ensures_uniqueness, limits_concurrency, task
 from django_pgbus.compat import InvalidTask
+from django_pgbus.jobs import recover
 from tests.support.constrained import claim_and_pick_up, enqueue, keys, parked, slots
 from tests.support.guards import started, without_promotion_check
 from tests.support.mutations import fails_if
@@ -34,6 +35,7 @@ def test_the_next_job_gets_the_slot_and_the_retry_goes_before_newer_jobs():
     assert slots() == {second: 1}
     assert keys()["charge-1"] == failing.id
     make_due(failing.id)
+    recover.move_due(["default"])
     [running] = claim_and_pick_up().taken
     assert parked() == [failing.id, third]
     complete(running)
@@ -47,6 +49,7 @@ def test_a_retry_is_not_dropped_for_lack_of_a_slot():
     fail(failing, delay=60)
     running = started(charge_or_drop, 2)
     make_due(failing.id)
+    recover.move_due(["default"])
     claim_and_pick_up()
     assert parked() == [failing.id]
     complete(running)

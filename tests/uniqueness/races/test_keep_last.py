@@ -17,8 +17,10 @@ from django_pgbus import (
     workflows,
 )
 from django_pgbus.compat import InvalidTask
+from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
-from django_pgbus.models import Archived
+from django_pgbus.models import Archived, Message
+from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.uniqueness import keep_last
 from tests.support.constrained import claim_and_pick_up, enqueue, parked, slots
 from tests.support.guards import run_without_blocking, started
@@ -36,8 +38,13 @@ def afterwards(key): ...
 
 
 @keeps_last
-@task(on_failure=afterwards)
+@task
 def reindex(key): ...
+
+
+@keeps_last
+@task(on_failure=afterwards)
+def with_failure_task(key): ...
 
 
 @keeps_last
@@ -82,7 +89,15 @@ def test_only_the_last_of_many_calls_runs_next(request):
         assert reindex.get_result(str(id)).status == "FAILED"
         assert str(last) in Archived.objects.get(id=id).note
     complete(running)
-    assert [job.id for job in claim_and_pick_up().taken] == [last]  # No `on_failure` task was enqueued either.
+    assert [job.id for job in claim_and_pick_up().taken] == [last]
+
+
+def test_a_replaced_job_does_not_run_its_failure_task():
+    running, replaced, last = (enqueue(with_failure_task, "a") for _ in range(3))
+    claim_and_pick_up(worker=UNREGISTERED_WORKER)
+    assert state(replaced) == "discarded"
+    assert parked() == [last]
+    assert Message.objects.get().id == running
 
 
 def test_jobs_of_another_key_or_task_are_kept():
@@ -101,6 +116,7 @@ def test_a_job_that_has_started_is_kept(stop):
     stop(earlier)
     pick_up(holder)
     make_due(earlier.id)
+    recover.move_due(["default"])
     claim_and_pick_up()
     last = park()
     assert parked() == [earlier.id, last]
@@ -141,6 +157,7 @@ def test_it_combines_with_debouncing_and_a_limit():
     for _ in range(3):
         ids.append(enqueue(debounced, "a"))
         make_due(ids[-1])
+        recover.move_due(["default"])
         claim_and_pick_up()  # The job asks for a slot,
         claim_and_pick_up()  # and then for its key.
     assert state(ids[1]) == "discarded"
