@@ -65,6 +65,8 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W035  Celery's worker has its own settings module
     W036  code reads Celery's broker directly
     W037  Django no longer uses psycopg2
+    W038  a rule decorator is on a function that is not a task
+    W039  a key function does not fit its task
     W040  CELERY_BEAT is set while django-celery-beat is installed
     I001  pgbus overrides the `runworker` command of Channels
     I020  Celery's result backend shares the broker's server
@@ -123,7 +125,8 @@ def check_project(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
             *_declarations(),
             *_middleware(),
         ]
-    return [*_tasks_api(), *found, *_task_modules()]  # The other checks have imported the project's tasks by now.
+    # The other checks have imported the project's tasks by now.
+    return [*_tasks_api(), *found, *_task_modules(), *_rules()]
 
 
 @register(Tags.database)
@@ -221,6 +224,17 @@ def _task_modules() -> Iterator[CheckMessage]:
             hint="Fix the import error. Until then, workers cannot run the tasks or schedules of this module.",
             id="pgbus.W026",
         )
+
+
+def _rules() -> Iterator[CheckMessage]:
+    """Check the rules of what is imported. A worker logs these warnings later, once it has imported all its tasks."""
+    if _lacks_tasks_api():
+        return
+    from django_pgbus.tasks.checks import check_rules
+    from django_pgbus.tasks.lookup import is_worker
+
+    if not is_worker():
+        yield from check_rules()
 
 
 def _uses_backend() -> bool:

@@ -20,6 +20,7 @@ from django_pgbus import Limit, Rate, checks, features, limits_rate, task, workf
 from django_pgbus.compat import task_backends
 from django_pgbus.limits import checks as limit_checks
 from django_pgbus.tasks import checks as task_checks
+from django_pgbus.tasks import unused_rules
 from django_pgbus.tasks.registry import task_rules
 from django_pgbus.workflows import checks as workflow_checks
 from django_pgbus.workflows import step
@@ -32,6 +33,8 @@ def no_declared_tasks(monkeypatch):
     monkeypatch.setattr(workflow_checks, "transactional_paths", task_checks.transactional_paths)
     monkeypatch.setattr(limit_checks, "limits", {})
     monkeypatch.setattr(limit_checks, "rates", {})
+    monkeypatch.setattr(task_checks, "task_modules", {})
+    monkeypatch.setattr(unused_rules, "_unused", set())
 
 
 def found(**kwargs) -> dict[str, str]:

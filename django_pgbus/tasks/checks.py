@@ -14,10 +14,16 @@ from django.apps import apps
 from django.core.checks import CheckMessage, Error, Warning
 from django.db import router
 
+from django_pgbus.compat import AnyTask
 from django_pgbus.conf import database_alias
 from django_pgbus.exceptions import InvalidQueue
+from django_pgbus.log import logger
 from django_pgbus.reprs import first_few
+from django_pgbus.tasks import key_arguments, unused_rules
+from django_pgbus.tasks.lookup import loaded_task
 from django_pgbus.tasks.policy import checked_queue
+from django_pgbus.tasks.registry import task_modules
+from django_pgbus.tasks.rules import rules_of
 from django_pgbus.tasks.task import transactional_paths
 
 
@@ -72,3 +78,38 @@ def check_transactional() -> Iterator[CheckMessage]:
             hint="Make sure that these tasks do not write to those models, then silence this check.",
             id="pgbus.W003",
         )
+
+
+def check_rules() -> Iterator[CheckMessage]:
+    """Yield a warning for each imported rule that has no effect, or whose key function does not fit its task."""
+    for unused in unused_rules.find():
+        yield Warning(
+            f"@{unused.decorator} on {unused.path} has no effect, because that function is not a @task.",
+            hint="Move the work and the decorator to a @task function, and enqueue it from the handler or Celery task. "
+            "A decorator between this one and @task must use functools.wraps().",
+            id="pgbus.W038",
+        )
+    for path, module in sorted(task_modules.items()):
+        if task := loaded_task(module, path):
+            yield from _key_functions(task)
+
+
+def _key_functions(task: AnyTask) -> Iterator[CheckMessage]:
+    for rule in rules_of(task):
+        wanted = key_arguments.signature_of(rule.key) if callable(rule.key) else None
+        if wanted is None:
+            continue
+        offered = key_arguments.task_signature(task)
+        if problem := key_arguments.problem(wanted, offered):
+            yield Warning(
+                f"The key function of {rule.decorator} on {task.module_path} does not fit the task: it {problem}.",
+                hint=f"Write `key={key_arguments.suggestion(wanted, offered)}: ...`. Stored jobs keep their keys.",
+                id="pgbus.W039",
+            )
+
+
+def log_rule_warnings() -> None:
+    """Log the warnings of `check_rules()` in a worker, whose system checks ran before it imported the tasks."""
+    for message in check_rules():
+        if not message.is_silenced():
+            logger.warning("%s %s (%s)", message.msg, message.hint, message.id)

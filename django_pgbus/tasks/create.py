@@ -34,11 +34,12 @@ from django_pgbus.jobs.outcomes import (
     Enqueued,
     KeyConflict,
     NewJob,
+    Refusal,
     TaskCall,
 )
 from django_pgbus.jobs.sql import FIND
 from django_pgbus.signals import send_safely, send_to_each
-from django_pgbus.tasks import on_failure, results, rules
+from django_pgbus.tasks import on_failure, results, rules, shared_keys
 from django_pgbus.tasks.listeners import has_effect
 from django_pgbus.tasks.lookup import checked_path
 
@@ -172,11 +173,19 @@ def result_of(job: NewJob, outcome: AdmissionResult, source: Source) -> ResultOr
         return job.result
     if outcome.raises or not source.drops:
         return outcome.error(job.task)
-    outcome.report(job.task)
-    holder = FIND.row(id=outcome.holder) if isinstance(outcome, KeyConflict) and outcome.holder else None
+    holder = report_drop(job, outcome)
     if holder is not None and not holder.discard_requested and holder.state != "discarded":
         return results.stored(holder, job.backend)
     return dropped(job, outcome.error(job.task))
+
+
+def report_drop(job: NewJob, refusal: Refusal) -> Any:
+    """Report that a job was dropped. Return the row of the job that holds its uniqueness key, or None."""
+    refusal.report(job.task)
+    holder = FIND.row(id=refusal.holder) if isinstance(refusal, KeyConflict) and refusal.holder else None
+    if holder is not None:
+        shared_keys.report_drop(job.task, holder.id, holder.task)
+    return holder
 
 
 def dropped(job: NewJob, error: Exception) -> AnyTaskResult:

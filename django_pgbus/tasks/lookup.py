@@ -45,6 +45,14 @@ def task_at(path: str) -> AnyTask | None:
         return None
 
 
+def loaded_task(module: str, path: str) -> AnyTask | None:
+    """Return the task at a dotted path in `module`, or None. This imports nothing."""
+    found: Any = sys.modules.get(module)
+    for name in path.removeprefix(f"{module}.").split("."):
+        found = getattr(found, name, None)
+    return found if issubclass(type(found), Task) else None  # isinstance() would evaluate lazy objects.
+
+
 def imported(path: str, what: str) -> Any:
     """Return the object at a dotted path, or raise ImportError. `what` is "task" or "handler", for the message."""
     names = path.split(".")

@@ -22,7 +22,7 @@ from django_pgbus.jobs.constraints import NO_CONSTRAINTS, B, Bound, Constraints
 from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.releases import known
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import default_keys, on_failure, tenant_keys
+from django_pgbus.tasks import default_keys, key_arguments, on_failure, tenant_keys
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import Masked, scrubbed, secrets_of
 from django_pgbus.tasks.registry import task_rules
@@ -110,14 +110,14 @@ class Rule:
             return self.key
         try:
             with tenant_keys.key_context(task, args, kwargs):
-                key = self.key(*args, **kwargs)
+                key = key_arguments.call(self.key, task, args, kwargs)
         except Exception as error:
             # The caller's traceback is logged without this task's masking, so replace a cause that quotes a secret.
             cause = "".join(traceback.format_exception(error))
             masked = scrubbed(cause, task, args, kwargs)
             raise InvalidKey(
                 f"The key of {self.decorator} on {task.module_path} could not be computed ({type(error).__name__}). "
-                "The key function must accept the task's arguments, which it receives after a round trip through JSON."
+                "The key function must name arguments of the task, which it receives after a round trip through JSON."
             ) from (error if masked == cause else Masked(masked))
         if problem := key_problem(key):
             raise InvalidKey(
@@ -157,7 +157,7 @@ def declare(task: AnyTask, option: str, rule: object) -> None:
 def _missing_key(rule: Rule, task: AnyTask) -> str | None:
     if rule.key is not None or not rule.needs_key_because:
         return None
-    parameters = list(inspect.signature(task.func).parameters.values())[1 if task.takes_context else 0 :]
+    parameters = list(key_arguments.task_signature(task).parameters.values())
     if not parameters:
         return None
     stars: dict[Any, str] = {inspect.Parameter.VAR_POSITIONAL: "*", inspect.Parameter.VAR_KEYWORD: "**"}

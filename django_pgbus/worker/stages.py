@@ -19,6 +19,7 @@ from typing import ClassVar, Final
 from django_pgbus import features
 from django_pgbus.events import handlers
 from django_pgbus.schedules import registry as schedules
+from django_pgbus.tasks.checks import log_rule_warnings
 from django_pgbus.tasks.lookup import MODULES, autodiscover, become_worker
 from django_pgbus.worker import tickets
 from django_pgbus.worker.config import ProcessPlan, WorkerPlan
@@ -66,6 +67,8 @@ def _start_loading(name: str, plan: ProcessPlan | None) -> None:
 def enter(stage: str, name: str) -> None:
     """Call the features' `process.on_stage`, in the main thread."""
     Current.entered.add(stage)
+    if stage == READY:
+        log_rule_warnings()
     for on_stage in features.attributes("process", "on_stage"):
         on_stage(stage, name)
     if (once := ONCE.get(stage)) and _may_enter(once):

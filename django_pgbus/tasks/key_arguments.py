@@ -1,0 +1,162 @@
+"""
+Pass a task's arguments to a key function, which may name only those that it needs.
+
+A function that accepts a call as it was written gets exactly that call, because stored jobs have keys that were computed
+that way. Any other call is first bound to the task's parameters.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from inspect import BoundArguments, Parameter, Signature
+from typing import Any, Final
+
+from django_pgbus.compat import AnyTask
+from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.formats import payload
+
+POSITIONAL: Final = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+NAMED: Final = (*POSITIONAL, Parameter.KEYWORD_ONLY)
+
+
+def call(function: Callable[..., str], task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
+    """Return what a key function returns for a call of the task. Raise TypeError if the function does not fit."""
+    try:
+        return function(*args, **kwargs)
+    except TypeError:
+        wanted = signature_of(function)
+        if wanted is None or _bound(wanted, args, kwargs) is not None:
+            raise  # The error comes from the function's body.
+    fitted = _fit(wanted, task_signature(task).bind(*args, **kwargs))
+    return function(*fitted.args, **fitted.kwargs)
+
+
+def signature_of(function: Callable[..., Any]) -> Signature | None:
+    """Return a function's signature, or None for a built-in that has none."""
+    try:
+        return inspect.signature(function)
+    except (TypeError, ValueError):
+        return None
+
+
+def task_signature(task: AnyTask) -> Signature:
+    """Return the parameters that a caller of the task passes, which exclude the context."""
+    parameters = list(inspect.signature(task.func).parameters.values())
+    return Signature(parameters[1:] if task.takes_context else parameters)
+
+
+def _names(signature: Signature, *kinds: object) -> list[str]:
+    return [name for name, parameter in signature.parameters.items() if parameter.kind in kinds]
+
+
+def _required(signature: Signature, *kinds: object) -> list[str]:
+    return [name for name in _names(signature, *kinds) if signature.parameters[name].default is Parameter.empty]
+
+
+def _bound(signature: Signature, args: Sequence[Any], kwargs: Mapping[str, Any]) -> BoundArguments | None:
+    try:
+        return signature.bind(*args, **kwargs)
+    except TypeError:
+        return None
+
+
+def _fit(wanted: Signature, given: BoundArguments) -> BoundArguments:
+    """Give each parameter of a key function the task's argument of that name, or else the one at its position."""
+    offered = given.signature
+    passed = {name: given.arguments[name] for name in _names(offered, *NAMED) if name in given.arguments}
+    passed = given.kwargs | passed
+    defaults = {name: offered.parameters[name].default for name in _names(offered, *NAMED) if name not in passed}
+    by_name = passed | {name: _as_received(value) for name, value in defaults.items()}
+    positions = _names(offered, *POSITIONAL)
+    by_position = [*(by_name[name] for name in positions), *given.args[len(positions) :]]
+    # The call with as many positional arguments as possible has this many.
+    written = max([len(given.args), *(index + 1 for index, name in enumerate(positions) if name in passed)])
+
+    fitted = wanted.bind_partial()
+    used = set(_names(wanted, *NAMED))
+    for index, (name, parameter) in enumerate(wanted.parameters.items()):
+        is_required = parameter.default is Parameter.empty
+        available = len(by_position) if is_required else written
+        if parameter.kind is Parameter.VAR_POSITIONAL:
+            fitted.arguments[name] = tuple(by_position[index:written])
+            used.update(positions[index:])
+        elif parameter.kind is Parameter.VAR_KEYWORD:
+            fitted.arguments[name] = {other: value for other, value in passed.items() if other not in used}
+        elif name in by_name:
+            fitted.arguments[name] = by_name[name]
+        elif parameter.kind in POSITIONAL and index < available and _is_renamed(wanted, offered, index):
+            fitted.arguments[name] = by_position[index]
+            used.update(positions[index : index + 1])
+        elif is_required:
+            raise TypeError(f"needs {name!r}, which is not an argument of the task")
+    fitted.apply_defaults()
+    return fitted
+
+
+def _is_renamed(wanted: Signature, offered: Signature, index: int) -> bool:
+    """
+    Return whether the key function's parameter at `index` is the task's parameter there, under another name.
+
+    If the function leaves out required arguments, an unknown name is more likely a misspelling of any one of them.
+    """
+    if any(name in wanted.parameters for name in _names(offered, *POSITIONAL)[index : index + 1]):
+        return False
+    takes_rest = bool(_names(wanted, Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD))
+    return takes_rest or len(_names(wanted, *NAMED)) >= len(_required(offered, *POSITIONAL))
+
+
+def _as_received(default: Any) -> Any:
+    """Return a default as it would arrive if the caller had passed it, so that both calls get the same key."""
+    try:
+        return payload.prepare((default,), {}).args[0]
+    except InvalidPayload:
+        return default
+
+
+# --- for the system check -----------------------------------------------------------------------------
+
+
+def problem(wanted: Signature, offered: Signature) -> str | None:
+    """Return how a key function with the signature `wanted` goes wrong for a valid call of a task, or None."""
+    is_open = bool(
+        _names(offered, Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+    )  # Callers may pass what is missing.
+    shared = _shared_names(wanted, offered)
+    for args, kwargs in _sample_calls(offered, shared):
+        if (received := _bound(wanted, args, kwargs)) is not None:
+            for name in shared:
+                if (actual := received.arguments.get(name, name)) != name:
+                    return f"names {name!r}, but gets {actual!r} there if that is passed by position"
+        elif not is_open:
+            try:
+                _fit(wanted, offered.bind(*args, **kwargs))
+            except TypeError as error:
+                return str(error)
+    return None
+
+
+def suggestion(wanted: Signature, offered: Signature) -> str:
+    """Return the start of a lambda, up to its colon, that gets the right arguments for every call."""
+    names = _shared_names(wanted, offered)
+    if not set(_required(wanted, *NAMED)) <= set(names):
+        names = _names(offered, *NAMED)
+    plain = Signature([Parameter(name, Parameter.POSITIONAL_OR_KEYWORD) for name in names])
+    parameters = ["*", *names] if problem(plain, offered) else names
+    return f"lambda {', '.join(parameters)}".rstrip()
+
+
+def _shared_names(wanted: Signature, offered: Signature) -> list[str]:
+    return [name for name in _names(offered, *NAMED) if name in _names(wanted, *NAMED)]
+
+
+def _sample_calls(offered: Signature, optional: Sequence[str]) -> Iterator[tuple[list[str], dict[str, str]]]:
+    """Yield valid calls with each number of positional arguments. The value of an argument is its parameter's name."""
+    positions = _names(offered, *POSITIONAL)
+    required = _required(offered, *NAMED)
+    for count in range(len(positions) + 1):
+        args = positions[:count]
+        for first in range(len(optional) + 1):
+            kwargs = {name: name for name in (*required, *optional[first:]) if name not in args}
+            if _bound(offered, args, kwargs) is not None:
+                yield args, kwargs

@@ -1,0 +1,52 @@
+"""Find the rule decorators whose function never became a task. Only `@task` reads a rule, so they have no effect."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any, Final
+from weakref import WeakSet
+
+from django_pgbus.tasks.lookup import loaded_task
+
+# The attribute of a function that holds its `Decoration` objects. `functools.wraps()` copies it along with the rules.
+ATTRIBUTE: Final = "_pgbus_decorations"
+
+
+@dataclass(frozen=True, eq=False)
+class Decoration:
+    """One use of a rule decorator on something that was not a task yet."""
+
+    decorator: str
+    module: str
+    path: str
+
+
+_unused: WeakSet[Decoration] = WeakSet()
+
+
+def add(function: Any, decorator: str) -> None:
+    """Record that a function has got a rule."""
+    name = getattr(function, "__qualname__", None) or getattr(function, "__name__", type(function).__name__)
+    module = str(getattr(function, "__module__", ""))
+    decoration = Decoration(decorator, module, f"{module}.{name}")
+    setattr(function, ATTRIBUTE, (*_decorations(function), decoration))
+    _unused.add(decoration)
+
+
+def mark_used(function: Any) -> None:
+    """Record that a function has become a task."""
+    for decoration in _decorations(function):
+        _unused.discard(decoration)
+
+
+def find() -> list[Decoration]:
+    """Return the decorations that no task uses, ordered by path."""
+    for decoration in list(_unused):
+        # With another backend, as in tests, Django's own `@task` creates a task without telling pgbus.
+        if task := loaded_task(decoration.module, decoration.path):
+            mark_used(task.func)
+    return sorted(_unused, key=lambda one: (one.path, one.decorator))
+
+
+def _decorations(function: Any) -> tuple[Decoration, ...]:
+    return getattr(function, ATTRIBUTE, ())
