@@ -231,6 +231,9 @@ queue_resumed = Signal()  # queue, by
 # If it is "keep_last", `holder` is the waiting job that has replaced the dropped one.
 job_not_unique = Signal()  # task, key, holder, policy
 
+# A job was dropped because a job of another task has its uniqueness key. Each process sends this once per pair of tasks.
+key_shared = Signal()  # task, holder, holder_task
+
 # A job was dropped at enqueue because its concurrency limit was reached and on_conflict is "discard".
 limit_reached = Signal()  # task, key, limit
 

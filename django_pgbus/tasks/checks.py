@@ -17,7 +17,6 @@ from django.db import router
 from django_pgbus.compat import AnyTask
 from django_pgbus.conf import database_alias
 from django_pgbus.exceptions import InvalidQueue
-from django_pgbus.log import logger
 from django_pgbus.reprs import first_few
 from django_pgbus.tasks import key_arguments, unused_rules
 from django_pgbus.tasks.lookup import loaded_task
@@ -106,10 +105,3 @@ def _key_functions(task: AnyTask) -> Iterator[CheckMessage]:
                 hint=f"Write `key={key_arguments.suggestion(wanted, offered)}: ...`. Stored jobs keep their keys.",
                 id="pgbus.W039",
             )
-
-
-def log_rule_warnings() -> None:
-    """Log the warnings of `check_rules()` in a worker, whose system checks ran before it imported the tasks."""
-    for message in check_rules():
-        if not message.is_silenced():
-            logger.warning("%s %s (%s)", message.msg, message.hint, message.id)

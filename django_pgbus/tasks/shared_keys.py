@@ -2,31 +2,20 @@
 
 from __future__ import annotations
 
-from logging import WARNING
-
-from django_pgbus.log import log_without_signal
+from django_pgbus import signals
 from django_pgbus.tasks.lookup import task_at
 
 _reported: set[frozenset[str]] = set()  # pairs of task paths
 
 
 def report_drop(task: str, holder: int, holder_task: str) -> None:
-    """Log that a job of `task` was dropped for the job `holder`, once per process and pair of different tasks."""
+    """Report that a job of `task` was dropped for the job `holder`, once per process and pair of different tasks."""
     pair = frozenset((task, holder_task))
     if task == holder_task or pair in _reported:
         return
     _reported.add(pair)
     if _current_path(task) != _current_path(holder_task):
-        log_without_signal(
-            "key_shared",
-            WARNING,
-            "%(task)s was dropped because job %(holder)s of another task, %(holder_task)s, holds its uniqueness key. "
-            "Unless these tasks should exclude each other, give their keys different prefixes. "
-            "This is logged once for each pair of tasks.",
-            task=task,
-            holder=holder,
-            holder_task=holder_task,
-        )
+        signals.key_shared.send_robust(sender=None, task=task, holder=holder, holder_task=holder_task)
 
 
 def _current_path(path: str) -> str:

@@ -18,8 +18,9 @@ from typing import ClassVar, Final
 
 from django_pgbus import features
 from django_pgbus.events import handlers
+from django_pgbus.log import logger
 from django_pgbus.schedules import registry as schedules
-from django_pgbus.tasks.checks import log_rule_warnings
+from django_pgbus.tasks.checks import check_rules
 from django_pgbus.tasks.lookup import MODULES, autodiscover, become_worker
 from django_pgbus.worker import tickets
 from django_pgbus.worker.config import ProcessPlan, WorkerPlan
@@ -68,11 +69,18 @@ def enter(stage: str, name: str) -> None:
     """Call the features' `process.on_stage`, in the main thread."""
     Current.entered.add(stage)
     if stage == READY:
-        log_rule_warnings()
+        _log_rule_warnings()
     for on_stage in features.attributes("process", "on_stage"):
         on_stage(stage, name)
     if (once := ONCE.get(stage)) and _may_enter(once):
         enter(once, name)
+
+
+def _log_rule_warnings() -> None:
+    """Log the warnings of `check_rules()` in a worker, whose system checks ran before it imported the tasks."""
+    for message in check_rules():
+        if not message.is_silenced():
+            logger.warning("%s %s (%s)", message.msg, message.hint, message.id)
 
 
 def is_first_process() -> bool:

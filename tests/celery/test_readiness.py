@@ -168,3 +168,19 @@ def test_a_missing_app_or_celery_is_a_usage_error(monkeypatch):
     assert pgbus("celery-check", "--app", "no_such_project").code == 2
     monkeypatch.setattr(celery_check, "find_spec", lambda name: None)
     assert pgbus("celery-check").code == 2
+
+
+def test_a_rule_on_a_celery_task_is_reported_in_either_order(tmp_path):
+    tasks = """
+from celery import shared_task
+from django_pgbus import limits_concurrency
+@limits_concurrency(to=1)
+@shared_task
+def above(): pass
+@shared_task
+@limits_concurrency(to=1)
+def below(): pass
+"""
+    done = check(tmp_path, PLAIN | {"shop/tasks.py": tasks})
+    assert done.returncode == 0
+    assert re.findall(r"pgbus\.W038.*shop\.tasks\.(\w+)", done.stdout) == ["above", "below"]

@@ -23,6 +23,7 @@ from django_pgbus.contrib.celery import logs, lookup, planning, sources
 from django_pgbus.contrib.celery.discovery import follows_setting, loaded_apps, transport_of
 from django_pgbus.contrib.celery.findings import Finding, Project, findings, not_loaded
 from django_pgbus.contrib.celery.schedules import check_beat
+from django_pgbus.tasks.checks import check_rules
 from django_pgbus.tasks.lookup import as_worker, autodiscover
 from django_pgbus.worker.config import make_plan
 
@@ -125,7 +126,8 @@ def _system_checks(reported: set[str]) -> Iterator[Finding]:
         )
     # The steps cover the broker, and a project that has only Celery's tasks needs no task backend once APP is installed.
     skipped = {*reported, "pgbus.E002", "pgbus.W021", *(() if apps.is_installed(APP) else ("pgbus.W004", "pgbus.W005"))}
-    for message in (*run_checks(), *(() if apps.is_installed(APP) else check_beat())):
+    # The checks of a worker leave out the rules, which it reports later.
+    for message in (*run_checks(), *check_rules(), *(() if apps.is_installed(APP) else check_beat())):
         id = message.id or ""
         is_error = message.is_serious() or id == "pgbus.W001"  # With W001, `runworker` is the command of Channels.
         if id not in skipped and not message.is_silenced() and (is_error or id.startswith("pgbus.")):
