@@ -22,6 +22,7 @@ from django_pgbus.queues import stats as queue_stats
 from django_pgbus.reporting import inputs
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import health_report
+from django_pgbus.reporting.notes import retry_notes
 from django_pgbus.reporting.queues import QueueView, queue_views
 from django_pgbus.worker.stats import Health
 
@@ -85,6 +86,7 @@ def _read(dead_within: timedelta | None) -> Document:
         "now": now,
         "health": report.status.value,
         "reasons": list(report.reasons),
+        "notes": retry_notes() if report.parked else [],
         "workers": sum(worker.takes_jobs for worker in workers),
         "unresponsive_workers": sum(worker.health is Health.SILENT for worker in workers),
         "ready": totals and totals.ready,
@@ -125,6 +127,8 @@ def _render(terminal: Terminal, status: Document) -> None:
     terminal.line(f"{status['health']} at {timestamp(status['now'])}")
     for reason in status["reasons"]:
         terminal.line(f"  {reason}")
+    for note in status["notes"]:
+        terminal.line(f"Note: {note}")
     states = ("ready", "running", "delayed", "parked", "dead")
     terminal.line("Jobs: " + ", ".join(f"{status[state]} {state}" for state in states if status[state] is not None))
     terminal.line(f"Workers: {status['workers']} taking jobs, {status['unresponsive_workers']} unresponsive")
