@@ -108,6 +108,8 @@ PAGES = {
             Name("Debounce"),
             Name("circuit_breaker", required="on"),
             *names("CircuitBreaker set_concurrency_limit set_rate_limit"),
+            *names("holder", "uniqueness"),
+            *names("jobs", "concurrency"),
         ],
     ),
     "middleware": Page(

@@ -306,7 +306,9 @@ COLUMNS = {
         "priority": "From -100 to 100. Higher runs first.",
         "task": "The dotted path of the task or handler.",
         "backend": "The alias in `TASKS`.",
-        "payload": '`{"args": [...], "kwargs": {...}}` for a task, or `{"payload": ..., "headers": {...}}` for an event.',
+        "payload": '`{"args": [...], "kwargs": {...}}` for a task, or `{"payload": ..., "headers": {...}}` for an event. '
+        "The models treat it as text, so JSON lookups such as `payload__args` do not work, and it has no index. To find "
+        "jobs, [ask about their key](../guides/recipes.md#show-what-is-running-or-pending).",
         "delivery": "A fencing token that increases whenever the job is claimed or taken from a worker.",
         "attempts": "The number of counted runs. A claim adds one, and a snooze or a graceful requeue takes it back.",
         "errors": "The errors of the last ten failed attempts.",

@@ -91,6 +91,16 @@ class Recipes(TestCase):
         self.assertEqual([job.return_value for job in run_enqueued()], [1])
         self.assertCountEqual([post.slug for post in Post.objects.all()], ["new-post", "kept"])
 
+    def test_activity(self):
+        request = RequestFactory().get("/")
+        request.user = User(pk=7)
+        tasks.export_posts.enqueue(7)
+        for customer, post in [(7, 1), (8, 2), (7, 3)]:
+            tasks.sync_post.enqueue(customer, post_id=post)
+        self.assertJSONEqual(views.activity(request).content, {"export": "READY", "pending_posts": [1, 3]})
+        run_enqueued()
+        self.assertJSONEqual(views.activity(request).content, {"export": None, "pending_posts": []})
+
 class PostOffice(TransactionTestCase):  # Its command closes the connection.
     def test_only_mail_to_admins_skips_the_queue(self):
         name = "MAILERS" if hasattr(settings, "MAILERS") else "EMAIL_BACKEND"  # Django's test runner replaces it.
@@ -123,4 +133,4 @@ def test_the_recipes_pass_their_tests(tmp_path):
     command = [sys.executable, "-m", "django", "test", "--noinput"]
     done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "Ran 6 tests" in done.stderr
+    assert "Ran 7 tests" in done.stderr

@@ -1,0 +1,61 @@
+"""Tell an application which jobs hold or wait for the slots of a concurrency key."""
+
+from __future__ import annotations
+
+import json
+from typing import Any, Final
+
+from asgiref.sync import sync_to_async
+from django.core.exceptions import SynchronousOnlyOperation
+
+from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
+from django_pgbus.concurrency import lookup_sql
+from django_pgbus.concurrency.policy import Limit
+from django_pgbus.postgres.keys import stored
+from django_pgbus.tasks import default_keys, results
+from django_pgbus.tasks.calls import suggest_awaiting
+from django_pgbus.tasks.middleware import TenantAware, installed
+from django_pgbus.tasks.rules import count_problem
+from django_pgbus.uniqueness.lookup import check_key, is_visible
+
+MAX_JOBS: Final = 10_000  # the highest `limit`, and how many jobs of each kind are searched for those of a tenant
+
+
+def jobs(key: str, limit: int = 100) -> list[AnyTaskResult]:
+    """
+    Return the `TaskResult` of up to `limit` jobs that hold or wait for a slot of a concurrency key.
+
+    The holders come first. A holder is running, waits for a worker or a retry, or is a dead letter that halts the key.
+    The parked jobs follow in the order in which they get a slot, and those that are not yet due come last. A job that
+    waits for something else without a slot, such as the end of its debounce, is not listed. Nothing is locked.
+
+    `key` is the string that the key function returns, or the task's path if the rule has no key. An invalid key raises
+    InvalidKey, and a `limit` outside 1 to 10,000 raises ValueError.
+
+    A tenant sees only its own jobs, and so does the public schema. Tenants share concurrency keys, and only a key's first
+    10,000 due and 10,000 later jobs are searched. For a longer backlog, put the tenant's name in the key.
+    """
+    check_key(key)
+    if problem := count_problem("limit", limit, MAX_JOBS):
+        raise ValueError(f"{problem}.")
+    try:
+        stored_key = stored(default_keys.meant_by(key, Limit.option))
+        rows = lookup_sql.JOBS_OF_KEY.rows(key=stored_key, limit=limit, **_tenant_params(limit))
+    except SynchronousOnlyOperation as error:
+        suggest_awaiting(error, "jobs", "concurrency.ajobs(...)")
+        raise
+    return [results.stored(row, DEFAULT_TASK_BACKEND_ALIAS) for row in rows if is_visible(row)]
+
+
+async def ajobs(key: str, limit: int = 100) -> list[AnyTaskResult]:
+    """Asynchronous version of `jobs()`."""
+    return await sync_to_async(jobs, thread_sensitive=True)(key, limit)
+
+
+def _tenant_params(limit: int) -> dict[str, Any]:
+    """Return the parameters with which JOBS_OF_KEY skips the jobs of other tenants."""
+    for name, middleware in installed().items():
+        if isinstance(middleware, TenantAware):
+            tenant = middleware.capture() or ""
+            return {"middleware": name, "tenant": tenant, "tenant_json": json.dumps(tenant), "reach": MAX_JOBS}
+    return {"middleware": None, "tenant": None, "tenant_json": None, "reach": limit}

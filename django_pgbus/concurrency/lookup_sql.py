@@ -1,0 +1,92 @@
+"""The read-only statement behind `lookup.py`. It reads a bounded number of rows."""
+
+from django_pgbus.postgres import Statement
+
+# The columns that `results.stored()` needs and that every table of jobs has.
+_COLUMNS = "id, queue, priority, task, backend, payload::text AS payload, attempts, enqueued_at, errors::text AS errors"
+_NOT_RUNNING = "NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, NULL::uuid AS worker"
+
+
+def _readable(text: str) -> str:
+    """Return a text as JSON whose Unicode escapes are plain text, because the JSON operators reject some of them."""
+    return f"replace({text}, chr(92) || 'u', chr(92) || '/u')::json"  # chr(92) is the backslash.
+
+
+# Whether `job` belongs to the tenant, which is '' for the public schema. A name may be stored with or without escapes.
+# `middleware` is NULL in a project without tenants.
+_OF_TENANT = f"""(
+    %(middleware)s::text IS NULL
+    OR coalesce({_readable("job.payload")} -> 'context' ->> %(middleware)s::text, '')
+       IN (%(tenant)s::text, {_readable("%(tenant_json)s::json::text")} #>> '{{}}')
+)"""
+
+# The job that holds `slot`, from whichever table it is in. One that is parked for a slot is listed with the parked jobs.
+# With `<>`, the planner could scan a whole partial index instead of using the primary key.
+_HOLDER = f"""
+    SELECT {_COLUMNS},
+           CASE WHEN leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
+           CASE WHEN leased_until IS NOT NULL THEN claimed_at END AS started_at,
+           NULL::timestamptz AS finished_at,
+           CASE WHEN leased_until IS NOT NULL THEN worker END AS worker
+    FROM pgbus_messages WHERE id = slot.message_id
+    UNION ALL
+    SELECT {_COLUMNS}, 'delayed' AS state, {_NOT_RUNNING}
+    FROM pgbus_delayed WHERE id = slot.message_id
+    UNION ALL
+    SELECT {_COLUMNS}, 'parked' AS state, {_NOT_RUNNING}
+    FROM pgbus_blocked_executions WHERE id = slot.message_id AND waits_for IS DISTINCT FROM 'semaphore'
+    UNION ALL
+    SELECT {_COLUMNS}, 'dead' AS state, started_at, died_at AS finished_at, worker
+    FROM pgbus_dead_letters WHERE id = slot.message_id
+    OFFSET 0
+"""
+
+
+def _parked(*, due: bool) -> str:
+    """Return a query for the tenant's jobs among the first `reach` parked jobs of the key that are due, or are not."""
+    # The jobs that are not due come first in the key's index. Searching for `due_at IS NOT NULL` would let the planner scan
+    # the index of all scheduled jobs, so that condition follows the LIMIT.
+    searched = "due_at IS NULL" if due else "true"
+    kept = "true" if due else "due_at IS NOT NULL"
+    return f"""
+    SELECT NULL::int AS ordinal, job.*
+    FROM (
+        SELECT due_at, {_COLUMNS}, 'parked' AS state, {_NOT_RUNNING}
+        FROM pgbus_blocked_executions
+        WHERE waits_for = 'semaphore'
+          AND key = %(key)s::text
+          AND {searched}
+        ORDER BY due_at, priority DESC, id
+        LIMIT %(reach)s::int
+    ) AS job
+    WHERE {kept}
+      AND {_OF_TENANT}
+    ORDER BY due_at, priority DESC, id
+    LIMIT %(limit)s::int
+    """
+
+
+# List a key's holders by slot number, then its due parked jobs, and then the later ones. One statement uses one snapshot,
+# so a job that is being promoted is listed exactly once.
+JOBS_OF_KEY = Statement(
+    sql=f"""
+    (
+        SELECT slot.ordinal, NULL::timestamptz AS due_at, job.*
+        FROM (
+            SELECT ordinal, message_id
+            FROM pgbus_semaphore_slots
+            WHERE key = %(key)s::text
+            ORDER BY ordinal
+            LIMIT %(reach)s::int
+        ) AS slot
+        CROSS JOIN LATERAL ({_HOLDER}) AS job
+        WHERE {_OF_TENANT}
+        ORDER BY slot.ordinal
+        LIMIT %(limit)s::int
+    )
+    UNION ALL ({_parked(due=True)})
+    UNION ALL ({_parked(due=False)})
+    ORDER BY ordinal NULLS LAST, due_at NULLS FIRST, priority DESC, id
+    LIMIT %(limit)s::int
+    """
+)
