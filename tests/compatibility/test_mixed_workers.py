@@ -239,3 +239,45 @@ def test_an_old_worker_loses_no_on_failure_task(database, released):
             until(lambda: len(column("SELECT id FROM pgbus_archive WHERE outcome = 'succeeded'")) == 2, 120)
         assert sorted(column("SELECT kind FROM app_runs")) == sorted([f"{failing} failed", f"{cancelled} cancelled"])
         assert column("SELECT id FROM pgbus_messages") == []
+
+
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("released", ["0.5.0"], indirect=True)
+def test_an_old_worker_keeps_the_limits_of_jobs_with_keep_last_or_a_released_slot(database, released):
+    def enqueue(task, *queues):
+        return run_program("enqueue_keyed", database, SETTINGS_OF, json.dumps([[task, queue] for queue in queues]))
+
+    def column(statement, *values):
+        return [value for (value,) in connection.execute(statement, values)]
+
+    def parked():
+        return column("SELECT id FROM pgbus_blocked_executions ORDER BY id")
+
+    def ended(outcome):
+        return column("SELECT id FROM pgbus_archive WHERE outcome = %s ORDER BY id", outcome)
+
+    with connect(database) as connection:
+        connection.execute(RUNS)
+        manage(database, ROOT, "migrate", "--verbosity=0")
+        with worker(database, released, "old"), worker(database, ROOT, "new"):
+            connection.execute("SELECT pg_advisory_lock(1)")
+            first = enqueue("keeps_last", "old", "old", "old")
+            until(lambda: len(parked()) == 2, 60)  # The old worker parks both, as with "reject".
+            # A new worker cannot tell whether those jobs have started, so it replaces only the ones that it parks.
+            *replaced, successor = enqueue("keeps_last", "new", "new", "new")
+            until(lambda: ended("discarded") == replaced, 60)
+            last = enqueue("keeps_last", "old")
+            until(lambda: parked()[2:] == [successor, *last])
+            connection.execute("SELECT pg_advisory_unlock(1)")
+
+            retried = enqueue("releases", *["old", "new"] * 5)
+            kept = [*first, successor, *last]
+            until(lambda: ended("succeeded") == kept + retried, 60)
+
+        assert ended("discarded") == replaced
+        assert column("SELECT id FROM app_runs ORDER BY id") == sorted(kept + retried * 2)
+        assert column("SELECT key FROM pgbus_semaphore_slots UNION ALL SELECT key FROM pgbus_uniqueness_keys") == []
+        for kind, allowed in {"keeps_last": 1, "releases": 2}.items():
+            runs = connection.execute("SELECT began, ended FROM app_runs WHERE kind = %s", [kind]).fetchall()
+            assert most_at_once(runs) <= allowed
+            assert set(column("SELECT source FROM app_runs WHERE kind = %s", kind)) == {str(released), str(ROOT)}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import uuid
+from contextlib import nullcontext
 from datetime import timedelta
 
 from django.db import transaction
@@ -20,6 +21,8 @@ HELD = """
     UNION ALL SELECT 'slot' FROM pgbus_semaphore_slots WHERE message_id = %s
     UNION ALL SELECT 'claim' FROM pgbus_processed_events WHERE event_id = %s AND completed_at IS NULL
 """
+# A job that waits for its first slot has not been claimed.
+WAITS_FOR_KEY = "SELECT 1 FROM pgbus_blocked_executions WHERE id = %s AND delivery > 0"
 DROP_CLAIM = "DELETE FROM pgbus_processed_events WHERE event_id = %s AND delivery = %s"
 HELD_WHILE_RUNNING = {"task": {"key", "slot"}, "workflow": {"key", "slot"}, "handler": {"claim"}, "celery": set()}
 TASK_OPTIONS = {"once": {}, "retried": {"max_attempts": 2}, "timed": {"timeout": work.TIMEOUT_SECONDS}}
@@ -30,7 +33,8 @@ class Job:
 
     def __init__(self, kind, pool, folder):
         self.kind, self.pool, self.folder = kind, pool, folder
-        self.id = self.name = None
+        self.id = None
+        self.name = str(uuid.uuid4())
 
     def create(self, variant="once", *, expires=None):
         """Create a job that has one attempt ("once"), a second one ("retried") or a timeout ("timed")."""
@@ -46,10 +50,26 @@ class Job:
     def _enqueue(self, variant, expires):
         options = TASK_OPTIONS[variant] | ({"expires": expires} if expires else {})
         task = getattr(tasks, f"{self._style}_{self.kind}").using(**options)
-        callbacks = {"on_success": tasks.batch_succeeded, "on_failure": tasks.batch_failed}
-        with django_pgbus.Batch(**callbacks, properties={"name": self.name}):
+        with self.batch():
             result = task.enqueue(self.name)
         return int(result.id)
+
+    def batch(self):
+        callbacks = {"on_success": tasks.batch_succeeded, "on_failure": tasks.batch_failed}
+        return django_pgbus.Batch(**callbacks, properties={"name": self.name})
+
+    def create_yielding(self, *, in_batch=False):
+        """Create a job with `on_conflict="keep_last"` and `on_retry="release"`."""
+        task = getattr(tasks, f"yielding_{self._style}_{self.kind}")
+        with TenantMiddleware().wrap(tasks.key(self.name), None), self.batch() if in_batch else nullcontext():
+            self.id = int(task.enqueue(self.name).id)
+
+    def rival(self, role):
+        """Create and return another yielding job with this job's tenant and keys."""
+        rival = Job(self.kind, self.pool, self.folder)
+        rival.name = f"{self.name}+{role}"
+        rival.create_yielding()
+        return rival
 
     def _publish(self, variant, expires):
         until(
@@ -74,10 +94,13 @@ class Job:
         return operations.find(self.id)
 
     def held(self):
-        return {what for (what,) in execute(HELD, self.id, self.id, self.name)}
+        return {what for (what,) in execute(HELD, self.id, self.id, tasks.key(self.name))}
 
     def has_ended(self):
         return self.stored().finished_at is not None
+
+    def wait_until_parked(self):
+        until(lambda: execute(WAITS_FOR_KEY, self.id))
 
     def wait_for_run(self, number=1):
         until(lambda: len(self.entries("run")) >= number or self.has_ended())
@@ -213,3 +236,41 @@ def refused_requeue(job):
     job.wait_for_run()
     assert operations.requeue_running([job.id]) == []
     job.tell("succeed")
+
+
+def meet_successor(job, make_ready, *, is_replaced=False):
+    """Park the job behind a running one, and then a newer job. Let both rivals succeed, and return the newer one."""
+    holder = job.rival("holder")
+    holder.wait_for_run()
+    make_ready()
+    job.wait_until_parked()
+    successor = job.rival("successor")
+    successor.wait_until_parked()
+    if is_replaced:
+        until(job.has_ended)
+    successor.tell("succeed")
+    holder.tell("succeed")
+    return successor
+
+
+def replacement(job):
+    successor = meet_successor(job, job.create_yielding, is_replaced=True)
+    until(successor.has_ended)
+    assert successor.stored().state == "succeeded"
+    assert str(successor.id) in job.stored().note
+
+
+def no_replacement_in_batch(job):
+    meet_successor(job, lambda: job.create_yielding(in_batch=True))
+    job.run("succeed")
+
+
+def released_slot_then_success(job):
+    """The job holds nothing until its retry. It has started, so a newer job does not replace it."""
+    job.create_yielding()
+    job.run("fail")
+    until(lambda: execute("SELECT 1 FROM pgbus_delayed WHERE id = %s", job.id))
+    assert job.held() == set()
+    meet_successor(job, lambda: operations.run_now([job.id]))
+    job.wait_for_run(2)
+    job.tell("succeed", run=2)

@@ -14,7 +14,13 @@ from tests.contract.project import celery_app, tasks
 from tests.contract.table import signals_for
 
 PROMISES = []
-STATES = {"succeeded": "succeeded", "failed": "dead", "cancelled": "discarded", "expired": "discarded"}
+STATES = {
+    "succeeded": "succeeded",
+    "failed": "dead",
+    "cancelled": "discarded",
+    "expired": "discarded",
+    "replaced": "discarded",
+}
 CELERY_STATES = {"succeeded": "SUCCESS", "failed": "FAILURE", "cancelled": "REVOKED", "expired": "REVOKED"}
 LOGGED_ENDINGS = {"task_dead_lettered", "task_discarded", "task_superseded", "task_timed_out", "job_expired"}
 
@@ -86,7 +92,7 @@ def one_branch_follows(job, row):
     expected = []
     if job.kind == "celery":
         expected = {"succeeded": ["link"], "failed": ["called_errback", "queued_errback"]}.get(row.reported_end, [])
-    elif job.kind != "handler":
+    elif job.kind != "handler" and row.in_batch:
         expected = ["batch_succeeded" if row.end == "succeeded" else "batch_failed"]
     if job.kind == "workflow" and row.runs and STATES[row.end] == "discarded":
         expected.append("undo")
@@ -95,7 +101,7 @@ def one_branch_follows(job, row):
 
 @promise
 def on_failure_runs_once_and_learns_the_cause(job, row):
-    follows = job.kind in {"task", "workflow"} and row.end != "succeeded"
+    follows = job.kind in {"task", "workflow"} and row.end not in {"succeeded", "replaced"}
     return written(job, "on_failure"), [f"{job.id} {row.end} {row.error}"] if follows else []
 
 

@@ -16,7 +16,7 @@ POOLS = ("thread", "coroutine", "child")
 
 @dataclass(frozen=True)
 class Row:
-    end: str  # "succeeded", "failed", "cancelled" or "expired"
+    end: str  # "succeeded", "failed", "cancelled", "expired" or "replaced"
     error: str | None = None  # the class of the last stored error, if the job has not succeeded
     runs: int = 1  # how often the function begins
     attempts: int | None = 1  # None if the manual names no number
@@ -26,6 +26,7 @@ class Row:
     celery_end: str | None = None  # what Celery reports, if that is not `end`
     except_for: Mapping[str, dict] = field(default_factory=dict)  # {kind or pool: the fields that differ}
     not_for: Mapping[str, str] = field(default_factory=dict)  # {kind or pool: why the ending does not apply}
+    in_batch: bool = True  # whether a task or workflow is enqueued in a batch
     in_ci: bool = True  # False leaves a variant of another ending to `--all`.
 
     @property
@@ -45,6 +46,7 @@ REQUEUE = Row(
 # As on Celery's worker, a revoke() without `terminate` does not hide the failure of a running task from Celery.
 FAILS_IN_CELERY = {"celery_end": "failed", "reports": ("cancel and failure",)}
 STOPS_AT_ONCE = {"coroutine": "A cancellation stops a coroutine at its next await."}
+NO_RULES = dict.fromkeys(["handler", "celery"], "Only a task can have a key or a limit.")
 
 ENDINGS = {
     "success": SUCCESS,
@@ -72,6 +74,11 @@ ENDINGS = {
     "refused_requeue": replace(
         SUCCESS,
         not_for=dict.fromkeys(["task", "handler", "workflow"], "Only a Celery task may be unable to run again."),
+    ),
+    "replacement": Row("replaced", runs=0, attempts=0, in_batch=False, not_for=NO_RULES),
+    "no_replacement_in_batch": replace(SUCCESS, not_for=NO_RULES, in_ci=False),
+    "released_slot_then_success": replace(
+        RETRY, reports=("retry", "success"), kept_logs=(1,), in_batch=False, not_for=NO_RULES
     ),
 }
 

@@ -178,3 +178,39 @@ def test_a_debounced_job_waits_after_its_last_call_but_not_past_at_most():
     assert red(debounced(0.5, ready=1.4)) == {"debounce-early"}
     assert red(debounced(0.5, ready=1.5)) == set()
     assert red(debounced(1.9, ready=2.0)) == set()
+
+
+KEEPS_LAST = Sent("keep_last", "a")
+
+
+def replaced(moment=0.5, sent=KEEPS_LAST, id=0):
+    """Return the records of job 1, which runs from 2 to 3, and of a job that it replaced at `moment`."""
+    found = records("keep_last", sent={id: sent, 1: KEEPS_LAST}, successors={id: 1})
+    found.moves[id] = [move._replace(id=id) for move in (enters(0, "parked"), discarded(moment, 0, 0))]
+    found.endings[id] = [Ending("archive", "discarded", 0, 0, "t")]
+    return found
+
+
+def test_a_successor_starts_after_the_replacement():
+    assert red(replaced(1.9)) == set()
+    assert red(replaced(2.1)) == {"replaced-lost"}
+
+
+@pytest.mark.parametrize("sent", [Sent("alone"), Sent("keep_last", "b"), Sent("keep_last", "a", batch=5)])
+def test_a_job_of_another_task_or_key_or_of_a_batch_is_not_replaced(sent):
+    assert red(replaced(sent=sent)) == {"replaced-wrongly"}
+
+
+def test_a_newer_job_is_not_replaced():
+    assert red(replaced(id=2)) == {"replaced-wrongly"}
+
+
+def test_a_started_job_is_not_replaced():
+    found = replaced()
+    found.runs.append(run(0.1, 0.2, "snoozed")._replace(id=0))
+    assert red(found) == {"replaced-wrongly"}
+
+
+@pytest.mark.parametrize("kind", ["keep_last", "releasing"])
+def test_a_job_is_not_dropped_without_a_successor(kind):
+    assert red(job(kind, [enters(), discarded(1, 0, 0)])) == {"endings"}

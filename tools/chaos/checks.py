@@ -86,7 +86,7 @@ def two_alive(records: Records) -> Iterator[str]:
     """Yield each pair of jobs of one `until_executed` key that were there at once."""
     lives: dict[str, list[tuple[datetime, datetime | None, int]]] = defaultdict(list)
     for id, sent in records.sent.items():
-        if sent.key is not None and (moves := records.moves.get(id)):
+        if sent.key is not None and sent.kind != "keep_last" and (moves := records.moves.get(id)):
             ended = next((move.at for move in moves if move.place in {"archive", "dead"}), None)
             lives[sent.key].append((moves[0].at, ended, id))
     for key, of_key in lives.items():
@@ -112,6 +112,8 @@ def wrong_endings(records: Records) -> Iterator[str]:
         for ending in records.endings.get(id, []):
             if (ending.how == "discarded" and id in cancelled) or (ending.how == "expired" and id in records.deadlines):
                 continue  # `control_checks` checks the time of these endings.
+            if ending.how == "discarded" and id in records.successors:
+                continue  # `control_checks` checks whether the job could be replaced.
             if sent.kind in DIES:
                 if ending.place != "dead" or not FEW <= ending.attempts <= FEW + 1:
                     yield f"#{id} ({sent.kind}) should have died after {FEW} attempts: {_ended(ending)}"
@@ -177,6 +179,8 @@ CHECKS: Final[dict[str, Callable[[Records], Iterator[str]]]] = {
     "rate-attempts": control_checks.rate_attempts,
     "debounce-lost": control_checks.debounce_lost,
     "debounce-early": control_checks.debounce_early,
+    "replaced-wrongly": control_checks.replaced_wrongly,
+    "replaced-lost": control_checks.replaced_lost,
 }
 
 

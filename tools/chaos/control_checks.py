@@ -1,5 +1,5 @@
 """
-The checks for cancelled, expiring, rate-limited and debounced jobs. Each yields one sentence per violation.
+The checks for cancelled, expiring, rate-limited, debounced and replaced jobs. Each yields one sentence per violation.
 
 All times come from the database's clock.
 """
@@ -83,7 +83,7 @@ def cancel_outcomes(records: Records) -> Iterator[str]:
 
 
 def unreleased(records: Records) -> Iterator[str]:
-    """Yield each slot or key that outlived the transaction that archived its cancelled or expired job."""
+    """Yield each slot or key that outlived the transaction that discarded its job, or delayed a releasing job."""
     yield from records.unreleased
 
 
@@ -176,6 +176,31 @@ def debounce_early(records: Records) -> Iterator[str]:
         ready = next((move.at for move in records.moves.get(id, []) if move.place == "line"), None)
         if ready is not None and ready < due:
             yield f"#{id} was due at {due} or later, but was ready at {ready}"
+
+
+def replaced_wrongly(records: Records) -> Iterator[str]:
+    """Yield each replaced job that had to be kept, or whose successor is not a newer job of its key."""
+    runs = records.runs_of()
+    for id, successor in records.successors.items():
+        sent = records.sent.get(id)
+        if sent is None or sent.kind != "keep_last":
+            yield f"#{id} was replaced, but its task does not have keep_last"
+        elif sent.batch is not None:
+            yield f"#{id} was replaced, but belongs to batch {sent.batch}"
+        elif id in runs:
+            yield f"#{id} was replaced, but started at {runs[id][0].began}"
+        elif successor <= id or successor not in records.sent or records.sent[successor].key != sent.key:
+            yield f"#{id} was replaced by #{successor}, which is not a newer job of {sent.key}"
+
+
+def replaced_lost(records: Records) -> Iterator[str]:
+    """Yield each replaced job whose successor neither started a successful run afterwards nor was replaced in turn."""
+    runs = records.runs_of()
+    for id, successor in records.successors.items():
+        at = records.moves[id][-1].at
+        ran = any(run.outcome == "succeeded" and run.began > at for run in runs.get(successor, []))
+        if not ran and successor not in records.successors:
+            yield f"#{id} was replaced by #{successor} at {at}, but no later run of that job succeeded"
 
 
 def _calls_by_job(records: Records) -> dict[int, list[Call]]:

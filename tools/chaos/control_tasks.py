@@ -1,4 +1,4 @@
-"""The tasks whose jobs are cancelled, expire, are rate-limited or are debounced."""
+"""The tasks whose jobs are cancelled, expire, are rate-limited, debounced or replaced, or release their slots."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from django_pgbus import (
 from tools.chaos.control_checks import AT_MOST, PER, RATES, RETRY_DELAY, WAIT
 from tools.chaos.recording import note
 from tools.chaos.tables import LAG
-from tools.chaos.tasks import MOST, Expected, Run, _sleep, limit_key
+from tools.chaos.tasks import MOST, Expected, Run, _sleep, limit_key, unique_key
 
 FAILS: Final = 0.25  # the share of runs that fail, so that retries meet cancellations, deadlines and rate limits
 SNOOZES: Final = 0.1
@@ -149,3 +149,28 @@ def rate_busy(context: Any, seconds: float) -> None:
 @chaos_task
 def debounced(context: Any, key: str, argument: str, seconds: float) -> None:
     _run_timed("debounced", context, seconds, argument=argument)
+
+
+def _work(run: Run, seconds: float) -> None:
+    run.begin()
+    _sleep(seconds)
+    _finish(run)
+
+
+@ensures_uniqueness(key=_first, strategy="while_executing", on_conflict="keep_last")
+@chaos_task
+def keep_last(context: Any, only: str, seconds: float) -> None:
+    _work(Run("keep_last", context, None, None, only), seconds)
+
+
+@ensures_uniqueness(key=unique_key, strategy="while_executing", on_conflict="keep_last")
+@limits_concurrency(to=2, key=limit_key, on_retry="release")
+@chaos_task
+def keep_last_releasing(context: Any, limited: str, only: str, seconds: float) -> None:
+    _work(Run("keep_last", context, limited, 2, only), seconds)
+
+
+@limits_concurrency(to=2, key=limit_key, on_retry="release")
+@chaos_task
+def releasing(context: Any, limited: str, seconds: float) -> None:
+    _work(Run("releasing", context, limited, 2, None), seconds)

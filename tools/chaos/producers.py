@@ -48,6 +48,8 @@ KINDS: Final[dict[str, int]] = {
     "expiring": 6,
     "rate_limited": 2,
     "debounced": 8,
+    "keep_last": 4,
+    "releasing": 2,
     "workflows": 6,
     "chains": 3,
     "orders": 3,
@@ -61,6 +63,7 @@ KINDS.update(saturating=10, backlog=2, computing=2)
 BACKLOG_JOBS: Final = 400  # of 0.3 s each, which keep all threads busy for five seconds
 BACKLOG_EVERY: Final = 15.0  # seconds
 DEBOUNCE_KEYS: Final = 2  # few, so that calls are merged and producers contend for a key
+KEEP_LAST_KEYS: Final = 3  # of each task
 START_PATIENCE: Final = 0.6  # seconds that a producer waits for the start of a job that it will cancel
 AGAIN: Final = 0.15  # of the events are published once more
 
@@ -288,6 +291,32 @@ class Producer(Sender):
             _execute(CALLED, [id, key, argument])
             self.stopping.wait(self._seconds())
             transaction.set_rollback(self.random.random() < 0.15)
+
+    def send_keep_last(self) -> None:
+        """Enqueue several jobs of one key, sometimes with one in a batch. Commit late, or sometimes roll back."""
+        task, *limit = self.random.choice(
+            ((control_tasks.keep_last,), (control_tasks.keep_last_releasing, "limit-keep-last"))
+        )
+        only = f"only-{task.func.__name__}-{self.random.randrange(KEEP_LAST_KEYS)}"
+
+        def send(batch: int | None = None) -> None:
+            self._send("keep_last", task, *limit, only, self._seconds(0.0, 0.3), key=only, batch=batch)
+
+        with transaction.atomic():
+            send()
+            if self.random.random() < 0.2:
+                with Batch(f"of {self.name}", **batches.CALLBACKS) as batch:
+                    send(batch.id)
+            for _ in range(self.random.randint(1, 4)):
+                send()
+            self.stopping.wait(self._seconds())
+            transaction.set_rollback(self.random.random() < 0.15)
+
+    def send_releasing(self) -> None:
+        """Enqueue more jobs than slots, so that a retry can find its slot taken."""
+        with transaction.atomic():
+            for _ in range(self.random.randint(3, 6)):
+                self._send("releasing", control_tasks.releasing, "limit-releasing", self._seconds(0.0, 0.3))
 
     def send_workflows(self) -> None:
         sending.send_workflow(self.random)

@@ -22,6 +22,9 @@ OUTCOME: Final = "CASE WHEN note = 'expired' THEN 'expired' ELSE outcome END"
 # The batches that `gather` creates have no callbacks. The check `gathers` covers their jobs.
 GATHERED: Final = "SELECT batch_id FROM pgbus_steps WHERE batch_id IS NOT NULL"
 FINISHED_STEPS: Final = "SELECT job_id, delivery FROM pgbus_steps WHERE state IN ('done', 'timed_out')"
+SUCCESSORS: Final = """
+    SELECT id, substring(note FROM '[0-9]+')::bigint FROM pgbus_archive WHERE starts_with(note, 'Replaced by job ')
+"""
 HELD: Final = {
     "slot": "SELECT message_id, key FROM pgbus_semaphore_slots",
     "key": "SELECT message_id, key FROM pgbus_uniqueness_keys",
@@ -136,6 +139,7 @@ class Records:
     cancels: list[Cancel] = field(default_factory=list)  # oldest first
     deadlines: dict[int, Deadline] = field(default_factory=dict)
     calls: list[Call] = field(default_factory=list)  # oldest first
+    successors: dict[int, int] = field(default_factory=dict)  # of each replaced job
     unreleased: list[str] = field(default_factory=list)
     failed_in_batch: dict[int, int] = field(default_factory=dict)  # as each batch counted it
     finished_steps: set[tuple[int, int]] = field(default_factory=set)  # the job and delivery of each
@@ -182,12 +186,17 @@ class Records:
             "batches": self.of_batches,
             "rolled back": len(self.undone),
             "cancelled while waiting": sum(
-                after.reason == "discarded" and not before.leased for before, after in steps
+                after.reason == "discarded" and not before.leased and after.id not in self.successors
+                for before, after in steps
             ),
             "cancelled while running": sum(run.outcome == "cancelled" for run in self.runs),
             "expired": sum(after.reason == "expired" for _, after in steps),
             "waits for a rate limit": sum(before.reason == "rate" for before, _ in steps),
             "merged calls": len(self.calls) - len({call.id for call in self.calls}),
+            "replaced jobs": len(self.successors),
+            "retries that released a slot": sum(
+                run.kind == "releasing" and run.outcome == "failed" for run in self.runs
+            ),
         }
 
 
@@ -246,6 +255,7 @@ def read(execute: Execute, undone: Iterable[int] = ()) -> Records:
         deadlines={id: Deadline(*rest) for id, *rest in execute("SELECT id, earliest, latest FROM chaos_deadlines")},
         calls=[Call(*row) for row in execute("SELECT id, key, argument, since, at FROM chaos_calls ORDER BY call")],
         unreleased=[f"#{id} still held {key}" for id, key in execute("SELECT id, key FROM chaos_unreleased")],
+        successors=dict(execute(SUCCESSORS)),
         finished_steps=set(execute(FINISHED_STEPS)),
         failed_in_batch={
             id: failed for id, failed in execute("SELECT id, failed FROM pgbus_batches") if id not in gathered

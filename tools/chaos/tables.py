@@ -117,6 +117,8 @@ CREATE: Final = (
     END $$;
     CREATE CONSTRAINT TRIGGER chaos_discarded AFTER INSERT ON pgbus_archive DEFERRABLE INITIALLY DEFERRED
         FOR EACH ROW WHEN (NEW.outcome = 'discarded') EXECUTE FUNCTION chaos_note_unreleased();
+    CREATE CONSTRAINT TRIGGER chaos_released AFTER INSERT ON pgbus_delayed DEFERRABLE INITIALLY DEFERRED
+        FOR EACH ROW WHEN (NEW.task ~ 'releasing$') EXECUTE FUNCTION chaos_note_unreleased();
 """
 )
 INDEXES: Final = """

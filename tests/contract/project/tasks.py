@@ -7,7 +7,8 @@ from tests.contract.project import journal, work
 
 
 def key(name):
-    return name
+    """Return the key, which the job "name" shares with its rivals "name+role"."""
+    return name.partition("+")[0]
 
 
 @task
@@ -42,6 +43,37 @@ async def async_workflow(name):
     await workflows.aon_cancel("undo", (undo, [name]))
     await workflows.astep("first", lambda: journal.write("step", name, "first"))
     await workflows.astep("work", lambda: work.arun(name))
+
+
+def much_later(exception, result):
+    return 600
+
+
+def yielding_task(function):
+    """Declare a task whose jobs make way for others. The second slot lets a job get as far as its held key."""
+    unique = ensures_uniqueness(key=key, strategy="while_executing", on_conflict="keep_last")
+    limited = limits_concurrency(to=2, key=key, on_retry="release")
+    return unique(limited(task(on_failure=note_failure, max_attempts=2, backoff=much_later)(function)))
+
+
+@yielding_task
+def yielding_sync_task(name):
+    sync_task.func(name)
+
+
+@yielding_task
+async def yielding_async_task(name):
+    await async_task.func(name)
+
+
+@yielding_task
+def yielding_sync_workflow(name):
+    sync_workflow.func(name)
+
+
+@yielding_task
+async def yielding_async_workflow(name):
+    await async_workflow.func(name)
 
 
 @task
