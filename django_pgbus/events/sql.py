@@ -268,6 +268,8 @@ SUBSCRIPTIONS = Statement(
 # still in the same run (has the same delivery number). For one lease period after PostgreSQL starts, no lease counts as
 # expired, which gives workers time to reconnect. `remaining` is the number of seconds for which the claim is certain to
 # stay valid. OFFSET 0 forces a lookup by key, even in a cached plan that was made while the table was empty.
+# `silent` is true for a pending claim if neither it nor its holder has a valid lease. `has_message` is true while the
+# job that took the claim is ready, running or delayed, and not cancelled.
 FIND = Statement(
     sql=f"""
     SELECT claim.event_id AS event,
@@ -349,7 +351,7 @@ TAKE = Statement(
 # Renew the pending claims of running handlers. The heartbeat runs this right after it renews the job leases.
 RENEW_LEASES = Statement(
     sql="""
-    WITH mine AS (
+    WITH locked_claims AS (
         SELECT claim.event_id, claim.handler
         FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
              AS held (id, delivery, claimed_at)
@@ -371,9 +373,9 @@ RENEW_LEASES = Statement(
     UPDATE pgbus_processed_events AS claim
     SET processed_at = statement_timestamp(),
         leased_until = statement_timestamp() + %(lease)s::interval
-    FROM mine
-    WHERE claim.event_id = ANY (ARRAY[mine.event_id])
-      AND claim.handler = ANY (ARRAY[mine.handler])
+    FROM locked_claims
+    WHERE claim.event_id = ANY (ARRAY[locked_claims.event_id])
+      AND claim.handler = ANY (ARRAY[locked_claims.handler])
     """,
     locks=("processed_events",),
 )
@@ -404,7 +406,7 @@ COMPLETE = Statement(
 # with `enable_sort = off` would scan every stored claim through the primary key.
 RELEASE = Statement(
     sql="""
-    WITH mine AS (
+    WITH locked_claims AS (
         SELECT claim.event_id, claim.handler
         FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[]) AS ended (id, delivery)
         JOIN pgbus_processed_events AS claim ON claim.message_id = ended.id AND claim.delivery = ended.delivery
@@ -414,9 +416,9 @@ RELEASE = Statement(
         FOR UPDATE OF claim
     )
     DELETE FROM pgbus_processed_events AS claim
-    USING mine
-    WHERE claim.event_id = ANY (ARRAY[mine.event_id])
-      AND claim.handler = ANY (ARRAY[mine.handler])
+    USING locked_claims
+    WHERE claim.event_id = ANY (ARRAY[locked_claims.event_id])
+      AND claim.handler = ANY (ARRAY[locked_claims.handler])
     RETURNING claim.message_id
     """,
     locks=("processed_events",),
@@ -444,7 +446,7 @@ SUM_COUNTS = Statement(
         HAVING count(*) > 1
         ORDER BY counted.status, counted.reason, counted.name
         LIMIT %(limit)s::int
-    ), mine AS (
+    ), locked_rows AS (
         SELECT counted.id
         FROM pgbus_event_counts AS counted
         JOIN repeated ON repeated.status = counted.status
@@ -453,18 +455,18 @@ SUM_COUNTS = Statement(
         ORDER BY counted.id
         LIMIT %(rows)s::int
         FOR UPDATE OF counted SKIP LOCKED
-    ), gone AS (
+    ), deleted AS (
         DELETE FROM pgbus_event_counts AS counted
-        WHERE counted.id = ANY (ARRAY(SELECT id FROM mine))
+        WHERE counted.id = ANY (ARRAY(SELECT id FROM locked_rows))
         RETURNING counted.status, counted.reason, counted.name, counted.amount, counted.last_at
     ), summed AS (
         INSERT INTO pgbus_event_counts (status, reason, name, amount, last_at)
         SELECT status, reason, name, sum(amount), max(last_at)
-        FROM gone
+        FROM deleted
         GROUP BY status, reason, name
     )
     SELECT count(*) AS rows
-    FROM gone
+    FROM deleted
     """,
     locks=("event_counts",),
 )
@@ -523,7 +525,7 @@ PURGE_CLAIMS = Statement(
 # over such a claim anyway.
 PURGE_ORPHANED = Statement(
     sql="""
-    WITH deserted AS (
+    WITH orphaned AS (
         SELECT claim.event_id, claim.handler
         FROM pgbus_processed_events AS claim
         WHERE claim.completed_at IS NULL
@@ -535,9 +537,9 @@ PURGE_ORPHANED = Statement(
         FOR UPDATE OF claim SKIP LOCKED
     )
     DELETE FROM pgbus_processed_events AS claim
-    USING deserted
-    WHERE claim.event_id = ANY (ARRAY[deserted.event_id])
-      AND claim.handler = ANY (ARRAY[deserted.handler])
+    USING orphaned
+    WHERE claim.event_id = ANY (ARRAY[orphaned.event_id])
+      AND claim.handler = ANY (ARRAY[orphaned.handler])
     """,
     locks=("processed_events",),
 )

@@ -70,8 +70,8 @@ def park(parks: Iterable[ParkRequest]) -> dict[int, ParkResult]:
         keys=[one.rule.key for one in requests],
         semaphores=[one.limit.key if one.limit else None for one in requests],
         due_in=[one.due_in for one in requests],
-        raised=[int(one.fenced) for one in requests],
-        dropped=[one.dropped for one in requests],
+        delivery_increments=[int(one.fenced) for one in requests],
+        drop_reasons=[one.dropped for one in requests],
         deadlines=[one.deadline for one in requests],
     )
     return {row.id: ParkResult(row.discarded, row.batch_id, row.has_failure_task) for row in rows}

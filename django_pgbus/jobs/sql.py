@@ -26,54 +26,58 @@ _KEY_HOLDER_IS_CANCELLED = """(
 )"""
 
 # Move claimed jobs to `pgbus_blocked_executions`, to wait for a slot or a uniqueness key. No attempt is counted. A job
-# is archived as discarded instead if an operator asked to discard it, or if `dropped` gives a reason to drop it. A
+# is archived as discarded instead if an operator asked to discard it, or if it has a `drop_reason`. A
 # workflow that has stored a step is never dropped, because its work would stay half done. Nor is a job whose
 # key is held by a cancelled job, which will not do the work.
-# `raised` is added to the delivery number: 1 keeps the current run from storing an outcome. See `ParkRequest`.
+#
+# A `delivery_increment` of 1 keeps the current run from storing an outcome. See `ParkRequest`.
+# Only a job that has snoozed has a `due_in`. It has run without a crash, so it is no longer a suspect.
 PARK = Statement(
     sql=f"""
-    WITH mine AS (
-        SELECT message.id, held.waits_for, held.key, held.semaphore, held.due_in, held.raised, held.deadline,
+    WITH request AS (
+        SELECT message.id, held.waits_for, held.key, held.semaphore, held.due_in, held.delivery_increment, held.deadline,
                CASE
-                   WHEN held.dropped <> ''
+                   WHEN held.drop_reason <> ''
                     AND NOT {_HAS_STEPS.format("message")}
                     AND {_KEY_HOLDER_IS_CANCELLED} IS NOT TRUE
-                   THEN held.dropped
+                   THEN held.drop_reason
                    ELSE ''
-               END AS dropped
+               END AS drop_reason
         FROM pgbus_messages AS message
         JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(waits_for)s::text[],
-                    %(keys)s::text[], %(semaphores)s::text[], %(due_in)s::float8[], %(raised)s::int[],
-                    %(dropped)s::text[], %(deadlines)s::float8[])
-             AS held (id, delivery, claimed_at, waits_for, key, semaphore, due_in, raised, dropped, deadline)
+                    %(keys)s::text[], %(semaphores)s::text[], %(due_in)s::float8[], %(delivery_increments)s::int[],
+                    %(drop_reasons)s::text[], %(deadlines)s::float8[])
+             AS held (id, delivery, claimed_at, waits_for, key, semaphore, due_in, delivery_increment, drop_reason,
+                      deadline)
              ON held.id = message.id
         WHERE message.id = ANY (%(ids)s::bigint[])
           AND {same_claim("held")}
           AND message.leased_until IS NOT NULL
         ORDER BY message.id
         FOR UPDATE OF message
-    ), gone AS (
+    ), removed AS (
         DELETE FROM pgbus_messages AS message
-        USING mine
-        WHERE message.id = ANY (ARRAY[mine.id])
+        USING request
+        WHERE message.id = ANY (ARRAY[request.id])
         RETURNING {job("message", attempts=f"{ATTEMPTS} - 1")},
                   message.suspect, message.worker, message.claimed_at,
-                  message.discard_requested OR mine.dropped <> '' AS discarded,
-                  mine.waits_for, mine.key, mine.semaphore, mine.due_in, mine.raised, mine.dropped, mine.deadline
+                  message.discard_requested OR request.drop_reason <> '' AS discarded,
+                  request.waits_for, request.key, request.semaphore, request.due_in, request.delivery_increment,
+                  request.drop_reason, request.deadline
     ), parked AS (
         INSERT INTO pgbus_blocked_executions ({JOB}, suspect, waits_for, key, semaphore, due_at, deadline)
-        SELECT {job(delivery="delivery + raised")}, suspect AND due_in IS NULL, waits_for, key, semaphore,
-               statement_timestamp() + make_interval(secs => due_in), deadline
-        FROM gone
+        SELECT {job(delivery="delivery + delivery_increment")}, suspect AND due_in IS NULL AS is_still_suspect,
+               waits_for, key, semaphore, statement_timestamp() + make_interval(secs => due_in), deadline
+        FROM removed
         WHERE NOT discarded
-    ), settled AS (
+    ), archived AS (
         INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
-        SELECT {JOB}, 'discarded', dropped, worker, claimed_at
-        FROM gone
+        SELECT {JOB}, 'discarded', drop_reason, worker, claimed_at
+        FROM removed
         WHERE discarded
     )
     SELECT id, discarded, batch_id, {HAS_FAILURE_TASK}
-    FROM gone
+    FROM removed
     """,
     locks=("messages",),
     again=("messages",),
@@ -150,8 +154,11 @@ AWAITED_KEYS = Statement(sql=awaited_keys("%(waits_for)s::text"))
 # Mark waiting jobs as due once their scheduled time has passed, so that they can get a slot or a uniqueness key. Their
 # waiting time is measured from the scheduled time. Only the returned rows are locked.
 #
-# A job whose slot was released lets older jobs go first. If one of the next 1,000 due jobs of its key was parked before it,
-# the job `yields`: it is postponed by RELEASED_RECHECK. For all other jobs `due_at` becomes NULL, which means due.
+# A job whose slot an operator has `released` lets older jobs go first. It `yields` if one of the next 1,000 due jobs of
+# its key was parked before it. The UPDATE therefore has two cases:
+#
+# - A job that yields is postponed by RELEASED_RECHECK, and keeps its `parked_at`.
+# - Any other job gets a `due_at` of NULL, which means due. Its old `due_at` becomes its `parked_at`.
 MAKE_DUE = Statement(
     sql=f"""
     WITH due AS MATERIALIZED (
@@ -167,11 +174,11 @@ MAKE_DUE = Statement(
                    ) AS ahead
                    WHERE ahead.parked_at < candidate.parked_at AND NOT {queue_paused("ahead.queue")}
                ) END AS yields
-        FROM unnest(%(queues)s::text[]) AS mine (queue)
+        FROM unnest(%(queues)s::text[]) AS wanted (queue)
         CROSS JOIN LATERAL (
             SELECT waiting.id, waiting.key, waiting.released, waiting.parked_at
             FROM pgbus_blocked_executions AS waiting
-            WHERE waiting.queue = mine.queue
+            WHERE waiting.queue = wanted.queue
               AND waiting.due_at <= statement_timestamp()
             ORDER BY waiting.due_at
             LIMIT %(limit)s::int
@@ -194,7 +201,7 @@ MAKE_DUE = Statement(
 # Mark jobs that wait for a slot or a uniqueness key as due ahead of their scheduled time, at an operator's request.
 MAKE_DUE_NOW = Statement(
     sql="""
-    WITH mine AS (
+    WITH locked_jobs AS (
         SELECT waiting.id
         FROM pgbus_blocked_executions AS waiting
         WHERE waiting.id = ANY (%(ids)s::bigint[])
@@ -205,7 +212,7 @@ MAKE_DUE_NOW = Statement(
     UPDATE pgbus_blocked_executions AS blocked
     SET due_at = NULL,
         parked_at = statement_timestamp()
-    WHERE blocked.id = ANY (ARRAY(SELECT id FROM mine))
+    WHERE blocked.id = ANY (ARRAY(SELECT id FROM locked_jobs))
     RETURNING blocked.id, blocked.waits_for, blocked.key
     """,
     locks=("blocked_executions",),
@@ -257,7 +264,7 @@ NEXT_OF_KEY = Statement(
 # Make parked jobs due in `seconds`, or at once if that is NULL.
 SET_DUE = Statement(
     sql="""
-    WITH mine AS (
+    WITH locked_jobs AS (
         SELECT waiting.id
         FROM pgbus_blocked_executions AS waiting
         WHERE waiting.id = ANY (%(ids)s::bigint[])
@@ -267,7 +274,7 @@ SET_DUE = Statement(
     )
     UPDATE pgbus_blocked_executions AS blocked
     SET due_at = statement_timestamp() + make_interval(secs => %(seconds)s::float8)
-    WHERE blocked.id = ANY (ARRAY(SELECT id FROM mine))
+    WHERE blocked.id = ANY (ARRAY(SELECT id FROM locked_jobs))
     RETURNING blocked.id, blocked.queue, blocked.priority
     """,
     locks=("blocked_executions",),
@@ -351,7 +358,7 @@ COUNT_OF_KEYS = Statement(
 # Archive parked jobs as discarded.
 DISCARD_PARKED = Statement(
     sql=f"""
-    WITH mine AS (
+    WITH locked_jobs AS (
         SELECT blocked.id
         FROM pgbus_blocked_executions AS blocked
         WHERE blocked.id = ANY (%(ids)s::bigint[])
@@ -359,7 +366,7 @@ DISCARD_PARKED = Statement(
         FOR UPDATE OF blocked
     ), gone AS (
         DELETE FROM pgbus_blocked_executions AS blocked
-        WHERE blocked.id = ANY (ARRAY(SELECT id FROM mine))
+        WHERE blocked.id = ANY (ARRAY(SELECT id FROM locked_jobs))
         RETURNING {job("blocked")}
     )
     INSERT INTO pgbus_archive ({JOB}, outcome)
@@ -561,9 +568,13 @@ CONTENTS = Statement(
 # Finds the next jobs that were ready or delayed at `seen_at`. Both tables are read in one snapshot and in id order, so a
 # job that moves between them is found exactly once.
 #
-# A job that became ready after `seen_at` is included only if it came from `pgbus_delayed`. That rules out a job with
-# constraints (it may have been parked), one with `claimed_at` (it was running) and one with errors but no attempts (it was
-# a dead letter). A job that has failed since `seen_at` may have been running then, so it is not included either.
+# A job that became ready after `seen_at` is included only if it came from `pgbus_delayed`. That rules out a job with:
+#
+# - constraints, because it may have been parked;
+# - `claimed_at`, because it was running;
+# - errors but no attempts, because it was a dead letter.
+#
+# A job that has failed since `seen_at` may have been running then, so it is not included either.
 NEXT_JOBS = Statement(
     sql="""
     (

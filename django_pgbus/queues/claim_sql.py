@@ -276,14 +276,14 @@ def _poll(*, for_pool: bool) -> str:
                        AND {LEASES_CAN_EXPIRE} AS expired,
                    row_number() OVER (PARTITION BY leased_until IS NULL ORDER BY position) AS nth
             FROM (
-                SELECT line.id, line.position, line.leased_until,
-                       row_number() OVER (ORDER BY line.position) AS place
-                FROM pgbus_messages AS line
-                WHERE line.queue = level.queue
-                  AND line.priority = level.priority
-                  AND line.suspect = level.suspect{in_pool("line")}
-                  AND line.position > level.floor
-                ORDER BY line.position
+                SELECT job.id, job.position, job.leased_until,
+                       row_number() OVER (ORDER BY job.position) AS place
+                FROM pgbus_messages AS job
+                WHERE job.queue = level.queue
+                  AND job.priority = level.priority
+                  AND job.suspect = level.suspect{in_pool("job")}
+                  AND job.position > level.floor
+                ORDER BY job.position
                 LIMIT 1000
             ) AS message
         ) AS scanned

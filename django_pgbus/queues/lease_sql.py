@@ -163,6 +163,7 @@ MARK_REPORTED = Statement(
 # Requeues jobs whose claim ended without an outcome. Either the worker gave the job back (no attempt is counted), or its
 # process died (the job may be marked as a suspect, to be rerun in isolation). `claimed_at` may be NULL if the caller has
 # read and locked the row in this transaction.
+# The claim has already added an attempt, so that is subtracted again unless `counted` is true.
 REQUEUE = Statement(
     sql=f"""
     WITH mine AS (
@@ -202,7 +203,7 @@ REQUEUE = Statement(
 # positions first.
 HELD_BY = Statement(
     sql="""
-    SELECT front.id, front.delivery, (extract(epoch FROM front.claimed_at) * 1000000)::bigint AS claimed_at
+    SELECT first_jobs.id, first_jobs.delivery, (extract(epoch FROM first_jobs.claimed_at) * 1000000)::bigint AS claimed_at
     FROM (
         SELECT queue, priority, suspect
         FROM pgbus_levels
@@ -217,10 +218,10 @@ HELD_BY = Statement(
           AND message.suspect = level.suspect
         ORDER BY message.position
         LIMIT %(limit)s::int
-    ) AS front
-    WHERE front.worker = %(worker)s::uuid
-      AND front.leased_until IS NOT NULL
-    ORDER BY front.id
+    ) AS first_jobs
+    WHERE first_jobs.worker = %(worker)s::uuid
+      AND first_jobs.leased_until IS NOT NULL
+    ORDER BY first_jobs.id
     """
 )
 

@@ -201,7 +201,7 @@ def _queue_stats(row: Any) -> QueueStats:
     """Convert a row of `stats_sql.QUEUES`, whose `placed` counts both ready and running jobs."""
     return QueueStats(
         name=row.queue,
-        ready=Count.capped(row.placed - row.running, most=row.of_level, more=row.more),
+        ready=Count.capped(row.total - row.running, most=row.of_level, more=row.more),
         running=Count(row.running, more=row.more_running),
         delayed=Count.capped(row.delayed, most=row.of_queue),
         parked=Count.capped(row.parked, most=row.of_queue),

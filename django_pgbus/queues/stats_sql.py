@@ -26,17 +26,17 @@ def distinct_queues(name: str, table: str) -> str:
     )"""
 
 
-# The CTE `known` lists the queues that any table names. It needs the CTE `line`, with the queues of `pgbus_messages`.
+# The CTE `known` lists the queues that any table names. It needs the CTE `queued`, with the queues of `pgbus_messages`.
 _KNOWN = f"""{_PARKED},
-    {distinct_queues("later", "pgbus_delayed")},
-    {distinct_queues("held", "parked")},
+    {distinct_queues("delayed", "pgbus_delayed")},
+    {distinct_queues("blocked", "parked")},
     {distinct_queues("dead", "pgbus_dead_letters")},
     known AS (
-        (SELECT queue FROM line LIMIT %(most)s::int)
+        (SELECT queue FROM queued LIMIT %(most)s::int)
         UNION (SELECT queue FROM pgbus_levels ORDER BY queue LIMIT %(most)s::int)
         UNION (SELECT queue FROM pgbus_queue_states ORDER BY queue LIMIT %(most)s::int)
-        UNION (SELECT queue FROM later LIMIT %(most)s::int)
-        UNION (SELECT queue FROM held LIMIT %(most)s::int)
+        UNION (SELECT queue FROM delayed LIMIT %(most)s::int)
+        UNION (SELECT queue FROM blocked LIMIT %(most)s::int)
         UNION (SELECT queue FROM dead LIMIT %(most)s::int)
         ORDER BY queue
         LIMIT %(most)s::int
@@ -46,41 +46,37 @@ _KNOWN = f"""{_PARKED},
 # But workers claim jobs in index order and a requeued job goes to the back, so running jobs are always at the front. The
 # statement reads only those rows from the table, and counts the others in the index.
 # Parked jobs are selected with BETWEEN, because with `=` the planner would drop the ORDER BY and could scan the table.
+# `queued` lists the levels that have jobs, and `counts` adds up their ready and running jobs by queue.
 QUEUES = Statement(
     sql=f"""
-    WITH RECURSIVE line AS (
-        (
-            SELECT queue, priority, suspect
-            FROM pgbus_messages
-            ORDER BY queue, priority, suspect
-            LIMIT 1
-        )
+    WITH RECURSIVE queued AS (
+        (SELECT queue, priority, suspect FROM pgbus_messages ORDER BY queue, priority, suspect LIMIT 1)
         UNION ALL
         SELECT next.*
-        FROM line, LATERAL (
+        FROM queued, LATERAL (
             SELECT queue, priority, suspect
             FROM pgbus_messages
-            WHERE (queue, priority, suspect) > (line.queue, line.priority, line.suspect)
+            WHERE (queue, priority, suspect) > (queued.queue, queued.priority, queued.suspect)
             ORDER BY queue, priority, suspect
             LIMIT 1
         ) AS next
     ), {_KNOWN}, levels AS (
-        SELECT * FROM line LIMIT %(most)s::int
+        SELECT * FROM queued LIMIT %(most)s::int
     ), share AS (
         -- The most rows to count in one level and in one queue: an equal share of the budget.
         SELECT least(%(limit)s::bigint, greatest(100, %(budget)s::bigint / greatest(1, (SELECT count(*) FROM levels))))
                    AS of_level,
                least(%(limit)s::bigint, greatest(100, %(budget)s::bigint / greatest(1, (SELECT count(*) FROM known))))
                    AS of_queue
-    ), front AS (
-        -- For each level, `placed` counts the ready and running jobs in the index, and `first` reads the first of them
+    ), counts AS (
+        -- For each level, `total` counts the ready and running jobs in the index, and `sample` reads the first ones
         -- from the table. `more` and `more_running` say that a count has stopped at its limit.
         SELECT level.queue,
-               sum(placed.number)::bigint AS placed,
-               bool_or(placed.number > (SELECT of_level FROM share)) AS more,
-               sum(first.running)::bigint AS running,
-               bool_or(first.running = first.number AND first.number < placed.number) AS more_running,
-               min(first.oldest) AS oldest
+               sum(total.number)::bigint AS total,
+               bool_or(total.number > (SELECT of_level FROM share)) AS more,
+               sum(sample.running)::bigint AS running,
+               bool_or(sample.running = sample.number AND sample.number < total.number) AS more_running,
+               min(sample.oldest) AS oldest
         FROM levels AS level
         CROSS JOIN LATERAL (
             SELECT count(*) AS number
@@ -92,8 +88,8 @@ QUEUES = Statement(
                   AND suspect = level.suspect
                 ORDER BY position
                 LIMIT (SELECT of_level FROM share) + 1
-            ) AS message
-        ) AS placed
+            ) AS job
+        ) AS total
         CROSS JOIN LATERAL (
             SELECT count(*) AS number,
                    count(leased_until) AS running,
@@ -106,15 +102,15 @@ QUEUES = Statement(
                   AND suspect = level.suspect
                 ORDER BY position
                 LIMIT (SELECT greatest(100, of_level / 5) FROM share)
-            ) AS message
-        ) AS first
+            ) AS job
+        ) AS sample
         GROUP BY level.queue
     )
     -- Each count reads one row more than the queue's share, which shows whether there are more.
     SELECT known.queue,
            (SELECT of_level FROM share),
            (SELECT of_queue FROM share),
-           coalesce(placed, 0) AS placed,
+           coalesce(total, 0) AS total,
            coalesce(more, false) AS more,
            coalesce(running, 0) AS running,
            coalesce(more_running, false) AS more_running,
@@ -126,7 +122,7 @@ QUEUES = Statement(
                    WHERE queue = known.queue
                    ORDER BY due_at
                    LIMIT (SELECT of_queue FROM share) + 1
-               ) AS counted
+               ) AS job
            ) AS delayed,
            (
                SELECT count(*)
@@ -135,7 +131,7 @@ QUEUES = Statement(
                    WHERE queue BETWEEN known.queue AND known.queue
                    ORDER BY queue
                    LIMIT (SELECT of_queue FROM share) + 1
-               ) AS counted
+               ) AS job
            ) AS parked,
            (
                SELECT extract(epoch FROM due_at - statement_timestamp())::float8
@@ -151,13 +147,13 @@ QUEUES = Statement(
                    WHERE queue = known.queue
                    ORDER BY died_at
                    LIMIT (SELECT of_queue FROM share) + 1
-               ) AS counted
+               ) AS job
            ) AS dead,
            coalesce(paused_at, timed_pause_at) AS paused_at,
            CASE WHEN paused_at IS NULL THEN paused_until END AS paused_until,
            coalesce(paused_by, '') AS paused_by
     FROM known
-    LEFT JOIN front USING (queue)
+    LEFT JOIN counts USING (queue)
     LEFT JOIN pgbus_queue_states AS state ON state.queue = known.queue
         AND {PAUSED}
     ORDER BY known.queue
@@ -166,7 +162,7 @@ QUEUES = Statement(
 
 NAMES = Statement(
     sql=f"""
-    WITH RECURSIVE {distinct_queues("line", "pgbus_messages")}, {_KNOWN}
+    WITH RECURSIVE {distinct_queues("queued", "pgbus_messages")}, {_KNOWN}
     SELECT queue FROM known ORDER BY queue
     """
 )
@@ -224,7 +220,7 @@ AHEAD = Statement(
 # jobs of each queue and priority, which are the ones that workers claim.
 RUNNING = Statement(
     sql="""
-    WITH RECURSIVE line AS (
+    WITH RECURSIVE queued AS (
         (
             SELECT queue, priority, suspect
             FROM pgbus_messages
@@ -233,35 +229,35 @@ RUNNING = Statement(
         )
         UNION ALL
         SELECT following.queue, following.priority, following.suspect
-        FROM line
+        FROM queued
         CROSS JOIN LATERAL (
             SELECT message.queue, message.priority, message.suspect
             FROM pgbus_messages AS message
-            WHERE (message.queue, message.priority, message.suspect) > (line.queue, line.priority, line.suspect)
+            WHERE (message.queue, message.priority, message.suspect) > (queued.queue, queued.priority, queued.suspect)
             ORDER BY message.queue, message.priority, message.suspect
             LIMIT 1
         ) AS following
     ), levels AS (
         SELECT queue, priority, suspect
-        FROM line
+        FROM queued
         LIMIT %(most)s::int
     )
-    SELECT front.id
+    SELECT first_jobs.id
     FROM levels AS level
     CROSS JOIN LATERAL (
-        SELECT placed.id, placed.leased_until
-        FROM pgbus_messages AS placed
-        WHERE placed.queue = level.queue
-          AND placed.priority = level.priority
-          AND placed.suspect = level.suspect
-        ORDER BY placed.position
+        SELECT message.id, message.leased_until
+        FROM pgbus_messages AS message
+        WHERE message.queue = level.queue
+          AND message.priority = level.priority
+          AND message.suspect = level.suspect
+        ORDER BY message.position
         LIMIT (
             SELECT least(%(limit)s::bigint, greatest(100, %(budget)s::bigint / greatest(1, count(*))))
             FROM levels
         )
-    ) AS front
-    WHERE front.leased_until IS NOT NULL
-    ORDER BY front.id DESC
+    ) AS first_jobs
+    WHERE first_jobs.leased_until IS NOT NULL
+    ORDER BY first_jobs.id DESC
     LIMIT %(limit)s::int
     """
 )
@@ -286,21 +282,21 @@ RECENT_DEAD_LETTERS = Statement(
 # are normally due within minutes, so they are among those.
 SOONEST = Statement(
     sql=f"""
-    WITH RECURSIVE {distinct_queues("later", "pgbus_delayed")}, named AS (
+    WITH RECURSIVE {distinct_queues("in_delayed", "pgbus_delayed")}, known AS (
         SELECT queue
-        FROM later
+        FROM in_delayed
         LIMIT %(most)s::int
     )
     SELECT soonest.id
-    FROM named
+    FROM known
     CROSS JOIN LATERAL (
         SELECT waiting.id, waiting.due_at, waiting.reason
         FROM pgbus_delayed AS waiting
-        WHERE waiting.queue = named.queue
+        WHERE waiting.queue = known.queue
         ORDER BY waiting.due_at
         LIMIT (
             SELECT least(%(limit)s::bigint, greatest(100, %(budget)s::bigint / greatest(1, count(*))))
-            FROM named
+            FROM known
         )
     ) AS soonest
     WHERE soonest.reason = %(reason)s::text
@@ -315,7 +311,7 @@ SOONEST = Statement(
 # Any queue could hold all n = offset + limit first jobs, but reading n from each would read the whole table for a late
 # page. The statement therefore first finds a due time by which the page must end:
 #
-# 1. `later` lists the queues.
+# 1. `in_delayed` lists the queues.
 # 2. `bound` reads the first `share` jobs of each queue and takes the n-th of them all. The page cannot end after that job.
 # 3. `bound` repeats this with a share eight times as large, but reads only up to the previous bound. At most n / share
 #    queues filled the previous share, so a round reads at most 9 * n rows.
@@ -324,31 +320,31 @@ SOONEST = Statement(
 # Ties are sorted by queue. For a queue that sorts after the bound's queue, the bound is therefore a microsecond earlier.
 DUE_FIRST = Statement(
     sql="""
-    WITH RECURSIVE later AS (
+    WITH RECURSIVE in_delayed AS (
         SELECT coalesce(%(queue)s::text, (SELECT min(queue) FROM pgbus_delayed)) AS queue
         UNION ALL
-        SELECT (SELECT min(delayed.queue) FROM pgbus_delayed AS delayed WHERE delayed.queue > later.queue)
-        FROM later
-        WHERE later.queue IS NOT NULL AND %(queue)s::text IS NULL
+        SELECT (SELECT min(delayed.queue) FROM pgbus_delayed AS delayed WHERE delayed.queue > in_delayed.queue)
+        FROM in_delayed
+        WHERE in_delayed.queue IS NOT NULL AND %(queue)s::text IS NULL
     ), bound AS (
         SELECT (%(offset)s::int + %(limit)s::int) / greatest(count(queue), 1) + 1 AS share,
                'infinity'::timestamptz AS due_at, max(queue) AS queue
-        FROM later
+        FROM in_delayed
         UNION ALL
         SELECT bound.share * 8, coalesce(nth.due_at, bound.due_at), coalesce(nth.queue, bound.queue)
         FROM bound
         LEFT JOIN LATERAL (
-            SELECT entry.due_at, later.queue
-            FROM later
+            SELECT entry.due_at, in_delayed.queue
+            FROM in_delayed
             CROSS JOIN LATERAL (
                 SELECT waiting.due_at
                 FROM pgbus_delayed AS waiting
-                WHERE waiting.queue = later.queue
-                  AND waiting.due_at <= bound.due_at - (later.queue > bound.queue)::int * interval '1 microsecond'
+                WHERE waiting.queue = in_delayed.queue
+                  AND waiting.due_at <= bound.due_at - (in_delayed.queue > bound.queue)::int * interval '1 microsecond'
                 ORDER BY waiting.due_at
                 LIMIT bound.share
             ) AS entry
-            ORDER BY entry.due_at, later.queue
+            ORDER BY entry.due_at, in_delayed.queue
             OFFSET %(offset)s::int + %(limit)s::int - 1
             LIMIT 1
         ) AS nth ON true
@@ -356,19 +352,19 @@ DUE_FIRST = Statement(
     )
     SELECT head.id
     FROM (SELECT due_at, queue FROM bound ORDER BY share DESC LIMIT 1) AS bound
-    CROSS JOIN later
+    CROSS JOIN in_delayed
     CROSS JOIN LATERAL (
         SELECT entry.id, entry.due_at, row_number() OVER () AS place
         FROM (
             SELECT waiting.id, waiting.due_at
             FROM pgbus_delayed AS waiting
-            WHERE waiting.queue = later.queue
-              AND waiting.due_at <= bound.due_at - (later.queue > bound.queue)::int * interval '1 microsecond'
+            WHERE waiting.queue = in_delayed.queue
+              AND waiting.due_at <= bound.due_at - (in_delayed.queue > bound.queue)::int * interval '1 microsecond'
             ORDER BY waiting.due_at
             LIMIT %(offset)s::int + %(limit)s::int
         ) AS entry
     ) AS head
-    ORDER BY head.due_at, later.queue, head.place
+    ORDER BY head.due_at, in_delayed.queue, head.place
     OFFSET %(offset)s::int
     LIMIT %(limit)s::int
     """
@@ -378,29 +374,29 @@ DUE_FIRST = Statement(
 # and retries due within minutes, are among those.
 DELAYS = Statement(
     sql=f"""
-    WITH RECURSIVE {distinct_queues("later", "pgbus_delayed")}, known AS (
+    WITH RECURSIVE {distinct_queues("in_delayed", "pgbus_delayed")}, known AS (
         SELECT queue
-        FROM later
+        FROM in_delayed
         LIMIT %(most)s::int
     ), share AS (
         SELECT least(%(limit)s::bigint, greatest(20, %(budget)s::bigint / greatest(1, (SELECT count(*) FROM known))))
                    AS of_queue
     )
-    SELECT known.queue, share.of_queue, front.number, front.due, front.retrying
+    SELECT known.queue, share.of_queue, counts.number, counts.due, counts.retrying
     FROM known
     CROSS JOIN share
     CROSS JOIN LATERAL (
         SELECT count(*) AS number,
-               count(*) FILTER (WHERE first.due_at <= statement_timestamp()) AS due,
-               count(*) FILTER (WHERE first.reason = 'retry') AS retrying
+               count(*) FILTER (WHERE soonest.due_at <= statement_timestamp()) AS due,
+               count(*) FILTER (WHERE soonest.reason = 'retry') AS retrying
         FROM (
             SELECT delayed.due_at, delayed.reason
             FROM pgbus_delayed AS delayed
             WHERE delayed.queue = known.queue
             ORDER BY delayed.due_at
             LIMIT (SELECT of_queue FROM share) + 1
-        ) AS first
-    ) AS front
+        ) AS soonest
+    ) AS counts
     ORDER BY known.queue
     """
 )

@@ -63,7 +63,7 @@ class Backlog:
             self._due = {}
 
     def next_due(self) -> float:
-        """Return the monotonic time from which a job can be claimed, which may have passed."""
+        """Return the monotonic time from which a job can be claimed: 0 if one is due now, NEVER if none waits."""
         self._update_heaps()
         if self._due:
             return 0.0
@@ -81,7 +81,7 @@ class Backlog:
                 break
             heapq.heappop(self._later)
             heapq.heappush(self._due.setdefault(Level(head.queue, head.priority), []), head)
-        while self._due:
+        while self._due:  # Forget levels with only stale entries, up to the first level that has a current one.
             level = next(iter(self._due))
             if self._oldest_or_forget(level) is not None:
                 break
@@ -98,30 +98,33 @@ class Backlog:
                 return True
         return False
 
-    def choose(self, limit: int, queued: Mapping[Level, int], paused: Container[str]) -> dict[Head, int | None]:
+    def choose(
+        self, limit: int, first_ready_ids: Mapping[Level, int], paused: Container[str]
+    ) -> dict[Head, int | None]:
         """
         Return up to `limit` due heads that precede the ready jobs, in order. Pass the result of the claim to `update()`.
 
-        Levels take turns, whether their jobs are ready or waiting. `queued` has the id of the first ready job of each level.
-        Within a level, the older job goes first, so each head is returned with the id at which its claim must stop.
+        Levels take turns, whether their jobs are ready or waiting. Within a level, the older job goes first. Each head is
+        therefore returned with the id at which its claim must stop: that of the level's first ready job, if it has one.
         """
-        first_ready = min(map(self._turn, queued), default=None)
+        first_ready_turn = min(map(self._turn, first_ready_ids), default=None)
         chosen: dict[Head, int | None] = {}
-        for turn, _, level in sorted((self._turn(level), head.id, level) for level, head in self._due_levels()):
+        by_turn_and_age = sorted((self._turn(level), head.id, level) for level, head in self._due_levels())
+        for turn, _head_id, level in by_turn_and_age:
             if level.queue in paused:
                 del self._due[level]  # The scan finds its heads again once the queue is resumed.
-            elif first_ready is None or turn <= first_ready:
-                before = queued.get(level)
-                for head in self._peek(level, limit - len(chosen), before):
-                    chosen[head] = before
+            elif first_ready_turn is None or turn <= first_ready_turn:
+                stop_id = first_ready_ids.get(level)
+                for head in self._peek(level, limit - len(chosen), stop_id):
+                    chosen[head] = stop_id
         return chosen
 
-    def _peek(self, level: Level, limit: int, before: int | None) -> list[Head]:
-        """Return up to `limit` of a level's oldest due heads, with ids below `before` if given. They stay in the heap."""
+    def _peek(self, level: Level, limit: int, stop_id: int | None) -> list[Head]:
+        """Return up to `limit` of a level's oldest due heads, with ids below `stop_id` if given. They stay in the heap."""
         heads: list[Head] = []
         while len(heads) < limit:
             head = self._oldest_or_forget(level)
-            if head is None or (before is not None and head.id >= before):
+            if head is None or (stop_id is not None and head.id >= stop_id):
                 break
             heads.append(heapq.heappop(self._due[level]))
         for head in heads:
@@ -136,7 +139,7 @@ class Backlog:
         )
 
     def _turn(self, level: Level) -> tuple[int | None, int, int]:
-        """Return a sort key for the order in which the group claims from levels."""
+        """Return a level's *turn*, which is a sort key. The group claims from the level with the lowest turn first."""
         return self._rank(level.queue), -level.priority, self._lead(level)
 
     def _due_levels(self) -> list[tuple[Level, Head]]:

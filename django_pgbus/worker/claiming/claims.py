@@ -140,18 +140,18 @@ class Claims:
         queue, _ = requirements.parse_key(key)
         if queue in self.levels.paused_queues or not claim.is_supported(key):
             return
-        start = Claimer()  # Its floors lie just below the promoted jobs.
+        one_off_claimer = Claimer()  # Its floors lie just below the promoted jobs.
         for row in claim.promote_supported(key, limit):
             level = Level(row.queue, row.priority, row.suspect)
             if not row.suspect:  # A suspect must be claimed alone, which the notification below arranges.
-                start.floors.setdefault(level, Floor(floor=row.position - 1))
+                one_off_claimer.floors.setdefault(level, Floor(floor=row.position - 1))
             self.notifications.unread.append(["ready", *level, row.position])
-        levels = list(start.floors)
+        levels = list(one_off_claimer.floors)
         wanted = {group: Wanted(levels, limit)}
         if levels and group.sibling and not group.is_throttled:  # The jobs may be for either pool.
             wanted[group.sibling] = Wanted(levels, min(limit, self._free_capacity(group.sibling)))
         # The claim parks the jobs again if this worker's first heartbeat is not stored yet. The next poll then finds them.
-        claimed = self._claim_from_queues(wanted, start)
+        claimed = self._claim_from_queues(wanted, one_off_claimer)
         if sum(len(one.deliveries) for one in claimed.values()) == limit:
             self.demand.parked_keys[group].append(key)
 
@@ -188,7 +188,11 @@ class Claims:
     def _claim_from_queues(
         self, wanted: dict[QueueGroup, Wanted], start: Claimer | None = None
     ) -> dict[QueueGroup, Claimed]:
-        """Claim for one group or two siblings, and pass the jobs on. A group without levels or room is left out."""
+        """
+        Claim for one group or two siblings, and pass the jobs on. A group without levels or room is left out.
+
+        If `start` is given, the claim uses its floors instead of the usual ones.
+        """
         groups = [group for group, (levels, limit) in wanted.items() if levels and limit]
         if not groups:
             return {}

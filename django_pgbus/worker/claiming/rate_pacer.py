@@ -57,7 +57,7 @@ class RatePacer:
     def next_round_at(self, now: float) -> float:
         """Return the monotonic time at which the rate limits need the consumer again."""
         claim_at = self.next_claim_at()
-        if not claim_at:  # A job could start now, and only waits for capacity.
+        if claim_at == 0:  # A job could start now, and only waits for capacity.
             claim_at = now + RATE_CHECK_SECONDS
         return min(self.scanner.next_due(), claim_at)
 
@@ -68,15 +68,17 @@ class RatePacer:
     def room(self, group: QueueGroup) -> int:
         """Return how many waiting jobs to claim now. Younger jobs in the group's buffer do not keep them out."""
         backlog = self._backlogs[group]
-        if backlog.next_due():
-            return 0  # No waiting job is due yet.
-        buffered, places = group.threads.overtakable()
-        if buffered and not backlog.precedes(buffered):
+        is_any_due = backlog.next_due() == 0
+        if not is_any_due:
+            return 0
+        next_buffered, overtakable_jobs = group.threads.overtakable()
+        if next_buffered and not backlog.precedes(next_buffered):
             return 0  # A rate-limited job would overtake a buffered job that should start first.
         room = group.capacity()
         if not group.has_children:
-            room = max(room, places)  # Rate-limited jobs may also take the places of the jobs that they overtake.
-        if group.threads.buffered_first > room:
+            room = max(room, overtakable_jobs)  # A rate-limited job may take the place of a job that it overtakes.
+        already_overtaking = group.threads.buffered_first  # jobs that were put at the front of the buffer
+        if already_overtaking > room:
             return 0  # The threads have work until a larger claim is possible.
         return max(0, room - self._reserved(group))
 
@@ -85,11 +87,11 @@ class RatePacer:
     ) -> dict[Head, int | None]:
         """Return the waiting jobs that may start and that precede the ready jobs above `floors`."""
         backlog = self._backlogs[group]
-        ready = pacing.first_queued(floors) if floors else {}
-        if chosen := backlog.choose(limit, ready, paused):
+        first_ready_ids = pacing.first_queued(floors) if floors else {}
+        if chosen := backlog.choose(limit, first_ready_ids, paused):
             return chosen
-        is_unchanged = ready == self._passed_over.get(group)
-        self._passed_over[group] = ready
+        is_unchanged = first_ready_ids == self._passed_over.get(group)
+        self._passed_over[group] = first_ready_ids
         if group.capacity() > self._reserved(group) and is_unchanged:
             # The group has room and did not get the ready jobs, so another transaction has locked them. Do not wait.
             return backlog.choose(limit, {}, paused)

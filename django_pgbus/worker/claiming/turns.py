@@ -105,7 +105,9 @@ class Turns:
         self._find_peers = find_peers
         self._peers: dict[str, Peer] = {}
         self._rivals: set[str] = set()  # the other processes that share a queue with this one
-        self._line: dict[str, list[int]] = {}  # the numbers of each process's idle groups; the first in line comes last
+        # The numbers of each process's idle groups, in reverse order: the last entry is first in line. A process that
+        # has left the line keeps an empty list, unlike one that has announced nothing yet.
+        self._line: dict[str, list[int]] = {}
         self._offered: list[int] = []  # the groups that this process last announced as idle
         self._is_active = False  # whether this process takes turns; if not, it acts at once
         self._must_announce = False  # send a `turn` notification even if nothing has changed
@@ -115,7 +117,7 @@ class Turns:
         self._waiting: dict[Work, _Waiting] = {}
         self._taken: dict[Work, _Waiting] = {}  # released in this round
         self._late: set[str] = set()  # the processes that have missed their turn, until that is announced
-        self._done = 0  # the position in the latest notification for which a claim has left no job
+        self._emptied_position = 0  # the position in the latest notification for which a claim has left no job
         self._ahead = lru_cache(MAX_CACHED_QUEUES)(self._find_ahead)
 
     # --- the line ---------------------------------------------------------------------------------------
@@ -134,23 +136,25 @@ class Turns:
     def _shares_queue_with(self, peer: Peer) -> bool:
         return any(_overlap(spec, own.spec) for spec in peer.groups for own in self._groups)
 
-    def on_turn(self, id: str, idle: list[int], late: list[str], done: int, *, needs_all: bool) -> None:
+    def on_turn(self, id: str, idle: list[int], late: list[str], emptied_position: int, *, needs_all: bool) -> None:
         """
         Apply a notification that `announce()` has sent, in this process or another.
 
         id: the sender, which moves to the front of the line.
         idle: the numbers of its idle groups.
         late: the processes that have missed their turn, and so leave the line.
-        done: the position of a notified job that the sender has claimed, leaving none behind it; or 0.
+        emptied_position: the position of a notified job that the sender has claimed, leaving none behind it; or 0.
         needs_all: the sender has more jobs than it can take, so every process is to act at once.
         """
         if id not in self._line and id not in self._peers:
             self._find_peers()
+        # The dict's last entry is first in line, so remove the sender's entry and append it again.
         self._line.pop(id, None)
         self._line[id] = idle
         if len(self._line) > MAX_PEERS:
             last_in_line = next(iter(self._line))
             del self._line[last_in_line]
+        # A process without idle groups is out of the line.
         self._line.update({other: [] for other in self._line if other in late})
         if self._id in late:
             self._offered = []
@@ -159,9 +163,12 @@ class Turns:
         self._ahead.cache_clear()
         if id not in self._rivals:
             return
-        if done:
-            self._waiting = {work: one for work, one in self._waiting.items() if one.latest_position != done}
-        if needs_all:  # Without a first position, `on_claimed()` reports no process as late.
+        if emptied_position:  # The sender has done this work, so stop waiting for a turn at it.
+            self._waiting = {
+                work: one for work, one in self._waiting.items() if one.latest_position != emptied_position
+            }
+        if needs_all:
+            # Backdate all work, so that its turn is now. Without a first position, `on_claimed()` reports nobody as late.
             self._waiting = {
                 work: one._replace(since=LONG_AGO, first_position=0) for work, one in self._waiting.items()
             }
@@ -283,7 +290,7 @@ class Turns:
         for level in levels:
             notified = self._waiting.pop(level, None) or self._taken.get(level)
             if notified and has_claimed(level, notified.latest_position):
-                self._done = notified.latest_position
+                self._emptied_position = notified.latest_position
 
     # --- this process's own place -----------------------------------------------------------------------
 
@@ -348,10 +355,10 @@ class Turns:
         leaving = set(self._offered).difference(idle)
         if leaving:
             self._rejoin_at = time.monotonic() + REJOIN_SECONDS
-        notification = ["turn", self._id, idle, sorted(self._late), self._done, needs_all]
+        notification = ["turn", self._id, idle, sorted(self._late), self._emptied_position, needs_all]
         self._offered = idle
         self._late = set()
-        self._done = 0
+        self._emptied_position = 0
         self._must_announce = False
         self._ahead.cache_clear()
         try:

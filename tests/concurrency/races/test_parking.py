@@ -243,7 +243,7 @@ def test_the_sweep_promotes_after_the_semaphore_holder_rolls_back():
 # --- delivery numbers ---------------------------------------------------------------------------------
 
 
-@fails_if(without("PARK", ("delivery + raised", "delivery")))
+@fails_if(without("PARK", ("delivery + delivery_increment", "delivery")))
 def test_a_parked_delivery_has_settled_nothing():
     """Its number is raised: a settlement that is repeated does not take the parked row for its own."""
     enqueue(alone, "a")
