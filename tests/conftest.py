@@ -140,6 +140,15 @@ def _no_current_job():
 
 
 @pytest.fixture(autouse=True)
+def _no_unused_rules():
+    """A rule that a test puts on a plain function would be reported by the system checks of later tests."""
+    from django_pgbus.tasks import unused_rules
+
+    yield
+    unused_rules._unused.clear()
+
+
+@pytest.fixture(autouse=True)
 def _same_log_level():
     """`runworker` sets the level of the package's logger, which would add records to the logs of later tests."""
     logger = logging.getLogger("django_pgbus")

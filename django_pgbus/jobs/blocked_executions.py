@@ -45,6 +45,8 @@ class ParkResult(NamedTuple):
     discarded: bool
     batch: int | None
     has_failure_task: bool = False
+    holder_id: int | None = None  # for a dropped job: the job that holds its uniqueness key
+    holder_task: str | None = None
 
     def as_ended(self, id: int, *, constrained: bool = True) -> EndedJob:
         """Return the job to pass to `end.end`."""
@@ -74,7 +76,10 @@ def park(parks: Iterable[ParkRequest]) -> dict[int, ParkResult]:
         drop_reasons=[one.dropped for one in requests],
         deadlines=[one.deadline for one in requests],
     )
-    return {row.id: ParkResult(row.discarded, row.batch_id, row.has_failure_task) for row in rows}
+    return {
+        row.id: ParkResult(row.discarded, row.batch_id, row.has_failure_task, row.holder_id, row.holder_task)
+        for row in rows
+    }
 
 
 def make_due(queues: Sequence[str], limit: int = MAX_ROWS) -> set[Awaited]:

@@ -28,7 +28,7 @@ _KEY_HOLDER_IS_CANCELLED = """(
 # Move claimed jobs to `pgbus_blocked_executions`, to wait for a slot or a uniqueness key. No attempt is counted. A job
 # is archived as discarded instead if an operator asked to discard it, or if it has a `drop_reason`. A
 # workflow that has stored a step is never dropped, because its work would stay half done. Nor is a job whose
-# key is held by a cancelled job, which will not do the work.
+# key is held by a cancelled job, which will not do the work. The note of a dropped job names the job that holds its key.
 #
 # A `delivery_increment` of 1 keeps the current run from storing an outcome. See `ParkRequest`.
 # Only a job that has snoozed has a `due_in`. It has run without a crash, so it is no longer a suspect.
@@ -70,14 +70,29 @@ PARK = Statement(
                waits_for, key, semaphore, statement_timestamp() + make_interval(secs => due_in), deadline
         FROM removed
         WHERE NOT discarded
+    ), holders AS (
+        SELECT removed.id AS dropped_id, holder.id AS holder_id, holder.task AS holder_task
+        FROM removed
+        CROSS JOIN LATERAL (SELECT message_id FROM pgbus_uniqueness_keys WHERE key = removed.key OFFSET 0) AS held
+        CROSS JOIN LATERAL (
+            SELECT id, task FROM pgbus_messages WHERE id = held.message_id
+            UNION ALL
+            SELECT id, task FROM pgbus_delayed WHERE id = held.message_id
+            UNION ALL
+            SELECT id, task FROM pgbus_blocked_executions WHERE id = held.message_id
+            LIMIT 1
+        ) AS holder
+        WHERE removed.drop_reason <> ''
     ), archived AS (
         INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
-        SELECT {JOB}, 'discarded', drop_reason, worker, claimed_at
+        SELECT {JOB}, 'discarded', coalesce('Job ' || holder_id || ' held its key.', drop_reason), worker, claimed_at
         FROM removed
+        LEFT JOIN holders ON dropped_id = removed.id
         WHERE discarded
     )
-    SELECT id, discarded, batch_id, {HAS_FAILURE_TASK}
+    SELECT id, discarded, batch_id, {HAS_FAILURE_TASK}, holder_id, holder_task
     FROM removed
+    LEFT JOIN holders ON dropped_id = removed.id
     """,
     locks=("messages",),
     again=("messages",),

@@ -9,7 +9,7 @@ from django_pgbus import JobNotUnique, concurrency, enqueue_many
 from django_pgbus.jobs import recover
 from django_pgbus.limits.sweeps import KeyReaper
 from django_pgbus.models import Archived, BlockedExecution, Message, UniquenessKey
-from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks import lifecycle, shared_keys
 from django_pgbus.uniqueness.keys import discard_lock
 from tests.support.constrained import (
     alone,
@@ -218,8 +218,19 @@ def test_a_task_that_drops_is_archived_as_discarded():
     picked = claim_and_pick_up()
     assert [d.id for d in picked.dropped] == [second]
     row = Archived.objects.get()
-    assert (row.outcome, row.attempts, row.note) == ("discarded", 0, "Another job held its key.")
+    assert (row.outcome, row.attempts, row.note) == ("discarded", 0, f"Job {first} held its key.")
     assert state(first) == "running"
+
+
+def test_a_drop_at_pick_up_for_another_task_is_logged_once(caplog, monkeypatch):
+    monkeypatch.setattr(shared_keys, "_reported", set())
+    caplog.set_level("WARNING")
+    enqueue(alone, "a")
+    enqueue(alone_or_none, "a")
+    enqueue(alone_or_none, "a")
+    assert len(claim_and_pick_up().dropped) == 2
+    [record] = caplog.records
+    assert {alone.module_path, alone_or_none.module_path} <= set(record.args)
 
 
 def test_a_key_with_an_expired_lease_is_taken_over_and_the_old_run_superseded():

@@ -27,6 +27,7 @@ from django_pgbus.jobs import end
 from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Enqueued, NewJob, Success
 from django_pgbus.postgres.retrying import DISK_FULL, is_conflict, is_connection_loss, is_temporary, sqlstate
 from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks import create
 
 RETRY_SECONDS: Final = 0.5
 MAX_TRIES: Final = 10  # for an error that returns although the databases answer
@@ -179,7 +180,7 @@ class Commit:
         if may_exist and any(row.job_id > self.delivery.id for row in sql.JOBS.rows(task_ids=[task_id], limit=1)):
             return
         if not isinstance(refusal := sending.store(job, task_id), Enqueued):
-            refusal.report(job.task)
+            create.report_drop(job, refusal)
 
     # --- the lease ----------------------------------------------------------------------------------------
 
