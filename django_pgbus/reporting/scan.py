@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from time import monotonic
 from typing import Any, Final
@@ -16,6 +17,7 @@ from typing import Any, Final
 from django.db import OperationalError, transaction
 
 from django_pgbus.conf import database
+from django_pgbus.events import stats as event_stats
 from django_pgbus.jobs import constraints
 from django_pgbus.jobs import sql as jobs_sql
 from django_pgbus.jobs.outcomes import EXPIRED
@@ -82,6 +84,7 @@ class Scan:
         # If the text is an external id, only its jobs match.
         self._named = sorted(external.canvas_jobs(filter.text) or external.find_jobs(filter.text))
         self.matcher = Matcher(filter.text, phrase=filter.phrase) if filter.text and not self._named else None
+        self.event = event_stats.find_id(filter.text) if self.matcher else None
         self.states = list(filter.states or STATES)
         if filter.worker is not None:  # Jobs that wait have no worker.
             self.states = [state for state in self.states if state not in ("ready", DELAYED, PARKED)]
@@ -130,6 +133,12 @@ class Scan:
         if id is None or id == MAX_JOB_ID or self._impossible:
             return None
         return id if self._in_error_group(self._candidates(id, id + 1, 1, self._restrictions({}, 0))) else None
+
+    def event_matches(self, limit: int) -> list[int]:
+        """Return the newest jobs of the event that the search text names, if they meet the other filters."""
+        if self.event is None or self.filter.event not in (None, self.event):
+            return []
+        return Scan(replace(self.filter, text="", event=self.event)).run(limit, STEP_SECONDS)
 
     def _step(self, wanted: int) -> list[int]:
         """Cover the next range of ids, or the part of it that holds `wanted` matches."""

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
+from uuid import UUID
 
 from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import MAX_JOB_ID, ListedJob
@@ -37,12 +38,14 @@ class Found:
     cursor: pass it to `find()` to continue.
     scanned: how many jobs this call read. If the page is full, some of them may be beyond the cursor.
     covered_to: when the oldest covered job was enqueued; None if the search is complete.
+    event: the event whose id is the search text, if any.
     """
 
     jobs: Sequence[ListedJob]
     cursor: str
     scanned: int
     covered_to: datetime | None
+    event: UUID | None = None
 
 
 def find(
@@ -62,19 +65,27 @@ def find(
     scan = Scan(filter, start)
     spelled = scan.matcher.id if scan.matcher else None
     first = [spelled] if cursor == "" and spelled and scan.exact_match() else []
+    if cursor == "":
+        first = list(dict.fromkeys(first + scan.event_matches(limit)))[:limit]
     # One more match than fits tells whether there is a next page. The scan may also meet the job with the exact id.
     room = limit - len(first)
-    ids = [id for id in scan.run(room + 1 + (spelled is not None), seconds, steps) if id != spelled]
+    ids = [id for id in scan.run(limit + 2, seconds, steps) if id not in (spelled, *first)]
     full = len(ids) > room
     ids = ids[:room]
     listed = {job.id: job for job in stats.jobs(first + ids, scan.places)} if first or ids else {}
     jobs = masked_jobs([listed[id] for id in first + ids if id in listed and listed[id].state in scan.states])
     if full:
         covered_to = jobs[-1].enqueued_at if jobs else scan.covered_to
-        return Found(jobs=jobs, cursor=str(ids[-1] if ids else start), scanned=scan.scanned, covered_to=covered_to)
+        return Found(
+            jobs=jobs,
+            cursor=str(ids[-1] if ids else start),
+            scanned=scan.scanned,
+            covered_to=covered_to,
+            event=scan.event,
+        )
     if scan.complete:
-        return Found(jobs=jobs, cursor="", scanned=scan.scanned, covered_to=None)
-    return Found(jobs=jobs, cursor=str(scan.before), scanned=scan.scanned, covered_to=scan.covered_to)
+        return Found(jobs=jobs, cursor="", scanned=scan.scanned, covered_to=None, event=scan.event)
+    return Found(jobs=jobs, cursor=str(scan.before), scanned=scan.scanned, covered_to=scan.covered_to, event=scan.event)
 
 
 def count(filter: JobFilter, *, seconds: float = 1.5, steps: int | None = None) -> Count:
