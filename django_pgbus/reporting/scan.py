@@ -157,7 +157,7 @@ class Scan:
         stopped_at = rows[-1].id if rows and (len(rows) == limit or rows[-1].bytes >= MAX_FETCHED_BYTES) else None
         found = []
         for row in self._in_error_group(rows):
-            if self.matcher is None or self.matcher.matches(row):
+            if self.matcher is None or (self.event and row.event_id == self.event) or self.matcher.matches(row):
                 found.append(row.id)
                 if len(found) == wanted:
                     stopped_at = row.id
@@ -204,6 +204,7 @@ class Scan:
             kind=filter.kind,
             patterns=matcher.patterns if matcher else [],
             id=matcher.id if matcher else None,
+            named_event=self.event,
             plain=[key for key, code in codes if code.plain],
             parameters=["= ".join([*code.parameters, ""]) for _key, code in codes if code.plain],
             hidden=[key for key, code in codes if code.found is None],

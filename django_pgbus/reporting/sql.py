@@ -265,6 +265,7 @@ CANDIDATES = Statement(
                    OR strpos(lower(job.topic), lower(%(name)s::text)) > 0)
               AND CASE
                   WHEN %(patterns)s::text[] = '{}' OR job.id = %(id)s::bigint THEN true
+                  WHEN job.event_id = %(named_event)s::uuid THEN true
                   WHEN code.key = ANY (%(plain)s::text[])
                   THEN CASE
                       WHEN strpos(concat(job.payload, job.constraints), E'\\u') > 0
@@ -273,7 +274,8 @@ CANDIDATES = Statement(
                                   (%(parameters)s::text[])[array_position(%(plain)s::text[], code.key)],
                                   CASE WHEN job.topic IS NULL AND job.event_id IS NULL
                                        THEN concat(job.payload -> 'args', job.payload -> 'kwargs')
-                                       ELSE concat(job.payload -> 'payload', job.payload -> 'headers') END,
+                                       ELSE concat(job.payload -> 'payload', job.payload -> 'headers',
+                                                   job.payload -> 'external_id') END,
                                   CASE WHEN (SELECT min(job_id) FROM pgbus_steps WHERE job_id >= %(low)s::bigint) <= job.id
                                        THEN (SELECT string_agg(key, ' ') FROM pgbus_steps
                                              WHERE job_id = job.id AND kind = 'receive') END
