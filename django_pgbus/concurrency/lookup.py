@@ -27,7 +27,8 @@ def jobs(key: str, limit: int = 100) -> list[AnyTaskResult]:
 
     The holders come first. A holder is running, waits for a worker or a retry, or is a dead letter that halts the key.
     The parked jobs follow in the order in which they get a slot, and those that are not yet due come last. A job that
-    waits for something else without a slot, such as the end of its debounce, is not listed. Nothing is locked.
+    waits for something else without a slot, such as the end of its debounce or a retry under `on_retry="release"`, is
+    not listed. Nothing is locked.
 
     `key` is the string that the key function returns, or the task's path if the rule has no key. An invalid key raises
     InvalidKey, and a `limit` outside 1 to 10,000 raises ValueError.

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from difflib import get_close_matches
 from inspect import BoundArguments, Parameter, Signature
 from typing import Any, Final
 
@@ -83,6 +84,8 @@ def _fit(wanted: Signature, given: BoundArguments) -> BoundArguments:
             used.update(positions[index:])
         elif parameter.kind is Parameter.VAR_KEYWORD:
             fitted.arguments[name] = {other: value for other, value in passed.items() if other not in used}
+        elif name in defaults and not is_required:
+            pass  # The function's own default applies, as it does to a call that the function accepts as written.
         elif name in by_name:
             fitted.arguments[name] = by_name[name]
         elif parameter.kind in POSITIONAL and index < available and _is_renamed(wanted, offered, index):
@@ -119,9 +122,8 @@ def _as_received(default: Any) -> Any:
 
 def problem(wanted: Signature, offered: Signature) -> str | None:
     """Return how a key function with the signature `wanted` goes wrong for a valid call of a task, or None."""
-    is_open = bool(
-        _names(offered, Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
-    )  # Callers may pass what is missing.
+    # Callers of such a task may pass what is missing.
+    is_open = bool(_names(offered, Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD))
     shared = _shared_names(wanted, offered)
     for args, kwargs in _sample_calls(offered, shared):
         if (received := _bound(wanted, args, kwargs)) is not None:
@@ -133,6 +135,24 @@ def problem(wanted: Signature, offered: Signature) -> str | None:
                 _fit(wanted, offered.bind(*args, **kwargs))
             except TypeError as error:
                 return str(error)
+    return _other_default(wanted, offered) or _misspelling(wanted, offered)
+
+
+def _other_default(wanted: Signature, offered: Signature) -> str | None:
+    for name in _shared_names(wanted, offered):
+        own = wanted.parameters[name].default
+        tasks = offered.parameters[name].default
+        if own is not Parameter.empty and tasks is not Parameter.empty and repr(own) != repr(tasks):
+            return f"has another default for {name!r} than the task, so passing the task's default can change the key"
+    return None
+
+
+def _misspelling(wanted: Signature, offered: Signature) -> str | None:
+    positions = _names(offered, *POSITIONAL)
+    for name, at_its_position in zip(_names(wanted, *POSITIONAL), positions, strict=False):
+        similar = get_close_matches(name, _names(offered, *NAMED), cutoff=0.8)
+        if similar and name not in similar and at_its_position not in similar:
+            return f"names {name!r}, which is not an argument of the task, but resembles {similar[0]!r}"
     return None
 
 

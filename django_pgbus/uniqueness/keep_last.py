@@ -34,18 +34,20 @@ MAX_OLDER_JOBS: Final = 100
 
 
 class _Waiter(NamedTuple):
-    """A parked `keep_last` job that is due and has never started."""
+    """A parked `keep_last` job that is due, has never started, and belongs to no batch, chain or workflow."""
 
     id: int
     delivery: int
     task: str
+    queue: str
+    priority: int
     key: KeepLastKey
     deadline: float  # when the job expires
-    stands_alone: bool  # No batch, chain or workflow waits for its result.
 
     def replaces(self, other: _Waiter) -> bool:
         is_older_twin = other.id < self.id and other.task == self.task and other.key.key == self.key.key
-        return is_older_twin and other.stands_alone and other.deadline <= self.deadline
+        runs_as_soon = other.queue == self.queue and other.priority <= self.priority
+        return is_older_twin and runs_as_soon and other.deadline <= self.deadline
 
 
 def record_unstarted(jobs: Iterable[Delivery]) -> None:
@@ -84,13 +86,16 @@ def _as_waiter(row: Any) -> _Waiter | None:
     key = constraints.readable(row.constraints).get(KeepLastKey)
     if key is None or key.unstarted_delivery != row.delivery:
         return None
+    if row.batch_id is not None or document.has_chain(row.payload):
+        return None  # Its owner waits for its result, and may cancel it.
     return _Waiter(
         id=row.id,
         delivery=row.delivery,
         task=row.task,
+        queue=row.queue,
+        priority=row.priority,
         key=key,
         deadline=document.options_in(row.payload).deadline(row.enqueued_at) or math.inf,
-        stands_alone=row.batch_id is None and not document.has_chain(row.payload),
     )
 
 

@@ -130,7 +130,7 @@ NEWEST_WAITERS = Statement(
     SELECT newest.*
     FROM unnest((SELECT %(keys)s::text[])) AS wanted (key)
     CROSS JOIN LATERAL (
-        SELECT id, delivery, task, batch_id, enqueued_at, constraints::text, payload::text
+        SELECT id, delivery, task, queue, priority, batch_id, enqueued_at, constraints::text, payload::text
         FROM pgbus_blocked_executions AS blocked
         WHERE blocked.waits_for = 'key'
           AND blocked.key = wanted.key

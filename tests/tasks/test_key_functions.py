@@ -6,6 +6,7 @@ import functools
 import inspect
 import random
 import sys
+from types import SimpleNamespace
 from weakref import WeakSet
 
 import pytest
@@ -20,7 +21,9 @@ from django_pgbus import (
     limits_rate,
     task,
 )
+from django_pgbus.brokers.remote import choose, shard_of
 from django_pgbus.exceptions import InvalidKey
+from django_pgbus.formats import payload
 from django_pgbus.models import UniquenessKey
 from django_pgbus.tasks import checks, key_arguments, lookup, shared_keys, unused_rules
 from django_pgbus.tasks.task import changed, internal_task
@@ -82,6 +85,33 @@ def test_every_spelling_of_a_call_gets_the_same_key(key, expected):
 
 def test_a_default_arrives_as_a_passed_value_would():
     assert key_of(lambda sizes: f"{sizes}", lambda sizes=(1, 2), unstorable=object: None) == "[1, 2]"
+
+
+def test_an_argument_that_the_function_does_not_name_does_not_change_its_defaults():
+    key = function("a, full=None", "f'{a}-{full}'")
+    func = function("a, full=False, extra=0")
+    assert key_of(key, func, 1) == key_of(key, func, 1, extra=1)
+
+
+@pytest.mark.parametrize(
+    ("key", "func", "is_reported"),
+    [
+        ("a, full=None", "a, full=False", True),
+        ("a, full=False", "a, full=False", False),
+        ("customer", "order_id, customer_id=1", True),
+        ("customer", "order_id, customer_id, **more", True),
+        ("pk", "order_id, customer_id=1", False),
+    ],
+)
+def test_other_defaults_and_misspellings_are_reported(key, func, is_reported):
+    problem = key_arguments.problem(inspect.signature(function(key)), inspect.signature(function(func)))
+    assert bool(problem) is is_reported
+
+
+def test_the_key_of_a_remote_job_may_name_only_what_it_needs():
+    config = SimpleNamespace(shards=64)
+    call = payload.prepare((1, 7), {})
+    assert choose(config, sync.module_path, sync, lambda customer_id: customer_id, call) == shard_of(7, 64)
 
 
 def test_a_misspelled_name_does_not_get_the_first_argument():

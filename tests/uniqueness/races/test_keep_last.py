@@ -19,7 +19,7 @@ from django_pgbus import (
 from django_pgbus.compat import InvalidTask
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
-from django_pgbus.models import Archived, Message
+from django_pgbus.models import Archived, BlockedExecution, Message
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.uniqueness import keep_last
 from tests.support.constrained import claim_and_pick_up, enqueue, parked, slots
@@ -134,7 +134,18 @@ def test_a_job_whose_result_is_awaited_is_kept(send):
     started(reindex, "a")
     send()
     park()
-    assert len(parked()) == 2
+    send()
+    claim_and_pick_up()
+    assert len(parked()) == 3
+
+
+@pytest.mark.parametrize("change", [{"queue": "urgent"}, {"priority": 5}])
+def test_a_job_is_not_replaced_by_one_that_may_run_much_later(change):
+    started(reindex, "a")
+    first = park()
+    BlockedExecution.objects.update(**change)
+    last = park()
+    assert parked() == [first, last]
 
 
 def test_a_job_that_is_not_due_is_kept():
