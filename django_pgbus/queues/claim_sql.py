@@ -133,8 +133,9 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     """
     Return the SQL of one claim for a queue group's children and threads, each with its own levels, floors and limit.
 
-    - `offered` locks ready jobs for the children. PostgreSQL reads it on demand, so it locks none behind the cut.
-    - `cut` finds the first of them that has no free child and may not wait for one. Only the `ahead_tasks` may wait.
+    - `offered` locks ready jobs for the children. PostgreSQL reads it on demand, so it locks none after the job in `cut`.
+    - `cut` finds the first offered job that has no free child and may not wait for one. The claim for the children ends
+      before that job. Only jobs of the tasks in the parameter `ahead_tasks` may wait.
     - `for_children` has the offered jobs before the cut, or all of them if there is no cut.
     - `for_threads` locks other jobs for the threads.
     - `claimed` leases the jobs of both pools.
@@ -179,8 +180,9 @@ def _poll(*, for_pool: bool) -> str:
     """
     Return the SQL of POLL or POLL_FOR_POOL.
 
-    The kinds of rows share the columns (kind, queue, priority, suspect, id, position, number). `poll_rows.py` names their
-    values, and `claimer.py` explains the floor and the base. The comment lines are not sent to the server.
+    The kinds of rows share the columns (kind, queue, priority, suspect, id, position, number), whose values `poll_rows.py`
+    names. Each level has two positions: claims scan above its *floor*, and no new job can appear at or below its *base*. A
+    *rescan* is a poll that also searches above the base for jobs. The comment lines are not sent to the server.
     """
 
     def in_pool(table: str) -> str:
@@ -309,5 +311,5 @@ def _poll(*, for_pool: bool) -> str:
 # Everything that a worker process polls for. It is close to the 4,096 characters up to which psycopg caches a statement.
 POLL = Statement(sql=_poll(for_pool=False))
 
-# The same for one pool of a process that has two. Its rescan passes over the jobs of the other pool.
+# POLL for one pool (threads or children) of a process that has both. Its search for jobs skips those of the other pool.
 POLL_FOR_POOL = Statement(sql=_poll(for_pool=True))

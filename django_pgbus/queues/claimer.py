@@ -59,7 +59,7 @@ class Children(NamedTuple):
     """What a claim needs to know about the child processes of a queue group."""
 
     free: int  # how many more jobs could start without waiting for another job
-    ready: int  # how many more could start without waiting for a child to start, too
+    ready: int  # like `free`, but without the children that have yet to start
     ahead_tasks: Sequence[str] = ()  # the only tasks whose jobs may be claimed beyond `free`
 
 
@@ -68,7 +68,7 @@ class Claimed(NamedTuple):
 
     deliveries: list[Delivery]
     has_more: bool  # the pool's limit may have left jobs behind
-    is_cut: bool = False  # the claim has ended before a job that needs a free child
+    is_cut: bool = False  # the claim stopped at a job that needs a free child process, because there was none
 
 
 class Checkpoint(NamedTuple):
@@ -201,7 +201,7 @@ class Claimer:
         return self.floors
 
     def requeue_lost(self, requeue: Callable[[list[Token]], object]) -> None:
-        """Do nothing. This claimer sets no `StartMarks`, so the jobs of a lost claim run once their leases expire."""
+        """Do nothing. These claims record no starts, so if a reply is lost, its jobs run once their leases expire."""
 
     def claim_for_pools(
         self,
@@ -361,7 +361,7 @@ class Claimer:
 
     def _move_floors(self, found: PollRows, reached: dict[Level, int], free: set[Level]) -> None:
         """
-        Update the bases and floors after a rescan.
+        After a rescan, update each level's floor and its base, the position at or below which no new job can appear.
 
         reached: for each rescanned level, the position at which `found.below_floor` ends.
         free: the levels that may have a ready job.

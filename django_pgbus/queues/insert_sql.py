@@ -34,7 +34,7 @@ def send_with_new_id(ctes: str) -> str:
 
 
 def send_later_with_new_id(ctes: str) -> str:
-    """Return the same for a job that has a due time. It takes and returns what SEND_LATER does, for one payload."""
+    """Like `send_with_new_id()`, for a job with a due time. The SQL takes and returns what SEND_LATER does, for one job."""
     columns = "id, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text, payload, constraints"
     return f"""
     WITH {ctes}, sent AS (

@@ -13,8 +13,9 @@ from django_pgbus.queues.fragments import (
     same_claim,
 )
 
-# Whether a job of these queues has a lease that has run out, even if it does not count as expired yet. A worker with
-# `--burst` asks once these queues have no ready jobs, so only leased rows are read.
+# Whether a job of these queues has a lease whose end has passed. Unlike `lease_expired()`, this makes no exception for the
+# first lease period after PostgreSQL starts. A worker with `--burst` runs it only when these queues have no ready jobs, so
+# only leased rows are read.
 ANY_LAPSED = Statement(
     sql="""
     SELECT EXISTS (

@@ -258,16 +258,17 @@ class BlockedExecution(Work):
                 condition=Q(waits_for__isnull=False),
             ),
             # Lets the promotion sweep find the keys of due jobs without reading the jobs that are scheduled for later.
-            # Only the sweep's statements repeat the condition on the length, so no other statement can use this index.
-            # They sort by its collation, so that the planner does not give them the index above.
+            # PostgreSQL uses a partial index only for statements that repeat its condition, so `length(key) > 0` reserves
+            # this one for the sweep. The sweep also sorts keys by the "C" collation, so that the planner does not choose
+            # `pgbus_blocked_line` instead.
             models.Index(
                 F("waits_for"),
                 Collate("key", "C"),
                 name="pgbus_blocked_awaited",
                 condition=Q(due_at__isnull=True) & Q(GreaterThan(Length("key"), 0)),
             ),
-            # Lists the jobs that wait for a rate limit by queue, so that a worker does not read those of other queues. The
-            # condition on the length keeps other statements from using it.
+            # Lists the jobs that wait for a rate limit by queue, so that a worker does not read those of other queues.
+            # `length(queue) > 0` is always true. It reserves the index for the statements that repeat this condition.
             models.Index(
                 F("key"),
                 F("queue"),
@@ -276,7 +277,7 @@ class BlockedExecution(Work):
                 name="pgbus_blocked_rates",
                 condition=Q(waits_for="rate", due_at__isnull=True) & Q(GreaterThan(Length("queue"), 0)),
             ),
-            # The same for slots and uniqueness keys, so that the jobs of a paused queue need not be read.
+            # Lists the jobs that wait for a slot or a uniqueness key by queue, so that paused queues need not be read.
             models.Index(
                 fields=["waits_for", "key", "queue", "-priority", "id"],
                 name="pgbus_blocked_line_by_queue",

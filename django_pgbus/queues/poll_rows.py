@@ -40,7 +40,11 @@ class SeenJob(NamedTuple):
 
 @dataclass(slots=True)
 class PollRows:
-    """The rows of one poll, by kind. `claimer.py` explains the floor and the base."""
+    """
+    The rows of one poll, by kind.
+
+    Claims scan a level above its *floor*. No new job can appear at or below its *base*, so polls search only above that.
+    """
 
     snapshot: Snapshot
     levels: dict[Level, bool] = field(default_factory=dict)  # whether each level is paused

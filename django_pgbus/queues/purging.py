@@ -13,8 +13,8 @@ from typing import Any, Final, NamedTuple
 
 from django_pgbus.postgres import Statement
 
-# After a purge has caught up this many times, it starts at the oldest row again. It then finds the rows that were locked,
-# uncommitted or still needed when it passed them.
+# A purge has *caught up* when a batch has fewer rows than its limit. After catching up this many times, the purge starts
+# at the oldest row again, to find the rows that were locked, uncommitted or still needed when it passed them.
 RUNS_PER_RESTART: Final = 10
 
 
@@ -37,8 +37,8 @@ def next_batch(statement: Statement, bookmark: Bookmark | None, *, limit: int, *
     Run a purge statement from the bookmark, or from the oldest row if there is none, and return its rows.
 
     The statement takes the rows whose sort key is at least `after`, and returns the key of each as `reached`. A time is
-    given in seconds since 1970. Hide the limit from the planner, as `LIMIT (SELECT limit)`. Without statistics it would
-    expect fewer rows than that between two times, and then read and sort all expired rows for each batch.
+    given in seconds since 1970. The statement must hide its limit from the planner, as `LIMIT (SELECT limit)`. Otherwise a
+    planner without statistics would expect fewer matches than the limit, and read and sort all expired rows for each batch.
     """
     places = bookmark.places if bookmark else {}
     after, times_caught_up = places.pop(statement, Place())

@@ -1,14 +1,16 @@
 """
 Keep a job away from workers that would run it wrongly.
 
-A job that older code would misread lists the features that it requires. Its `constraints` column is then an array,
-`[["feature", ...], {...}]`, instead of an object. Each worker lists the features that it supports in `pgbus_workers`.
+A *feature* here is a named ability of a worker, such as "ordered". A job that older code would misread lists the features
+that it requires. Its `constraints` column is then an array, `[["feature", ...], {...}]`, instead of an object. Each worker
+lists the features that it supports in `pgbus_workers`.
 
-A trigger on the claim compares the two (migration 0024), so the check also covers the workers of 0.2.0 and earlier, which
-list nothing. If the worker lacks a feature, the trigger parks the job under the key "queue: feature,feature" and the claim
-does not return it. Workers that support those features take it from there.
+When a job is claimed, a trigger compares the two lists (migration 0024). Because the check runs in the database, it also
+covers the workers of 0.2.0 and earlier, which list nothing. If the worker lacks a feature, the trigger parks the job under
+the key "queue: feature,feature" and the claim does not return it. A worker with those features later promotes the job.
 
-Code that lacks a feature finds the job's constraints invalid. It therefore copies them unchanged when it moves the job.
+The job keeps its list even if code that lacks a feature moves it to another table. Such code considers the constraints
+invalid, and invalid constraints are copied unchanged.
 
 Jobs that wait for newer code of the project are parked in the same way. See `jobs/missing_code.py`.
 """
@@ -20,15 +22,16 @@ from uuid import UUID
 
 from django_pgbus import features
 
-# A job whose task could not be imported when it was enqueued. The worker that claims it must first bind the task's rules.
+# Required by a job whose task could not be imported when it was enqueued. The worker that claims the job must first work
+# out its constraints from the task's rules, such as a concurrency limit.
 UNBOUND_RULES: Final = "unbound-rules"
 # No job lists this feature. A trigger requires it for the jobs of paused concurrency and rate keys (migration 0030).
 OVERRIDES: Final = "overrides"
-# A job whose concurrency key keeps a strict order.
+# Required by a job whose concurrency key keeps a strict order.
 ORDERED: Final = "ordered"
-# A job with an `on_failure` task, or a link of a chain that has such a job.
+# Required by a job with an `on_failure` task, and by a link of a chain that has such a job.
 ON_FAILURE: Final = "on-failure"
-# Add a name here when a release stores jobs that earlier releases must not run. Never remove one.
+# Add a name here when a version of django-pgbus stores jobs that earlier versions must not run. Never remove one.
 SUPPORTED: frozenset[str] = frozenset({ORDERED, UNBOUND_RULES, OVERRIDES, ON_FAILURE})
 WAITS_FOR: Final = "feature"
 # The trigger lets this worker id claim any job. The test helpers use it, because they have no row in `pgbus_workers`.
@@ -36,7 +39,7 @@ UNREGISTERED_WORKER: Final = UUID(int=0)
 
 
 def supported() -> frozenset[str]:
-    """Return `SUPPORTED`, and the names that features list as `SUPPORTED` in their `rules` modules."""
+    """Return `SUPPORTED`, and the names that other parts of django-pgbus list as `SUPPORTED` in their `rules` modules."""
     return SUPPORTED.union(features.collect("rules", "SUPPORTED"))
 
 

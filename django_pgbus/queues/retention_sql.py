@@ -54,7 +54,8 @@ CASE WHEN strpos(job.payload::text, '"chain":{"ids":[' || job.id || ',') = 0 THE
     )
 ) END"""
 
-# Both purges continue at `after` and return how far they have `reached`. See `purging.next_batch()`.
+# Both purges skip the rows before the time `after`, and return each deleted row's time as `reached`, in seconds since
+# 1970. `purging.next_batch()` passes the latest of these times as the next `after`.
 PURGE_ARCHIVE = Statement(
     sql=f"""
     DELETE FROM pgbus_archive

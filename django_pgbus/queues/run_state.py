@@ -24,11 +24,12 @@ from typing import Any, Final, NamedTuple, Protocol, Self, dataclass_transform
 
 # The worker process sets the field before it sends the job, and the child only reads it.
 WITH_JOB: Final = {"with_job": True}
-# The worker process changes the field during the run, and sends a new value within a moment. Do not mutate it.
+# The worker process changes the field during the run, and soon sends the new value. Replace the value; do not mutate it.
 TO_CHILD: Final = {"to_child": True}
 # The run changes the field. The child sends it in the same way, so the worker process has it after a crash too.
 TO_WORKER: Final = {"to_worker": True}
-# The same two for a flag. Only True is sent, so neither process clears what the other has set. Combine them with `|`.
+# TO_CHILD and TO_WORKER for a flag. Only True is sent, so neither process clears what the other has set. Combine the two
+# with `|` if both processes set the flag.
 FLAG_TO_CHILD: Final = {"flag_to_child": True}
 FLAG_TO_WORKER: Final = {"flag_to_worker": True}
 # The child sends the field once, with the outcome.

@@ -181,7 +181,7 @@ class SplitClaimer:
     def _pool_params(
         self, prefix: str, pool: Pool, wanted: Mapping[Pool, Wanted], claimers: dict[Pool, Claimer]
     ) -> dict[str, Any]:
-        """Return the parameters for one half of the statement. A pool that is not wanted gets no levels."""
+        """Return a pool's parameters, prefixed "threads" or "children". A pool that is not in `wanted` gets no levels."""
         levels, limit = wanted.get(pool) or Wanted(levels=[], limit=0)
         claimer = claimers.get(pool) or Claimer()
         params = claimer.level_arrays(levels) | {"limit": limit, "learned": self._learned[pool]}
@@ -196,7 +196,11 @@ class SplitClaimer:
         began: float,
         lease: float,
     ) -> dict[Pool, Claimed]:
-        """Divide the rows of a claim among the pools, and advance each pool's floors."""
+        """
+        Divide the rows of a claim among the pools, and advance each pool's floors.
+
+        `as_children` is the pool that gets the `for_child` rows: `Pool.CHILDREN`, or `Pool.EITHER` for a serial group.
+        """
         summary = rows[0]  # Every row repeats the columns that describe the whole claim.
         jobs = {row.id: row for row in rows if row.id is not None}
         found = {
@@ -248,13 +252,14 @@ class SplitClaimer:
     def _send_unmarked(self, params: dict[str, Any], as_children: Pool) -> list[Any]:
         if statements_are_prepared():
             return self._bound(claim_sql.CLAIM_FOR_POOLS, as_children).rows(**params)
-        # Behind a pooler, the names are sent each time anyway. As parameters, they let psycopg cache the parsed text.
+        # Without prepared statements, as behind a pooler, every claim sends the task names anyway. Passing them as
+        # parameters keeps the SQL short enough for psycopg to cache the parsed text.
         tasks = {"threads_learned": self._skipped[Pool.THREADS], "children_learned": self._skipped[as_children]}
         return claim_sql.CLAIM_FOR_POOLS.rows(**params | tasks, threads_skipped="{}", children_skipped="{}")
 
     def requeue_lost(self, requeue: Callable[[list[Token]], object]) -> None:
         """
-        Pass on the jobs whose start a claim may have marked although its reply was lost.
+        Call `requeue` with the jobs that a claim may have marked as started, although that claim's reply never arrived.
 
         Such a claim can still commit later, so each call looks again until the claim's leases would have expired.
         """
@@ -277,7 +282,7 @@ class SplitClaimer:
         return claimed_at > self._answered_before_loss and claimed_at not in self._answered_since_loss
 
     def rescan_soon(self) -> None:
-        """Make the next poll a rescan. The first claimer keeps the time for all."""
+        """Make the next poll also search the queues for jobs. The first pool's claimer schedules this for all pools."""
         next(iter(self._claimers.values())).rescan_soon()
 
     def poll(self, levels: Sequence[Level], queues: Sequence[str], lease: float) -> PollResult:

@@ -36,7 +36,7 @@ def is_checked(job: Delivery) -> bool:
 
 
 def is_freshly_checked(job: Delivery) -> bool:
-    """Return whether the run may rely on that check. The notification of a later change can be slow or lost."""
+    """Return whether the claim's check is recent enough to rely on. A later change may be announced late, or never."""
     return is_checked(job) and time.monotonic() - job.held_since < FRESH_SECONDS
 
 

@@ -198,7 +198,7 @@ def ids_by_due_time(offset: int, limit: int, *, queue: str | None = None) -> lis
 
 
 def _queue_stats(row: Any) -> QueueStats:
-    """Convert a row of `stats_sql.QUEUES`, whose `placed` counts both ready and running jobs."""
+    """Convert a row of `stats_sql.QUEUES`. `total` counts ready and running jobs. `of_level` and `of_queue` are caps."""
     return QueueStats(
         name=row.queue,
         ready=Count.capped(row.total - row.running, most=row.of_level, more=row.more),

@@ -312,12 +312,16 @@ SOONEST = Statement(
 # page. The statement therefore first finds a due time by which the page must end:
 #
 # 1. `in_delayed` lists the queues.
-# 2. `bound` reads the first `share` jobs of each queue and takes the n-th of them all. The page cannot end after that job.
-# 3. `bound` repeats this with a share eight times as large, but reads only up to the previous bound. At most n / share
-#    queues filled the previous share, so a round reads at most 9 * n rows.
+# 2. `bound` reads up to `share` jobs from each queue. `share` starts just above n divided by the number of queues. The n-th
+#    earliest of these jobs, if there is one, becomes the *bound*: the page cannot end after it.
+# 3. `bound` multiplies `share` by 8 and, while it is below n, repeats step 2 on the jobs up to the bound. Of the jobs that
+#    the previous round read, at most n lie within the bound. A queue can have more there only if it supplied a full `share`
+#    of those n, and it now supplies at most 8 times as many. A round thus reads at most 8 * n rows from such queues, and n
+#    from the others.
 # 4. The main query merges the jobs up to the last bound.
 #
-# Ties are sorted by queue. For a queue that sorts after the bound's queue, the bound is therefore a microsecond earlier.
+# Jobs with the same due time are sorted by queue. A queue that sorts after the bound's queue must leave out the jobs that
+# are due exactly at the bound, so the statement subtracts a microsecond for that queue.
 DUE_FIRST = Statement(
     sql="""
     WITH RECURSIVE in_delayed AS (

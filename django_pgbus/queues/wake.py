@@ -41,7 +41,8 @@ COALESCE_SECONDS: Final = 0.050
 # enqueues jobs gets there after about a dozen.
 CALM_JOBS_PER_SECOND: Final = 200
 BURST_JOBS: Final = 10
-# A producer whose commits are further apart stays calm however busy the others are, since it would skip almost nothing.
+# A producer whose commits are further apart than this sends calm notifications, however busy other producers are. A busy
+# notification would let it skip almost none.
 MAX_BUSY_PAUSE_SECONDS: Final = 2 * COALESCE_SECONDS
 MAX_KEYS: Final = 10_000
 
@@ -180,7 +181,7 @@ def notify_of_commit(
 
     added: (key, position, notification) for each queue and priority, or stream, to which the commit added rows.
     others: notifications that are always sent.
-    coalesced: False for a long transaction. It always notifies, because polling workers may have passed its position.
+    coalesced: whether notifications may be skipped. False for a long transaction, since workers may have passed its rows.
     """
     now = time.monotonic()
     notifications: list[list[Any]] = []

@@ -1,9 +1,10 @@
 """
 Let a repair sweep check waiting rows page by page, and rest while nothing changes.
 
-A repair sweep looks for what a crash or a manual change has left behind, which no index can find. Rows that were in order
-stay so until something is written, and PostgreSQL counts the writes to each table. These counters lag by some seconds and
-are only a hint, so a resting walk still moves on slowly.
+A repair sweep looks for what a crash or a manual change has left behind, which no index can find. A row that needed no
+repair cannot need one until something is written. The sweep therefore *rests* once it has checked every row since
+PostgreSQL's write counters last changed. These counters lag by some seconds and are only a hint, so a resting sweep still
+checks one page in every `RESTING_RUNS_PER_PAGE` runs.
 """
 
 from __future__ import annotations

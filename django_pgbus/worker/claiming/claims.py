@@ -103,7 +103,7 @@ class Claims:
                 # Claim nothing until the buffer is empty, or one of its jobs could start unnoticed beside the suspect.
                 return _Remaining(ready=None, has_suspects=True, has_parked=False)
             claimed = self._claim_suspect(group)
-            # More may be queued behind a claimed suspect. A claim that was cut has left one that needs a free child.
+            # More suspects may follow a claimed one. `is_cut` means that a suspect stayed queued for lack of a free child.
             has_suspects = bool(claimed.deliveries) or claimed.is_cut
             if claimed.deliveries and self.demand.suspects.admit(claimed.deliveries[0]):
                 capacity -= 1
@@ -135,7 +135,12 @@ class Claims:
         return len(deliveries)
 
     def _claim_parked_by_older_worker(self, group: QueueGroup, limit: int) -> None:
-        """Claim jobs that an older worker could not run. They skip their queue, where that worker would find them again."""
+        """
+        Promote and claim jobs that were parked because an older worker could not run them.
+
+        Promotion puts the jobs at the back of their queue. The claim starts there, and passes over the jobs ahead of them.
+        If the promoted jobs waited in the queue, the older worker could reach them first and park them again.
+        """
         key = self.demand.parked_keys[group].pop(0)
         queue, _ = requirements.parse_key(key)
         if queue in self.levels.paused_queues or not claim.is_supported(key):
@@ -148,9 +153,11 @@ class Claims:
             self.notifications.unread.append(["ready", *level, row.position])
         levels = list(one_off_claimer.floors)
         wanted = {group: Wanted(levels, limit)}
-        if levels and group.sibling and not group.is_throttled:  # The jobs may be for either pool.
+        # A job may need a thread or a child process. The group's *sibling* serves the same queues with the other pool.
+        if levels and group.sibling and not group.is_throttled:
             wanted[group.sibling] = Wanted(levels, min(limit, self._free_capacity(group.sibling)))
-        # The claim parks the jobs again if this worker's first heartbeat is not stored yet. The next poll then finds them.
+        # The database learns what this worker supports from its first heartbeat. Until that is stored, the claim parks the
+        # jobs again, and a later poll finds them.
         claimed = self._claim_from_queues(wanted, one_off_claimer)
         if sum(len(one.deliveries) for one in claimed.values()) == limit:
             self.demand.parked_keys[group].append(key)
@@ -172,7 +179,12 @@ class Claims:
         return has_more
 
     def _pop_siblings(self, wanted: dict[QueueGroup, Wanted]) -> dict[QueueGroup, Wanted]:
-        """Remove and return the first group and its sibling. Throttled groups share their room, so they claim singly."""
+        """
+        Remove and return the first group and its *sibling*, which serves the same queues with the other pool.
+
+        A throttled group is returned alone. The throttle limits the jobs of the whole process, so two groups in one claim
+        could together exceed that limit.
+        """
         first = next(iter(wanted))
         siblings = {}
         together = [first] if first.is_throttled else [first, first.sibling]

@@ -35,7 +35,7 @@ class Demand:
     behind: set[QueueGroup] = field(default_factory=set)  # the groups whose last claim may have left jobs
     # The keys of the jobs that an older worker could not run and that each queue group can (see queues/requirements.py).
     parked_keys: dict[QueueGroup, list[str]] = field(default_factory=dict)
-    # The next claim must read every level. Any thread may set this, and only the consumer's clears it.
+    # The next claim must read every level. Any thread may set this, and only the consumer's thread clears it.
     may_have_work: bool = True
 
     def needs_claim(self, is_listening: Callable[[], bool]) -> bool:
@@ -82,7 +82,8 @@ class Demand:
 
     def on_limit_reached(self, group: QueueGroup) -> None:
         """Record that `group` may have left jobs for lack of capacity."""
-        # Only a group with a sibling reports every gain in capacity. Any other has to keep trying for its notified jobs.
+        # A group with a *sibling* (the group for the same queues in the other pool) reports every gain in capacity, which
+        # causes a claim. Other groups do not, so keep claiming for a while if a notification has named their queues.
         if group.sibling is None and any(group.serves(level.queue) for level in self.notified.pending):
             self.fast_poll.open()
 

@@ -16,7 +16,7 @@ class DueTimes:
         self.soonest = float("inf")
         self._unknown: set[str] = set()  # the queues whose due times must be read from the database
         self.read_at = float("inf")  # when to read them
-        self._own_until: dict[str, float] = {}  # by queue; see `own()`
+        self._own_until: dict[str, float] = {}  # until when a queue may have a due job unknown to other processes
 
     def add(self, queue: str, seconds: float) -> None:
         """Record that a job is due in `seconds`."""
@@ -36,7 +36,7 @@ class DueTimes:
         self._own_until[queue] = max(time.monotonic() + seconds, self._own_until.get(queue, 0.0))
 
     def is_own(self, queue: str) -> bool:
-        """Return whether this process must move a queue's due jobs without waiting for its turn."""
+        """Return whether this process must move a queue's due jobs at once, because other processes may not know of them."""
         return queue in self._own_until
 
     def read_in(self, queues: Iterable[str], seconds: float) -> None:

@@ -130,7 +130,8 @@ class FastPoll:
         """
         Return the seconds to wait before the next claim.
 
-        The pause grows while the queue groups stay busy, and with the number of idle processes ahead of this one (`place`).
+        The pause grows while the queue groups stay busy. It also grows with `place`, the number of idle processes that act
+        on a notification before this one does.
         """
         if place:
             return min(place * PAUSE_WHILE_BUSY_SECONDS, FAST_POLL_SECONDS)

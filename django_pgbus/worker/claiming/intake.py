@@ -104,8 +104,9 @@ class Intake:
         picked = try_acquire([one for one in deliveries if one.constraints is not None], self.is_loss)
         if any(constraints.readable(one.constraints).get(BoundRate) for one in picked.parked):
             self.pacer.scanner.on_parked()
-        # This process no longer holds the jobs that are `gone`. It keeps the `contested` ones, and tries them again later.
-        self.pacer.paced.forgo((*picked.gone, *picked.contested))  # Neither needs its rate token.
+        # This process no longer holds the jobs that are `gone`. The `contested` jobs need a row that another transaction
+        # has locked, so the process keeps them and tries again later.
+        self.pacer.paced.forgo((*picked.gone, *picked.contested))  # Neither kind needs its rate token.
         self.reporter.ended(self.held.drop(picked.gone))
         self._contended.add(group, picked.contested)
         cannot_run = {id(delivery) for delivery in (*picked.gone, *picked.contested)}
@@ -153,7 +154,7 @@ class Intake:
 
 
 def _has_needs(delivery: Delivery) -> bool:
-    """Return whether a job has anything to acquire or wait for. Most Celery jobs only require a feature."""
+    """Return whether a job has anything to acquire or wait for. Most Celery jobs only name what a worker must support."""
     bound = constraints.readable(delivery.constraints)
     return bool(bound.rules) or bound.idempotent or delivery.rate_token is not None
 

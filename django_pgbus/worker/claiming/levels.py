@@ -41,5 +41,5 @@ class KnownLevels:
         self.known = levels
         for group in self._groups:
             group.set_levels(levels)
-        # This comes last because it may fail. The next round then retries it.
+        # Requeue last, because that may fail. The consumer's next round then requeues the jobs that are left.
         self._requeue_paused({level.queue for level, is_paused in levels.items() if is_paused})

@@ -39,12 +39,12 @@ class Notifications:
     pacer: RatePacer
     poller: Poller
 
-    # Any thread may append to these, and only the consumer's removes from them.
+    # Any thread may append to these deques, and only the consumer's thread removes from them.
     unread: deque[Any] = field(default_factory=deque)
     peers: deque[list[list[str]]] = field(default_factory=lambda: deque(maxlen=1))  # the latest list of live processes
 
     def can_wait(self, notification: Any) -> bool:
-        """Return whether the consumer has already planned a turn that covers this. Any thread may call this."""
+        """Return whether the consumer already plans to claim from this notification's level. Any thread may call this."""
         match notification:
             case ["ready", str(queue), int(priority), False, _] if isinstance(notification, Calm):
                 return self.demand.turns.holds(Level(queue, priority))
@@ -83,8 +83,9 @@ class Notifications:
         """
         Plan the claim of a job that has become ready.
 
-        The sender of a *calm* notification will announce its next job too, so one claim in this process's turn is enough.
-        Any other sender may skip its next notifications, so a fast poll claims repeatedly for a while.
+        The sender of a *calm* notification will announce its next job too, so one claim is enough. `turns` delays that
+        claim if another idle process is to try first. Any other sender may skip its next notifications, so `fast_poll`
+        makes this process claim repeatedly for a while.
         """
         self.demand.notified.remember(level)
         if level not in self.levels.known:

@@ -27,7 +27,8 @@ class RatePacer:
         """`reserved` counts the claimed jobs that a group has yet to get."""
         self._reserved = reserved
         self._backlogs = {group: Backlog(group.spec.rank, group.lead, group.accepts) for group in groups}
-        self._passed_over: dict[QueueGroup, dict[Level, int]] = {}  # the ready jobs that last preceded waiting ones
+        # For each group, the id of each level's first ready job when `choose()` last found no waiting job to put first.
+        self._passed_over: dict[QueueGroup, dict[Level, int]] = {}
         self.scanner = Scanner(self._backlogs.values())  # fills the backlogs from the database
         # The claimed jobs whose tokens are not due yet. Its timer thread and the pools' threads write it too.
         self.paced = PacedJobs(on_capacity)
@@ -66,7 +67,7 @@ class RatePacer:
         return self._backlogs[group].has_due or self.paced.count(group) >= max(1, group.free_threads())
 
     def room(self, group: QueueGroup) -> int:
-        """Return how many waiting jobs to claim now. Younger jobs in the group's buffer do not keep them out."""
+        """Return how many parked, rate-limited jobs to claim now. They may overtake younger jobs in the group's buffer."""
         backlog = self._backlogs[group]
         is_any_due = backlog.next_due() == 0
         if not is_any_due:
@@ -85,7 +86,11 @@ class RatePacer:
     def choose(
         self, group: QueueGroup, limit: int, floors: dict[Level, int], paused: set[str]
     ) -> dict[Head, int | None]:
-        """Return the waiting jobs that may start and that precede the ready jobs above `floors`."""
+        """
+        Return the parked, rate-limited jobs that may start and that precede the ready jobs above `floors`.
+
+        Each job maps to the id at which its claim must stop: that of the first ready job in its level, or None.
+        """
         backlog = self._backlogs[group]
         first_ready_ids = pacing.first_queued(floors) if floors else {}
         if chosen := backlog.choose(limit, first_ready_ids, paused):
@@ -93,7 +98,8 @@ class RatePacer:
         is_unchanged = first_ready_ids == self._passed_over.get(group)
         self._passed_over[group] = first_ready_ids
         if group.capacity() > self._reserved(group) and is_unchanged:
-            # The group has room and did not get the ready jobs, so another transaction has locked them. Do not wait.
+            # The same ready jobs were first last time, and are still unclaimed although the group has room. Another
+            # transaction must have locked them, so choose as if no job were ready.
             return backlog.choose(limit, {}, paused)
         return {}
 

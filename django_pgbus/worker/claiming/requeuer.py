@@ -19,7 +19,7 @@ CONTENDED_RETRY_SECONDS: Final = 0.25  # between retries for a job that needs a 
 
 
 class Requeuer:
-    """Keeps each job until it is requeued, so that an error or a locked row only postpones that."""
+    """Requeues claimed jobs. If an error or a locked row prevents that, it keeps the job and tries again later."""
 
     def __init__(self, held: HeldDeliveries, reporter: Reporter, pacer: RatePacer, sender: type) -> None:
         self._held = held
@@ -40,7 +40,7 @@ class Requeuer:
 
     @contextmanager
     def on_error(self, deliveries: list[Delivery]) -> Iterator[None]:
-        """Add these jobs if the block raises, except those that the timer for rate limits has taken over."""
+        """If the block raises, keep these jobs for `flush()`, except those that the timer for rate limits has taken over."""
         try:
             yield
         except BaseException:  # A signal receiver may even raise SystemExit.
@@ -48,7 +48,7 @@ class Requeuer:
             raise
 
     def requeue(self, deliveries: Sequence[Delivery]) -> None:
-        """Requeue these jobs now. Without any, retry the earlier ones if it is time."""
+        """Requeue these jobs now. If `deliveries` is empty, requeue the jobs left from earlier calls once a retry is due."""
         self._jobs.extend(deliveries)
         if deliveries or (self._jobs and time.monotonic() >= self._retry_at):
             self.flush()
@@ -63,7 +63,7 @@ class Requeuer:
             return
         rate_limited = [one for one in self._jobs if one.start is not None or one.rate_token is not None]
         self._pacer.paced.forgo(self._jobs)
-        # A rate-limited job is parked instead, because it would lose its place at the end of its queue.
+        # Park rate-limited jobs again. Requeueing would put them at the back of their queue, behind younger jobs.
         parked = pacing.park_again(rate_limited)
         if parked:
             self._pacer.scanner.on_parked()

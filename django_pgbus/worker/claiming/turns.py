@@ -2,8 +2,9 @@
 Decide which worker process acts on a notification, so that idle processes add little to the cost of a job.
 
 Processes that share queues tell each other which of their queue groups are idle, in `turn` notifications. PostgreSQL
-delivers those in the same order to everyone, so all agree on a *line*. The process that became idle last is first, and
-acts at once. The others act later, in case it is dead. If no process is idle, all act at once.
+delivers those in the same order to everyone, so all agree on an order of the idle processes, the *line*. A process's *turn*
+is the time at which it acts on a notification. The process that became idle last is first in line, and acts at once. The
+others act later, in case the first has died. If no process is idle, all act at once.
 
 The line is only a hint. A process that knows too little of it acts early, and the poll ignores it.
 """
@@ -25,10 +26,10 @@ from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.worker.config import QueueGroupSpec, parse_queues
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
-# The seconds for which a process waits, by its place in the line. The last is longer than the default poll interval, so
-# the poll does the work of all further processes.
+# The seconds for which a process waits, by its place in the line. The last delay also applies to all later places. It is
+# longer than the default poll interval, so those processes normally poll before their turn comes.
 DELAYS: Final = (0.0, 0.05, 0.3, 2.5)
-# The processes of a worker often die together, so the first one of another worker waits only this long.
+# The processes of one supervisor often die together, so the first process of another supervisor waits at most this long.
 OTHER_WORKER_SECONDS: Final = 0.075
 BUSY_SECONDS: Final = 0.03  # A group leaves the line after working for this long. Shorter jobs cost no notification.
 REJOIN_SECONDS: Final = 0.05  # the least time out of the line, which limits the rate of `turn` notifications
@@ -88,7 +89,11 @@ def _is_covered(own: QueueGroupSpec, others: list[QueueGroupSpec]) -> bool:
 
 
 class Turns:
-    """Holds notified work until it is this process's turn. Only the consumer's thread uses it, except where noted."""
+    """
+    Holds notified work until this process's *turn*, which comes later the more idle processes are ahead of it in line.
+
+    Only the consumer's thread uses this class, except where noted.
+    """
 
     def __init__(
         self,
@@ -99,7 +104,8 @@ class Turns:
     ) -> None:
         """`reserved` counts the claimed jobs that a group has yet to get. `find_peers` asks for a call of `set_peers()`."""
         self._id = str(worker)
-        # A group's *number* is its index in this list. A group with children is represented by its sibling.
+        # A group's *number* is its index in this list. A group with child processes is left out, because its *sibling*,
+        # the group that serves the same queues with threads, stands for both.
         self._groups = [group for group in groups if not group.has_children]
         self._reserved = reserved
         self._find_peers = find_peers
@@ -113,9 +119,9 @@ class Turns:
         self._must_announce = False  # send a `turn` notification even if nothing has changed
         self._busy_since: dict[int, float] = {}  # by group number
         self._rejoin_at = 0.0  # when a group that has left the line may join it again
-        self._head_start_until = 0.0  # see HEAD_START_SECONDS
+        self._head_start_until = 0.0  # until then, processes that have announced nothing yet may act first
         self._waiting: dict[Work, _Waiting] = {}
-        self._taken: dict[Work, _Waiting] = {}  # released in this round
+        self._taken: dict[Work, _Waiting] = {}  # the work that the latest `take()` has returned
         self._late: set[str] = set()  # the processes that have missed their turn, until that is announced
         self._emptied_position = 0  # the position in the latest notification for which a claim has left no job
         self._ahead = lru_cache(MAX_CACHED_QUEUES)(self._find_ahead)
@@ -159,7 +165,8 @@ class Turns:
         if self._id in late:
             self._offered = []
             self._rejoin_at = time.monotonic() + REJOIN_IF_LATE_SECONDS
-            self._must_announce = True  # An announcement that lists idle groups may be on its way.
+            # An earlier announcement of this process may still arrive and put it back in line, so send a newer one.
+            self._must_announce = True
         self._ahead.cache_clear()
         if id not in self._rivals:
             return
@@ -238,7 +245,12 @@ class Turns:
         self._waiting = {work: one for work, one in self._waiting.items() if not isinstance(work, kind)}
 
     def take(self, *, is_active: bool) -> dict[Work, int]:
-        """Remove and return the work to do now, with the position of the job to expect, or 0 if another may have it."""
+        """
+        Remove and return the work on which this process must act now.
+
+        Each item maps to the position of the notified job, or to 0 if another process may have claimed that job. If
+        `is_active` is false, this process does not wait for the idle processes ahead of it.
+        """
         self._is_active = is_active and bool(self._rivals)
         now = time.monotonic()
         if self._waiting:
@@ -252,7 +264,11 @@ class Turns:
         return expected
 
     def _pass_turn_if_busy(self, now: float) -> None:
-        """Take a group out of the line if its turn comes while it runs a job. Another process would not share its CPU."""
+        """
+        Announce that a group is no longer idle if it is first in line for new work while it runs a job.
+
+        An idle process then takes the new job, which need not share a CPU with the running one.
+        """
         busy = [number for number in self._offered if not self._is_idle(number)]
         if not busy:
             return
@@ -274,7 +290,7 @@ class Turns:
         return [work for work in self._waiting if isinstance(work, Level)]
 
     def on_claimed(self, deliveries: list[Delivery]) -> None:
-        """Record a claim's jobs. If this process has waited for one of them, those ahead of it have missed their turn."""
+        """Record a claim's jobs. If this process had left one to the processes ahead of it, note those processes as late."""
         if not self._is_active or not self._taken:
             return
         for job in deliveries:
@@ -321,8 +337,9 @@ class Turns:
             elif not is_offered:
                 continue  # The group is busy, and has already left the line.
             elif full := [one for one in (group, group.sibling) if one and one in behind]:
-                # The group has left jobs, so it leaves the line at once. If it got several, there may be many more, and
-                # passing the turn from one process to the next would be too slow.
+                # The group had no room for all ready jobs, so it leaves the line of idle groups at once. If it holds
+                # several jobs, many more may be queued. `needs_all` then makes all processes claim at once, because one
+                # after another would be too slow.
                 needs_all |= any(one.running + one.threads.buffered > 1 for one in full)
             else:  # The group keeps its place during a short job.
                 leaves_at = self._busy_since.setdefault(number, now) + BUSY_SECONDS
@@ -346,7 +363,7 @@ class Turns:
         self._waiting.clear()
 
     def _is_idle(self, number: int) -> bool:
-        """Return whether a group and its sibling have no jobs, and could take one."""
+        """Return whether a group has no jobs and could take one, both in its threads and in any children (`sibling`)."""
         group = self._groups[number]
         return all(one.empty and one.room() > self._reserved(one) for one in (group, group.sibling) if one)
 
