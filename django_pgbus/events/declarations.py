@@ -20,7 +20,7 @@ _strays: Final[dict[str, Handler]] = {}
 
 
 def terms_of(handler: Handler) -> Terms:
-    """Return the terms of a handler's subscriptions. Its path shows a rename when `name` is added, changed or removed."""
+    """Return the settings that a release stores for a handler. `path` identifies the handler if its `name` changes."""
     return {
         "patterns": sorted(handler.patterns),
         "queue": handler.queue,

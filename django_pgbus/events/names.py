@@ -14,7 +14,7 @@ from django_pgbus.events.handlers import Handler, handler_named, handlers
 from django_pgbus.releases import known
 from django_pgbus.tasks import lookup
 
-# {name: first name}. An entry never changes, because a claim must be completed under the name with which it was taken.
+# {name: first name}. An entry never changes, because an event claim must be taken and completed under the same name.
 _remembered: Final[dict[str, str]] = {}
 
 
@@ -40,7 +40,7 @@ def renamed() -> list[str]:
 
 
 def first_name(name: str) -> str:
-    """Return a handler's first name. A worker or its child reads the releases once for a name that is new to it."""
+    """Return the name that a handler had before any rename. Only workers and their children look it up, once per name."""
     if not (known.has_own_release() or lookup.is_worker()):
         return name
     if name not in _remembered:

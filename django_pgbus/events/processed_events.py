@@ -15,7 +15,8 @@ from django_pgbus.events import names, sql
 from django_pgbus.queues.message import Delivery, token_arrays
 from django_pgbus.tasks import tenant_keys
 
-# Identifies an idempotency claim: (event id, first name of the handler). With tenants, "@schema" follows the name.
+# Identifies an idempotency claim: (event id, the handler's name before any rename). With tenants, "@schema" follows
+# the name.
 Key = tuple[UUID, str]
 
 MAX_CACHED_CLAIMS: Final = 10_000
@@ -110,7 +111,7 @@ def _unowned_key(delivery: Delivery) -> Key:
 
 
 def find_for(deliveries: Iterable[Delivery]) -> dict[Key, EventClaim]:
-    """Return the claims that apply to these jobs, by `key_of()`. A claim without an owner applies to every tenant."""
+    """Return the claims that apply to these jobs, by `key_of()`. A claim that names no tenant applies to all tenants."""
     unowned = {key_of(delivery): _unowned_key(delivery) for delivery in deliveries}
     found = find([*unowned, *unowned.values()])
     claims = {}

@@ -1,10 +1,13 @@
 """
-Derive the subscriptions table from the releases in force. See `releases/known.py`.
+Derive the subscriptions table from the releases in force.
+
+A release is *in force* while workers run it. It is also in force for a limited time after its `migrate` or after its last
+worker has stopped, unless a newer release replaces it. `releases/known.py` decides this, and ranks the releases.
 
 Each handler is stored under one of its names, with the patterns of all these releases. It is idempotent if any of them says
-so. Its name, queue and priority are those of the release whose terms apply.
+so. Its name, queue and priority are those of the highest-ranked release, normally the newest.
 
-A worker of pgbus 0.3.0 stores no release. While one runs, whatever is stored may be its declaration and is kept, and a
+A worker of pgbus 0.3.0 stores no release. While one runs, every subscription is kept, since it may be that worker's. A
 renamed handler keeps its stored name, which is the only one that such a worker may be able to run.
 
 Throughout, `first_names` maps each name of a handler to its first name, which identifies it across renames (see `names.py`).
@@ -114,7 +117,12 @@ def reconcile(*, own: Collection[str] = (), rebinds: bool = False, waits: bool =
 
 
 def _update_table(aliases: Mapping[str, str], absent: set[str], own_first_names: set[str]) -> _Change:
-    """Read the state again under the caller's locks, and write the differences. This code lacks the `absent` handlers."""
+    """
+    Read the state again under the caller's locks, and write the subscriptions that differ.
+
+    `absent` names the handlers that this process did not find in its code. They are unsubscribed unless other deployed
+    code may still have them.
+    """
     state = _read()
     first_names = _first_names(state, aliases)
     removed_handlers = absent & _undeclared(state, first_names)
@@ -146,8 +154,9 @@ def write(rows: Sequence[Row]) -> None:
 
 
 def _read() -> _State:
-    # Read the workers before the releases. A starting worker names no release at first, so in this order we see either a
-    # legacy worker or its release, and never miss both.
+    # Read the workers before the releases. Until a starting worker has stored its release, it looks like a worker of
+    # 0.3.0, which protects all subscriptions. In the opposite order, it could store its release between the two reads,
+    # and neither read would protect its subscriptions.
     row = sql.UNBOUND_AND_LEGACY.row(limit=MAX_SUBSCRIPTIONS)
     return _State(
         view=known.view(fresh=True),
@@ -171,7 +180,7 @@ def _first_names(state: _State, aliases: Mapping[str, str]) -> dict[str, str]:
 
 
 def _in_force(view: known.View, first_names: Mapping[str, str]) -> dict[str, list[known.Found]]:
-    """Return {first name: the handler's declarations in force}. Each list starts with the one whose terms apply."""
+    """Return {first name: the handler's declarations in force}. The highest-ranked release is first in each list."""
     rank = {release.fingerprint: nth for nth, release in enumerate(view.releases)}
     declarations: list[known.Found] = []
     for name in sorted(view.names(HANDLERS.name)):
@@ -247,10 +256,11 @@ def _undeclared(state: _State, first_names: Mapping[str, str]) -> set[str]:
 
 def _may_return(releases: Iterable[known.Release]) -> bool:
     """
-    Return whether a handler's workers may merely be restarting. `releases` declare it, but have all been replaced.
+    Return whether a handler that no release in force declares may come back when its workers restart.
 
-    If `migrate` has never seen the handler, it may exist only in the environment of some workers. A newer release without
-    it then proves nothing.
+    `releases` are the earlier releases that declare the handler. If `migrate` stored one of them, the handler counts as
+    removed. If only workers stored them, the handler may exist only in those workers' environment, so a newer release can
+    lack it although nobody removed it. The handler is then kept until all of `releases` are `GONE` (no longer in use).
     """
     releases = list(releases)
     if any(release.is_migrated for release in releases):
@@ -259,7 +269,7 @@ def _may_return(releases: Iterable[known.Release]) -> bool:
 
 
 def _is_absent(name: str, view: known.View) -> bool:
-    """Return whether imports show that this code lacks a handler that would belong to it."""
+    """Return whether the handler belongs to this service's apps, but importing shows that it no longer exists."""
     path = path_of(name, view.names(HANDLERS.name).get(name))
     if not is_ours(path):
         return False
@@ -272,7 +282,7 @@ def _is_absent(name: str, view: known.View) -> bool:
         return False
     if name == path:
         return True
-    # A handler with its own name may have moved to any module that fails to import.
+    # A handler that was declared with `name=` may have moved to any module that fails to import.
     failed_imports = autodiscover(send_signal=False)
     return not failed_imports
 

@@ -99,7 +99,11 @@ def event_of(delivery: Delivery) -> Event:
 
 
 def decode_event(text: str, *, typed: bool = True) -> tuple[Any, Mapping[str, Any]]:
-    """Decode a stored event into its payload and headers, or raise InvalidPayload. See `payload.decode` for `typed`."""
+    """
+    Decode a stored event into its payload and headers, or raise InvalidPayload.
+
+    With `typed=False`, values such as UUIDs and dates remain strings.
+    """
     document = payload.decode_value(text)
     if isinstance(document, dict) and TYPES in document and typed:
         restore(document, document[TYPES])

@@ -228,8 +228,8 @@ UNBIND = Statement(
 
 REBIND = Statement(sql="DELETE FROM pgbus_unbindings WHERE handler = ANY (%(handlers)s::text[])", locks=("unbindings",))
 
-# List what operators have unbound, and return whether a worker runs that names no release, as those of 0.3.0 do. After a
-# restart of PostgreSQL each worker has one lease period to return.
+# List the subscriptions that operators have removed. `has_legacy_worker` is true if a live worker has stored no release, as
+# is the case with version 0.3.0. After PostgreSQL restarts, every worker counts as live for one lease period.
 UNBOUND_AND_LEGACY = Statement(
     sql="""
     SELECT coalesce(array_agg(unbound.handler), '{}') AS handlers,
@@ -477,8 +477,9 @@ SUM_COUNTS = Statement(
 # the handler could otherwise run again. OFFSET 0 makes PostgreSQL check the claims one by one, oldest first, until it
 # reaches the limit. With joins it would read all jobs and all claims.
 #
-# A claim's `handler` is the job's `task`, followed by "@schema" for a tenant; starts_with() matches both forms. The job of a
-# `renamed` handler has another name than its claim, so it keeps all claims of its event.
+# A claim's `handler` is the job's `task`, followed by "@schema" for a tenant; starts_with() matches both forms. A `renamed`
+# handler's claims are stored under its original name, which its jobs do not match. While such a job exists, all claims of
+# its event are kept.
 PURGE_CLAIMS = Statement(
     sql="""
     WITH old AS (

@@ -115,7 +115,7 @@ def processed(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
 
 
 def find_id(text: str) -> UUID | None:
-    """Return the id of the stored event that was published with this string, or else the UUID that it spells, or None."""
+    """Return the UUID of the stored event that was published with `event_id=text`, or else `text` as a UUID, or None."""
     if not (text := text.strip()):
         return None
     id = id_from_text(text)

@@ -10,8 +10,8 @@ first `reach` rows. The jobs of one event are selected with BETWEEN, so that onl
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
 
-# The parked handler jobs. They only ever wait for a newer worker, and no index lists them by event, so `reach` limits the
-# read.
+# The parked handler jobs. They only ever wait for a newer worker, and no index lists them by event. This query reads
+# the first `reach` jobs that wait for a newer worker, and the enclosing statement picks the handler jobs among them.
 _PARKED = """SELECT 'parked' AS place, 'parked' AS state, parked.id, parked.event_id, parked.topic, parked.task,
                    parked.queue, parked.attempts, parked.suspect, false AS discard_requested, NULL AS leased_until,
                    NULL AS worker, parked.due_at, '' AS reason, parked.key, parked.enqueued_at, NULL AS started_at,
@@ -134,7 +134,7 @@ PENDING = Statement(
     """
 )
 
-# List the dead letters of handlers, newest event first.
+# Search the dead letters of handlers for `text`, newest event first. Read up to `reach` rows and return up to `most`.
 DEAD = Statement(
     sql="""
     SELECT 'dead' AS place, 'dead' AS state, dead.id, dead.event_id, dead.topic, dead.task, dead.queue, dead.attempts,
@@ -156,7 +156,7 @@ DEAD = Statement(
     """
 )
 
-# List the archived handler jobs, newest event first.
+# Search the archived handler jobs for `text`, newest event first. Read up to `reach` rows and return up to `most`.
 PROCESSED = Statement(
     sql="""
     SELECT 'done' AS place, done.outcome AS state, done.id, done.event_id, done.topic, done.task, done.queue,
@@ -318,7 +318,7 @@ _SKIPPED = """
     ) AS counted
 """
 
-# Count the events that matched no handler, with the same limit.
+# Count the events that matched no handler. `amount` is a lower bound if `rows` exceeds `limit`.
 _UNROUTED_TOTAL = """
     SELECT coalesce(sum(first.amount), 0)::bigint AS amount, count(*) AS rows
     FROM (
@@ -331,7 +331,8 @@ _UNROUTED_TOTAL = """
 """
 
 # Count the idempotency claims in each state. A pending claim is `silent` if its lease and its job's lease have both
-# expired, which means that its worker has stopped sending heartbeats. The single row also has the two counts above.
+# expired, which means that its worker has stopped sending heartbeats. The single row also counts the skipped jobs and the
+# events that matched no handler.
 COUNTERS = Statement(
     sql=f"""
     SELECT skipped.skip_reasons, skipped.skip_amounts, skipped.skip_rows, skipped.skip_last_at,
@@ -444,8 +445,8 @@ OF_EVENT = Statement(
     """
 )
 
-# List the topics that matched no handler. `rows` is the number of rows behind all of the sums; above `limit`, they are
-# lower bounds.
+# List the topics that matched no handler. `rows` is the number of rows that were summed, over all topics. If it exceeds
+# `limit`, some rows may be unread, so each `amount` is a lower bound.
 UNROUTED = Statement(
     sql="""
     SELECT first.name AS topic,

@@ -63,7 +63,7 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
 
 def declare_for_migrate() -> int:
     """
-    Bring the release that `migrate` has stored into the table, and return the number of its subscriptions.
+    Update the subscriptions after `migrate` has stored its release, and return how many that release declares.
 
     Locks: subscriptions, unbindings.
     """
@@ -72,10 +72,10 @@ def declare_for_migrate() -> int:
 
 def declare_at_start(*, rebinds: bool = True) -> int:
     """
-    Bring the release that a worker has stored into the table, and return the number of its subscriptions.
+    Update the subscriptions after this worker has stored its release, and return how many that release declares.
 
-    This uses a short lock timeout, so that a locked subscription does not hold up the worker. If `rebinds` is false, what an
-    operator has unbound stays unbound. A process without a release stores its loaded handlers.
+    This uses a short lock timeout, so that a locked subscription does not hold up the worker. With `rebinds`, it restores
+    the subscriptions that an operator has removed. A process that has stored no release subscribes its loaded handlers.
 
     Locks: subscriptions, unbindings.
     """
@@ -132,7 +132,7 @@ class SubscriptionWriter:
         self.due_at = 0.0  # when to write the event subscriptions; infinite once they are written
 
     def check_if_lost(self) -> None:
-        """Schedule another write, because a failover may have lost the last one. It cannot undo a newer release."""
+        """Schedule another write, because a failover may have lost the last one. Newer releases keep precedence."""
         self.due_at = 0.0
 
     def write_if_due(self) -> None:

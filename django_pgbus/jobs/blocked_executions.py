@@ -31,12 +31,14 @@ class ParkRequest:
     """A request to take a claimed job out of its queue until `rule` lets it run."""
 
     delivery: Delivery
-    rule: Bound
-    limit: Bound | None  # the job's concurrency limit, whose key is stored too
+    rule: Bound  # the rule that makes the job wait, such as a rate limit, with the job's key for that rule
+    limit: Bound | None  # the job's concurrency limit, if any; its key is stored even if the job waits for another rule
     due_in: float | None = None  # seconds until the job may run, or None if it may run now
-    fenced: bool = True  # whether to raise the delivery number, so that the current run can no longer store an outcome
-    dropped: str = ""  # if not empty, the job is discarded for this reason, unless it has stored a step
-    deadline: float | None = None  # when the job expires, in seconds since 1970, if it must be promoted then
+    fenced: bool = True  # whether to increment the delivery number, so that the current run cannot store an outcome
+    # A reason to discard the job instead of parking it. It is ignored for a workflow that has stored a step, and if a
+    # cancelled job holds the uniqueness key.
+    dropped: str = ""
+    deadline: float | None = None  # the Unix time at which a sweep ends the wait, for example because the job expires
 
 
 class ParkResult(NamedTuple):

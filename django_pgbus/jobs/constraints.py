@@ -40,13 +40,15 @@ class Texts(NamedTuple):
     title: Any  # the label of the job's key
     state: Any  # the state of a job that the rule has parked
     reason: Any  # a sentence that explains that state
-    before_key: Any  # the same in a few words, which the key follows
+    before_key: Any  # a short form of `reason`, which is displayed in front of the key
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Bound:
     """
-    One rule of one job: its key and, in a subclass, the terms that the task declared at enqueue. All fields are stored.
+    A task's rule, such as a concurrency limit, bound to the key of one job. All fields are stored with the job.
+
+    A subclass adds the rule's *terms*: the settings that the task declared at enqueue, such as the size of the limit.
 
     `name` is the display name if the key is hashed or contains a secret, and otherwise empty.
     """
@@ -75,7 +77,7 @@ class Bound:
         return self
 
     def without_rejection(self) -> Self | None:
-        """Return what applies to a job that must be accepted."""
+        """Return a variant of this rule that cannot reject a new job, or None to leave the rule out."""
         return self
 
     def strictest(self, declared: Sequence[Self]) -> Self:
@@ -83,7 +85,7 @@ class Bound:
         return self
 
     def for_backlog(self) -> Bound | None:
-        """Return what applies to a job that was enqueued before its task declared this rule."""
+        """Return the variant of this rule, if any, for a job that was enqueued before its task declared the rule."""
         return self.without_rejection()
 
     @property
@@ -163,7 +165,8 @@ class Constraints:
             members["idempotent"] = True
         requires = self.requires.union(*(rule.requires for rule in self.rules))
         if self.on_failure:
-            members |= {"on_failure": self.on_failure._asdict(), "on_failure_pending": True}  # see `failure_tasks/`
+            # For a discarded job, the pending flag is cleared when its `on_failure` task is enqueued.
+            members |= {"on_failure": self.on_failure._asdict(), "on_failure_pending": True}
             requires |= {requirements.ON_FAILURE}
         if requires:
             return json.dumps([sorted(requires), members])
@@ -203,7 +206,8 @@ def read(text: str | None) -> Constraints:
     """
     Parse a job's `constraints` column. Raise ValueError if it is invalid, or requires a feature that this release lacks.
 
-    Unknown fields are ignored: a newer release that writes one also requires a feature, unless ignoring it is safe.
+    Unknown fields are ignored. If a newer version of django-pgbus adds a field that workers must not ignore, it also lists
+    a required feature, which causes the ValueError here.
     """
     if text is None:
         return NO_CONSTRAINTS

@@ -75,7 +75,9 @@ def end(jobs: Iterable[EndedJob]) -> list[Callable[[], None]]:
 
 def complete(outcomes: Sequence[Success], now: float) -> dict[int, bool]:
     """
-    Archive jobs that ran successfully. A job that restarts has not finished its work, so a cancel request discards it.
+    Archive jobs that ran successfully, even if they have a cancel request.
+
+    The exception is a job that has called restart(). Its work is unfinished, so a cancel request discards it.
 
     Locks: messages, archive, semaphore_slots, uniqueness_keys, processed_events.
     """
@@ -167,7 +169,8 @@ def snooze(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events, workflow_waits.
     """
-    # Parking would lose the error of an excused failure. Such a job asks for a slot after its next claim instead.
+    # A failure that uses no attempt is stored as a snooze with an error. Parking stores no error, so such a job is only
+    # delayed, and asks for a slot after its next claim.
     constrained = [one for one in outcomes if one.delivery.constraints is not None and one.error is None]
     parked: dict[int, bool] = {}
     if constrained:
@@ -270,7 +273,8 @@ def _store(
     """
     Store outcomes with `write`, which runs one statement, and end their jobs in the same transaction.
 
-    If no job uses a feature, the statement runs alone, without BEGIN. `state` is that of the jobs that are not discarded.
+    If no job uses a feature, the statement runs alone, without BEGIN. `state` is the new state of the jobs, except
+    those that `write` reports as discarded.
     """
     ordered = sorted(outcomes, key=attrgetter("delivery.id"))
     affected = {one.delivery.id: one for one in filter(_uses_feature, ordered)}
@@ -314,7 +318,7 @@ def _success_needs_cleanup(stored: constraints.Constraints) -> bool:
         return True
     if stored.requires or stored.rules or stored.on_failure:
         return any(rule.needs_cleanup for rule in stored.rules)
-    return True  # The column is set, but has nothing that this release can read, so the job may hold anything.
+    return True  # The job has constraints that this version cannot read, so it may hold a slot or a key.
 
 
 def settled_before(deliveries: Sequence[Delivery]) -> set[int]:

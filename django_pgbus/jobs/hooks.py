@@ -73,7 +73,11 @@ def admit(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
 
 @Hook
 def abandoned(ids: Sequence[int]) -> dict[int, int]:
-    """Return {id: ancestor's id} for those of the locked dead letters that a bulk redrive must skip."""
+    """
+    Return {id: workflow's id} for the dead letters whose ancestor workflow has ended or no longer waits for them.
+
+    A bulk retry skips these dead letters. The caller has locked their rows.
+    """
 
 
 # --- Running jobs -------------------------------------------------------------------------------------------
@@ -82,10 +86,11 @@ def abandoned(ids: Sequence[int]) -> dict[int, int]:
 @Hook
 def start_marks(tasks: Collection[str]) -> StartMarks | None:
     """
-    Return how claims record the starts of the process pool's `tasks`, or None. Only one feature defines this hook.
+    Return the SQL that claims jobs of the process pool's `tasks` and records their starts in advance, or None.
 
-    The result column is NULL for a job that the feature has left alone, false for one that it has only checked, and true
-    for one that it has marked. It must not mark a suspect. `on_end` must undo the mark of a job that is `unstarted`.
+    This saves each run a statement. The claim returns an extra column: true if it has recorded the job's start, false if
+    it has only checked that the job may start, and NULL if it has done neither. It must not record the start of a suspect.
+    `on_end` must undo the record if the job is requeued as `unstarted`. Only one feature defines this hook.
     """
 
 
@@ -121,7 +126,11 @@ def unrepeatable(ids: Collection[int]) -> set[int]:
 
 @Hook
 def on_taken_away(ids: Collection[int]) -> None:
-    """Keep the old runs of these jobs from becoming `unrepeatable`, in the transaction of an operator's requeue."""
+    """
+    Keep the old runs of these jobs from recording a start, which would forbid the new runs to start.
+
+    This is called in the transaction in which an operator requeues the running jobs.
+    """
 
 
 @Hook
@@ -137,6 +146,8 @@ def on_returned(delivery: Delivery) -> None:
 def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool, is_last: bool = False) -> Excuse | None:
     """
     Note that a job with constraints has failed or raised TryLater, and excuse it if that may not be its fault.
+
+    An excused failure uses no attempt.
 
     If the excuse has no delay, `acquire` must hold the job back. If a failure is excused, its stored error has the member
     `"excused": true`. `may_retry` is False if the task rules out a retry after this error, and `is_last` is True on the last
@@ -170,7 +181,7 @@ def on_cancel_requested(ids: Collection[int], *, force: bool) -> None:
 
 @Hook
 def successors(ids: Collection[int]) -> dict[int, int]:
-    """Return {id: id of the latest job of its series} for the jobs that have restarted."""
+    """Return {id: id of its latest successor} for the jobs that have called restart(), which enqueues a successor."""
 
 
 # --- Parked jobs ----------------------------------------------------------------------------------------------
@@ -183,7 +194,11 @@ def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
 
 @Hook
 def before_cancel_parked(queued: Sequence[EndedJob]) -> None:
-    """Take the locks for jobs that were just archived, if they precede parked jobs in the lock order. `on_end` follows."""
+    """
+    Free what the newly archived jobs hold in tables that precede parked jobs in the lock order, such as their slots.
+
+    The caller may lock parked jobs before it calls `on_end`, which would then be too late to lock those tables.
+    """
 
 
 @Hook

@@ -35,7 +35,7 @@ class TaskCall:
     backend: BaseTaskBackend
     task: AnyTask
     arguments: Payload
-    is_received: bool = False  # whether it came through an inbox, so that its middleware context is not active
+    is_received: bool = False  # whether the call came through an inbox, where its middleware context is not active
 
 
 # Not frozen, for speed: one instance is created per job.
@@ -106,7 +106,7 @@ class Rescheduled:
     ended: float
     wait: AwaitedStep | None = None  # set if the job is a suspended workflow
     replacement: NewJob | None = None  # has the payload, queue and priority for the job's next attempt
-    shortage: str = ""  # what the database lacked, if the run was excused for that; see execution/shortages.py
+    shortage: str = ""  # the resource that the database ran out of, if that is why this failure uses no attempt
     need: Need | None = None  # the code that this worker lacks; the job is then parked for `delay` seconds at most
 
 
@@ -156,7 +156,7 @@ class EndedJob:
     is_parent: bool = False  # whether the job may have child jobs, which must be cancelled with it
     has_compensations: bool = False  # whether the job may have registered jobs with on_cancel()
     force: bool = False  # whether the job was cancelled with `force=True`
-    parked_for: str = ""  # what the job was parked for, if it was and the caller knows
+    parked_for: str = ""  # the `waits_for` value of a parked job; empty if it is unknown or the job was not parked
     outcome: StoredOutcome | None = None  # set if a worker is storing the outcome of a run
     unstarted: bool = False  # the requeued job has certainly not started, although its claim may have recorded a start
     has_failure_task: bool = False  # whether the job was stored with an `on_failure` task
@@ -221,12 +221,20 @@ class HeldMessage:
     suspect: bool = False
     running: bool | None = None  # whether the job was running when the process exited; None if unknown
     started_at: float = 0.0
-    unstarted: bool = False  # see `EndedJob`
+    # True if the claim may have recorded the job's start in advance, but the run certainly never began. A requeue then
+    # undoes that record. In contrast, `started=False` means only that the supervisor knows of no start.
+    unstarted: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Refusal:
-    """A rule rejected a new job. `key` is masked, so `secret_key` has the stored key if that contains a secret."""
+    """
+    The result of enqueuing a job that its uniqueness key or concurrency limit has rejected.
+
+    key: the key as it may be shown, with any secret masked.
+    secret_key: the unmasked key, for the exception's `key` attribute. If it is empty, `key` is used.
+    on_conflict: the task's option that chooses between raising an error and dropping the job.
+    """
 
     key: str
     secret_key: str = field(default="", repr=False, compare=False)
@@ -234,7 +242,7 @@ class Refusal:
 
     @property
     def raises(self) -> bool:
-        """Return whether the task asks for an error. Otherwise it asks to drop the job and `report()` that."""
+        """Return whether the caller must raise `error()`. Otherwise it drops the job and calls `report()`."""
         return self.on_conflict in {"reject", "raise"}
 
     def error(self, what: str) -> JobNotUnique | ConcurrencyLimitExceeded:
@@ -416,7 +424,7 @@ class LeaseStateRow(Protocol):
     started: bool
     leased: bool
     lease_expired: bool | None  # whether the lease has expired; may be None if there is no lease
-    attempts: int  # including the current run, and counted from the last step of a workflow that it finished
+    attempts: int  # including the current run; for a workflow, only the attempts since its last finished step
 
 
 class StoredJobRow(Protocol):
