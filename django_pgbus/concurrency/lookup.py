@@ -54,7 +54,11 @@ async def ajobs(key: str, limit: int = 100) -> list[AnyTaskResult]:
 
 
 def _tenant_params(limit: int) -> dict[str, Any]:
-    """Return the parameters with which JOBS_OF_KEY skips the jobs of other tenants."""
+    """
+    Return the parameters with which JOBS_OF_KEY skips the jobs of other tenants.
+
+    `reach` is how many holders, due jobs and later jobs it reads before it filters them by tenant.
+    """
     for name, middleware in installed().items():
         if isinstance(middleware, TenantAware):
             tenant = middleware.capture() or ""

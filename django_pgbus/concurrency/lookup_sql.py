@@ -12,8 +12,8 @@ def _readable(text: str) -> str:
     return f"replace({text}, chr(92) || 'u', chr(92) || '/u')::json"  # chr(92) is the backslash.
 
 
-# Whether `job` belongs to the tenant, which is '' for the public schema. A name may be stored with or without escapes.
-# `middleware` is NULL in a project without tenants.
+# Whether `job` belongs to the tenant, which is '' for the public schema. The payload may have the tenant's name with or
+# without Unicode escapes, so both forms are compared. `middleware` is NULL in a project without tenants.
 _OF_TENANT = f"""(
     %(middleware)s::text IS NULL
     OR coalesce({_readable("job.payload")} -> 'context' ->> %(middleware)s::text, '')
@@ -21,7 +21,7 @@ _OF_TENANT = f"""(
 )"""
 
 # The job that holds `slot`, from whichever table it is in. One that is parked for a slot is listed with the parked jobs.
-# With `<>`, the planner could scan a whole partial index instead of using the primary key.
+# With `<>` in place of IS DISTINCT FROM, the planner could scan a whole partial index instead of using the primary key.
 _HOLDER = f"""
     SELECT {_COLUMNS},
            CASE WHEN leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,

@@ -233,7 +233,7 @@ class OrderedLimit(BoundLimit):
         return gettext("jobs with this key run one at a time, in order")
 
     def redeclared(self, rule: Limit | None) -> Self:
-        """Apply only the task's current `duration`. During a deploy, this process may not know of the order yet."""
+        """Apply only the task's current `duration`. During a deploy, this process's code may still lack `ordered=True`."""
         return replace(self, duration=rule.seconds) if rule else self
 
     def for_backlog(self) -> BoundLimit:

@@ -28,8 +28,8 @@ def _overrides(condition: str) -> str:
     """
     Return a query for the overrides that meet the condition.
 
-    `in_use` is true if a job has the key, or has named it in the key's row. Setting an override creates a rate key's row
-    without a name or `starts`.
+    `in_use` is true if a job is parked for the key, or if a job has filled in the key's semaphore or rate row. A rate row
+    counts only if it has `starts`, because setting an override also creates the row, but without that value.
     """
     return f"""
     SELECT override.kind, override.key, override.value, override.period,

@@ -56,7 +56,8 @@ def record_unstarted(jobs: Iterable[Delivery]) -> None:
     for job in jobs:
         stored = constraints.readable(job.constraints)
         key = stored.get(KeepLastKey)
-        # The claim has raised the delivery number by one, and parking does so again.
+        # The claim has added 1 to the delivery number, and parking will add 1 more. If the job had never started before
+        # this claim, store the number that its parked row will have.
         if key and key.unstarted_delivery == job.delivery - 1:
             renewed = replace(key, unstarted_delivery=job.delivery + 1)
             rules = tuple(renewed if rule is key else rule for rule in stored.rules)
@@ -66,7 +67,11 @@ def record_unstarted(jobs: Iterable[Delivery]) -> None:
 
 
 def replace_after_commit(parked: Iterable[Delivery]) -> None:
-    """Let the `keep_last` jobs among these replace older ones. Promote afterwards: others skip the jobs meanwhile."""
+    """
+    Let the `keep_last` jobs among these replace older parked jobs, after the commit.
+
+    The caller must then promote the jobs of these keys, because other promotions skip the jobs that the replacement locks.
+    """
     keys = (constraints.readable(job.constraints).get(KeepLastKey) for job in parked)
     collect(_replace_older, [key.key for key in keys if key])
 

@@ -124,9 +124,9 @@ class BoundKey(Bound):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeepLastKey(BoundKey):
     """
-    The key of a job with `on_conflict="keep_last"`. See `keep_last.py`.
+    The key of a job with `on_conflict="keep_last"`. Such a job replaces its task's older jobs that wait for the key.
 
-    It is stored as "reject" with one more field, so that a worker of 0.5.0 lets the job wait.
+    The rule is stored as "reject" with one more field, so that a worker of 0.5.0 lets the job wait.
     """
 
     strategy: str = "while_executing"

@@ -14,7 +14,12 @@ from django_pgbus.queues.fragments import JOB, job, queue_paused
 
 
 def stopping_key(key: str) -> str:
-    """Return the expression for the stopping key of a uniqueness key. It is a hash, because the key may hold a secret."""
+    """
+    Return the expression for the stopping key of a uniqueness key.
+
+    A cancelled job holds this substitute until it has stopped, so that the new holder of its uniqueness key can wait for
+    it. The stopping key is a hash, because the uniqueness key may contain a secret.
+    """
     return f"'{STOPPING_PREFIX}' || left(encode(sha256(convert_to({key}, 'UTF8')), 'hex'), 32)"
 
 
@@ -63,8 +68,9 @@ HOLDERS = Statement(
     """
 )
 
-# Give cancelled jobs the stopping keys of the keys that they hold. The lock keeps each job from ending before the commit,
-# so the transaction that ends it sees the new row. The job's heartbeat does not conflict with this lock.
+# Give each cancelled job a second row, its stopping key, for which a new job with the same uniqueness key waits. The lock
+# keeps each job from ending before the commit, so the transaction that ends it sees the new row. The job's heartbeat does
+# not conflict with this lock.
 MARK_STOPPING = Statement(
     sql=f"""
     WITH stopping AS MATERIALIZED (

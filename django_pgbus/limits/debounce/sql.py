@@ -14,7 +14,8 @@ _LATEST_CALL = "greatest(waiting.enqueued_at, excluded.enqueued_at)"
 # Overlapping transactions could keep the row locked forever. The first call after `at_most` therefore also retires the
 # key by appending the job's id, so that later calls insert a new job.
 #
-# `enqueued_at` is the time of the latest call, so an action that was confirmed before that call leaves the job alone.
+# `enqueued_at` is the time of the latest call, so an admin action that an operator confirmed before that call treats the
+# job as new and skips it.
 #
 # greatest() keeps a call that has waited for the lock from moving the due time back. least() ignores a NULL `at_most`.
 # The payload of a job that expires starts with its due time (see formats/document.py), which must move too.

@@ -20,7 +20,7 @@ from django_pgbus.tasks.rules import merging_rule
 
 def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
     """
-    Insert or update one delayed job per debounce key, and return that job for each call. Return None for another task.
+    Insert or update one delayed job per debounce key, and return that job for each call. Return None if not debounced.
 
     Of several calls with one key, the last is stored. A job with a concurrency limit is stored without a slot, and requests
     one when a worker claims it. If another open transaction has used a key, this call waits for it.
@@ -63,7 +63,7 @@ def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
 
 def _stored_key(rule: Debounce, call: TaskCall, payload: str) -> str:
     """
-    Return the hash of the task's first path and a call's key.
+    Return the hash of the task's original path (before any rename) and a call's key.
 
     With the path, one task cannot replace the job of another. With the hash, a key may have any length and contain
     sensitive arguments.

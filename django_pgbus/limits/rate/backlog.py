@@ -20,8 +20,8 @@ class Backlog:
     The first waiting job (*head*) of each rate limit key in each queue that one queue group serves.
 
     This is only a hint: a claim reads the rows again. `rank` gives a queue's place in the group's claim order, or None.
-    `lead` gives the number of jobs by which a level is ahead of those that it takes turns with. `accepts` tells whether
-    the group's pool runs a task.
+    `lead` gives the number of jobs by which a level is ahead of the others with its rank and priority, which the group
+    serves in rotation. `accepts` tells whether the group's pool runs a task.
     """
 
     def __init__(
@@ -104,8 +104,9 @@ class Backlog:
         """
         Return up to `limit` due heads that precede the ready jobs, in order. Pass the result of the claim to `update()`.
 
-        Levels take turns, whether their jobs are ready or waiting. Within a level, the older job goes first. Each head is
-        therefore returned with the id at which its claim must stop: that of the level's first ready job, if it has one.
+        The level with the lowest *turn* (its place in the claim order) goes first, whether its jobs are ready or parked.
+        Within a level, the older job goes first. Each head is therefore returned with the id at which its claim must stop:
+        that of the level's first ready job, if it has one.
         """
         first_ready_turn = min(map(self._turn, first_ready_ids), default=None)
         chosen: dict[Head, int | None] = {}
@@ -132,7 +133,7 @@ class Backlog:
         return heads
 
     def postpone(self, keys: Iterable[str]) -> None:
-        """Leave these keys alone for a moment."""
+        """Make the heads of these keys due no sooner than `RETRY_SECONDS` from now."""
         soonest = time.monotonic() + RETRY_SECONDS
         self.update(
             {key: [head._replace(due=max(head.due, soonest)) for head in self._heads.get(key, ())] for key in keys}

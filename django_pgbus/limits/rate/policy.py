@@ -25,9 +25,10 @@ MAX_PER_SECONDS: Final = 366 * 86400
 ALLOWANCE_SHARE: Final = 0.03
 MIN_ALLOWANCE_SECONDS: Final = 0.03
 MAX_ALLOWANCE_SECONDS: Final = 1.0
-# A high limit lengthens the period further, by up to this share of one second. See `Rate.reserve`.
+# A high limit lengthens the period further, by up to this fraction of one second. The added time, the *reserve*, lets
+# tokens stay valid for longer without breaking the limit.
 RESERVE_SHARE: Final = 0.04
-# The reserve grows from nothing to that share between these two limits, in starts a second.
+# The reserve grows from 0 to that fraction between these two limits, in starts a second.
 RESERVE_FROM: Final = 1000
 RESERVE_FULL_AT: Final = 5000
 

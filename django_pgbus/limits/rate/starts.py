@@ -84,7 +84,7 @@ class _Purse:
 
 
 class Start:
-    """The `StartGate` of a claimed job. See `queues/message.py`."""
+    """Decides when one claimed job may start, by setting a token aside and spending it. Implements `StartGate`."""
 
     def __init__(self, paced: PacedJobs, purse: _Purse, delivery: Delivery, first: Token) -> None:
         self._paced = paced
@@ -92,7 +92,7 @@ class Start:
         self._delivery = delivery
         self._first = first  # the token that the job was claimed with, which tells its key and limit
         self.token: Token | None = None  # the token that is set aside for the job
-        self._misses = 0  # how many of those have expired
+        self._misses = 0  # how many tokens have expired while they were set aside for the job
 
     def reserve(self) -> bool:
         """Set a token aside for the job, from the database if necessary. Return False if none is due soon."""
@@ -183,7 +183,8 @@ class PacedJobs:
     """
     Holds claimed jobs until their tokens are due, so that they wait without a thread.
 
-    One timer thread passes them on, because the consumer would be late while it waits for the database.
+    One timer thread passes the jobs to their queue groups. The consumer (the thread that claims jobs) cannot do that on
+    time, because it may be waiting for the database.
     """
 
     def __init__(self, on_capacity: Callable[[], None]) -> None:

@@ -13,10 +13,10 @@ from django_pgbus.limits.rate.policy import MAX_BURST, Override, Rate
 from django_pgbus.postgres import Statement
 
 CLAIM_AHEAD_SECONDS: Final = 0.07  # a waiting job is claimed this long before its token is due
-BATCH_SECONDS: Final = 0.04  # the claim also takes the tokens of this much more time
+BATCH_SECONDS: Final = 0.04  # the same claim also takes the tokens that are due up to this much later
 # A token is due at least this many round trips after it is taken, because its transaction must end first.
 ROUND_TRIPS_UNTIL_START: Final = 6
-# The commit may also wait for a disk or a standby. A token leaves this many times the duration of recent commits for it.
+# The commit may also wait for a disk or a standby. For that wait, this multiple of a recent commit's duration is added.
 COMMITS_UNTIL_START: Final = 1.25
 MAX_LEAD_SECONDS: Final = 0.5  # the most time that a token leaves for those round trips and the commit
 MAX_AHEAD_SECONDS: Final = 1.5  # no worker, including one of 0.2.0, takes a token that is due later than this
@@ -26,9 +26,11 @@ OLD_WORKER_WAKE_SECONDS: Final = 0.2  # a worker of 0.2.0 moves a job to its que
 USABLE_ALLOWANCE: Final = 0.8
 # A job's token must be due at least this long before the job expires, or it could expire while it is passed to a thread.
 DEADLINE_MARGIN_SECONDS: Final = 0.02
-DEADLINE_LOOKAHEAD_SECONDS: Final = 0.3  # a job that expires this long after the tokens of a claim may still wait
-# While a high limit is not being reached, jobs get *long* tokens. One costs this many intervals, and its validity grows by
-# this many times `Rate.reserve`. All long tokens that are late at one moment then fit into the reserve.
+# A job is not given up yet if its deadline is more than this long after the last token that a claim could take now.
+DEADLINE_LOOKAHEAD_SECONDS: Final = 0.3
+# While a high limit is not being reached, jobs get *long* tokens, which stay valid for longer: by this many times
+# `Rate.reserve`, the time that each period leaves unused. A long token also counts as this many ordinary ones. So the extra
+# validity covers no more starts than would fit into the reserve, and late starts cannot break the limit.
 LONG_TOKEN_INTERVALS: Final = 8
 MAX_CLOCK_DRIFT: Final = 0.0005  # seconds per second, the most that NTP slews a clock
 MAX_KEYS: Final = 200  # the most rate limit keys that one transaction handles
@@ -73,7 +75,8 @@ class _DatabaseClock:
         offset -= (received - measured_at) * MAX_CLOCK_DRIFT
         lowest = sent - database_time
         highest = received - database_time
-        # Below these bounds, the old offset is less precise. Above them, a clock was set or the server has changed.
+        # The true offset lies between these bounds. An old offset below them is less precise than `lowest`. One above them
+        # is wrong, because a clock was set or the server has changed.
         if not lowest <= offset <= highest:
             self._sample = (lowest, received)
 
@@ -128,7 +131,7 @@ def next_at_under(rate: Rate, row: Any) -> float:
 
 
 def furthest(rate: Rate, now: float) -> float:
-    """Return the latest `next_at` that is possible under `rate`. A later one is left from another limit or clock."""
+    """Return the latest `next_at` that is possible under `rate`. A later one means that the limit or clock changed."""
     return now + MAX_AHEAD_SECONDS + rate.burst * rate.interval
 
 
@@ -170,14 +173,18 @@ class KeyState:
         return MAX_BURST if rate is None else rate.tokens_within(_horizon(ahead), self.now, self.now) + 1
 
     def is_too_late(self, rate: Rate, deadline: float | None) -> bool:
-        """Return whether a job expires before the next token. A job with a more distant deadline may still wait."""
+        """
+        Return whether a job expires before the next token.
+
+        Only a deadline in the near future counts. A job with a later one keeps waiting, even if the token is later still.
+        """
         next_token_at = rate.token_at(self.next_at, self.now + clock.lead)
         start = min(next_token_at, self.now + _horizon(DEADLINE_LOOKAHEAD_SECONDS))
         return deadline is not None and deadline <= start + DEADLINE_MARGIN_SECONDS
 
     def take(self, rate: Rate) -> Token:
-        """Take the next token. It is a long one if the limit has room to spare; see `LONG_TOKEN_INTERVALS`."""
-        # Workers of 0.2.0, which list jobs in `released`, keep no reserve.
+        """Take the next token. If a high limit has room to spare, the token is *long*: it costs more and lasts longer."""
+        # Jobs in `released` may come from a worker of 0.2.0, which leaves no spare time (`reserve`) for long tokens.
         has_room = self.is_ample and not self.released and self.next_at < self.now + BATCH_SECONDS
         is_long = has_room and rate.reserve > 0
         valid_for = rate.allowance * USABLE_ALLOWANCE
