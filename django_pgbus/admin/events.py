@@ -33,6 +33,7 @@ from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.formatting import path_html
+from django_pgbus.reporting.job import published_event
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import listed_contents
 from django_pgbus.worker import stats as worker_stats
@@ -121,10 +122,13 @@ class EventsAdmin(ObjectActionAdmin):
 
         A claim records that an idempotent handler is processing or has processed the event.
         """
-        copies = visible(self, request, stats.copies(event, stats.MAX_COPIES + 1))
+        stored = stats.copies(event, stats.MAX_COPIES + 1)
+        copies = visible(self, request, stored)
+        external_id = published_event(stored).external_id if copies else None
         claims = stats.claims_of(event) if self.has_all(request, VIEW_CLAIMS) else None
         return {
             "event": str(event),
+            "external_id": formatting.printable(external_id or ""),
             "copies": {**self._table(request, copies, stats.MAX_COPIES, now), "lists": []},
             "claims": None if claims is None else {"rows": [self._claim(request, claim, now) for claim in claims]},
         }

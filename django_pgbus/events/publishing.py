@@ -19,10 +19,10 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.durations import as_seconds
 from django_pgbus.events import sql
 from django_pgbus.events.event import CAUSE, CORRELATION, current, new_id
-from django_pgbus.events.text_ids import id_from_text
+from django_pgbus.events.text_ids import id_from_text, text_to_store
 from django_pgbus.events.topics import check_topic, lookups
 from django_pgbus.exceptions import InvalidPayload, InvalidTopic
-from django_pgbus.formats.document import PLAIN, Document
+from django_pgbus.formats.document import PLAIN, Document, with_external_id
 from django_pgbus.formats.payload import encode_typed, encode_value
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
@@ -136,7 +136,8 @@ def _publish(
     delay: float | timedelta | None,
 ) -> list[int]:
     """Publish (topic, JSON payload) pairs, in a tracing span if tracing is on. Return the number of handlers per event."""
-    ids = [new_id() for _ in pairs] if event_ids is None else [_checked_id(id) for id in event_ids]
+    given = None if event_ids is None else list(event_ids)
+    ids = [new_id() for _ in pairs] if given is None else [_checked_id(id) for id in given]
     if len(ids) != len(pairs):
         raise ValueError(f"event_ids must contain one id per event, got {len(ids)} ids for {len(pairs)} events.")
     if not pairs:
@@ -144,6 +145,8 @@ def _publish(
     options = {"priority": None if priority is None else checked_priority(priority), "delay": _checked_delay(delay)}
     shared = _headers(headers, correlation_id)
     bodies = [event_body(payload, shared) for _, payload in pairs]
+    if given:
+        bodies = [with_external_id(body, text_to_store(id)) for body, id in zip(bodies, given, strict=True)]
     document = Document(context=middleware.capture()) if get_settings().MIDDLEWARE else PLAIN
     topics = [topic for topic, _ in pairs]
     if not tracing.hooks:

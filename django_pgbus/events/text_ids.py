@@ -1,4 +1,4 @@
-"""Turn a string that was given as `event_id` into the stored UUID."""
+"""Turn a string that was given as `event_id` into the stored UUID, and the text that is shown with it."""
 
 from __future__ import annotations
 
@@ -6,8 +6,11 @@ import re
 from typing import Final
 from uuid import UUID, uuid5
 
+from django_pgbus.postgres.values import first_missing
+from django_pgbus.reprs import escaped
 from django_pgbus.tasks import tenant_keys
 
+MAX_SHOWN_CHARACTERS: Final = 200
 _ID_NAMESPACE: Final = UUID("c1d5a7e2-3f48-4b96-8a0d-6e27b94f51c3")  # Changing it lets handled events run again.
 # UUID() alone also accepts misplaced hyphens, and would give different strings one id.
 _UUID_TEXT: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{32}", re.IGNORECASE)
@@ -19,6 +22,16 @@ def parse_event_id(text: str) -> UUID | None:
         return UUID(text.strip())
     except ValueError:
         return None
+
+
+def text_to_store(value: UUID | str) -> str:
+    """Return the start of an id for display, escaping what the database cannot store. A UUID needs no text."""
+    if isinstance(value, UUID) or _UUID_TEXT.fullmatch(value):
+        return ""
+    text = escaped(value[:MAX_SHOWN_CHARACTERS])
+    if first_missing(text) is not None:
+        text = text.encode("ascii", "backslashreplace").decode()
+    return f"{text}..." if len(value) > MAX_SHOWN_CHARACTERS else text
 
 
 def id_from_text(value: str) -> UUID:

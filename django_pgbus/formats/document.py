@@ -7,6 +7,7 @@ Only this module knows its members and their order:
      "options":{"max_attempts":2},           the overrides of `using()`, the expiry, inherited secrets and `StoredFailure`
      "chain":{"ids":[7,8],"next":[...]},     the links that follow (`workflows/links.py`)
      "args":[],"kwargs":{},"types":[...],    the body (`formats/payload.py`); an event has "payload" and "headers" instead
+     "external_id":"stripe:evt_1",           the string that an event's publisher gave as its id
      "context":{"language":"de"},            what the middleware captured
      "trace":{"traceparent":"..."}}          the tracing headers
 
@@ -32,6 +33,7 @@ MAX_HEADER_CHARACTERS: Final = 8192
 _SLOT: Final = '{"slot":"'
 _OPTIONS: Final = '"options":'
 _CHAIN: Final = '"chain":'
+_EXTERNAL_ID: Final = '"external_id"'
 _CONTEXT: Final = '"context"'
 _TRACE: Final = ',"trace":'
 _MAX_NUMBER: Final = 1e12  # above any timestamp up to the year 9999
@@ -254,6 +256,25 @@ def storable_headers(headers: Mapping[str, str]) -> dict[str, str]:
             found[name] = value
             remaining -= len(name) + len(value)
     return found
+
+
+# --- the id that an event's publisher gave --------------------------------------------------------
+
+
+def with_external_id(body: str, id: str) -> str:
+    """Return an event's body followed by the id, unless that is empty."""
+    return f"{body[:-1]},{_EXTERNAL_ID}:{json.dumps(id, ensure_ascii=False)}}}" if id else body
+
+
+def external_id_in(document: str) -> str:
+    """Return the id in an event's stored payload, or "" if it is missing or unreadable."""
+    try:
+        # Parse the whole document, because the event's own payload may have a key of the same name.
+        members = decode_value(document) if _EXTERNAL_ID in document else None
+    except InvalidPayload:
+        return ""
+    found = members.get("external_id") if isinstance(members, dict) else None
+    return found if isinstance(found, str) else ""
 
 
 # --- the job of an `on_failure` task --------------------------------------------------------------

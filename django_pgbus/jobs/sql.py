@@ -15,6 +15,12 @@ from django_pgbus.queues.fragments import (
     same_claim,
 )
 
+DROPPED_NOTE_END = " held its key."
+# Up to 0.5.0, a dropped duplicate was archived with the time of its claim as its start.
+_ARCHIVED_START = (
+    f"CASE WHEN strpos(archived.note, '{DROPPED_NOTE_END}') = 0 THEN archived.started_at END AS started_at"
+)
+
 # --- Parked jobs (see `blocked_executions.py`) ----------------------------------------------------------------
 
 RELEASED_RECHECK = "interval '2 seconds'"  # how often a job whose slot was released checks for its turn
@@ -60,7 +66,7 @@ PARK = Statement(
         USING request
         WHERE message.id = ANY (ARRAY[request.id])
         RETURNING {job("message", attempts=f"{ATTEMPTS} - 1")},
-                  message.suspect, message.worker, message.claimed_at,
+                  message.suspect, message.worker,
                   message.discard_requested OR request.drop_reason <> '' AS discarded,
                   request.waits_for, request.key, request.semaphore, request.due_in, request.delivery_increment,
                   request.drop_reason, request.deadline
@@ -84,8 +90,8 @@ PARK = Statement(
         ) AS holder
         WHERE removed.drop_reason <> ''
     ), archived AS (
-        INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
-        SELECT {JOB}, 'discarded', coalesce('Job ' || holder_id || ' held its key.', drop_reason), worker, claimed_at
+        INSERT INTO pgbus_archive ({JOB}, outcome, note, worker)
+        SELECT {JOB}, 'discarded', coalesce('Job ' || holder_id || ' held its key.', drop_reason), worker
         FROM removed
         LEFT JOIN holders ON dropped_id = removed.id
         WHERE discarded
@@ -423,7 +429,7 @@ FIRST_PARKED_JOBS = """scheduled AS ( -- the first scheduled parked job of each 
 # Finds a job by id in all job tables. One statement uses one snapshot, so a job that is moving between tables is found in
 # exactly one of them. See `FoundJobRow` for the columns. The types of a typed `result` follow it on a second line.
 FIND = Statement(
-    sql="""
+    sql=f"""
     SELECT CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state, message.id, message.queue,
            message.priority, message.task, message.backend, message.payload::text AS payload, message.delivery,
            message.attempts, message.enqueued_at,
@@ -450,7 +456,7 @@ FIND = Statement(
     WHERE parked.id = %(id)s::bigint
     UNION ALL
     SELECT archived.outcome AS state, archived.id, archived.queue, archived.priority, archived.task, archived.backend,
-           archived.payload::text, archived.delivery, archived.attempts, archived.enqueued_at, archived.started_at,
+           archived.payload::text, archived.delivery, archived.attempts, archived.enqueued_at, {_ARCHIVED_START},
            archived.finished_at, archived.errors::text,
            archived.result::text || coalesce(chr(10) || archived.result_types::text, '') AS result, archived.worker,
            archived.note, archived.constraints::text, archived.batch_id, archived.event_id, archived.topic,
@@ -768,7 +774,7 @@ AT_KEYS = Statement(
 # Reads the rows of a job list by id. A single statement has one snapshot, so each job appears in exactly one table.
 # Errors are read only for these rows.
 JOBS = Statement(
-    sql="""
+    sql=f"""
     SELECT message.id, 'line' AS place, CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
            message.queue, message.priority, message.task, message.attempts, message.batch_id, message.event_id,
            message.topic, message.enqueued_at,
@@ -808,7 +814,7 @@ JOBS = Statement(
            archived.attempts, archived.batch_id, archived.event_id, archived.topic, archived.enqueued_at,
            archived.finished_at AS since, NULL AS due_at, archived.note AS reason, '' AS waits_for, '' AS key,
            NULL AS constraints, false AS suspect, false AS discard_requested, NULL AS leased_until, archived.worker,
-           NULL AS exception, NULL AS traceback, NULL AS own_max_attempts, archived.started_at
+           NULL AS exception, NULL AS traceback, NULL AS own_max_attempts, {_ARCHIVED_START}
     FROM pgbus_archive AS archived
     WHERE archived.id = ANY (%(ids)s::bigint[])
       AND 'done' = ANY (%(places)s::text[])
@@ -828,7 +834,7 @@ JOBS = Statement(
 
 # All stored data of one job, from whichever table holds it. Columns that this table lacks are empty.
 ONE_JOB = Statement(
-    sql="""
+    sql=f"""
     SELECT 'line' AS place, CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state, message.id,
            message.queue, message.priority, message.task, message.backend, message.delivery, message.attempts,
            message.batch_id, message.event_id, message.topic, message.enqueued_at, message.payload::text AS payload,
@@ -863,7 +869,7 @@ ONE_JOB = Statement(
            archived.enqueued_at, archived.payload::text, archived.constraints::text, archived.errors::text,
            0 AS position, false AS suspect, false AS discard_requested, NULL AS leased_until, archived.worker,
            NULL AS since, NULL AS due_at, archived.note AS reason, '' AS waits_for, '' AS key, NULL AS semaphore,
-           archived.result::text, archived.started_at, archived.finished_at AS ended_at, statement_timestamp() AS now
+           archived.result::text, {_ARCHIVED_START}, archived.finished_at AS ended_at, statement_timestamp() AS now
     FROM pgbus_archive AS archived
     WHERE archived.id = %(id)s::bigint
     UNION ALL
@@ -921,4 +927,28 @@ DISCARD_IF_REQUESTED = Statement(
     RETURNING id
     """,
     locks=("archive",),
+)
+
+# Follows the notes of discarded duplicates from job `id` to the first job that is not one. `pattern` captures a job's id.
+LAST_REPLACEMENT = Statement(
+    sql="""
+    WITH RECURSIVE followed (id, depth) AS (
+        SELECT %(id)s::bigint, 1
+        UNION ALL
+        SELECT (
+                   SELECT substring(archived.note FROM %(pattern)s::text)::bigint
+                   FROM pgbus_archive AS archived
+                   WHERE archived.id = followed.id
+               ),
+               followed.depth + 1
+        FROM followed
+        WHERE followed.id IS NOT NULL
+          AND followed.depth < %(limit)s::int
+    )
+    SELECT id
+    FROM followed
+    WHERE id IS NOT NULL
+    ORDER BY depth DESC
+    LIMIT 1
+    """
 )

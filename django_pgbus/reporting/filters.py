@@ -30,7 +30,8 @@ class JobFilter:
         its last failure, or else the time it was enqueued.
     text: the job's id, or part of its task path, topic, event id, keys, arguments or error messages. Ignores case.
         `name=value` and `"name": value` match the whole name and the whole value. An external id, such as a Celery id,
-        matches only its own jobs. Its words may match separately, unless `phrase` is true.
+        matches only its own jobs. Its words may match separately, unless `phrase` is true. An event's id is its UUID
+        or the string that its publisher gave.
     name: part of the task path or topic. Ignores case and, unlike `text`, reads no payloads.
     error_group: the id of an error group.
     reason: why the job is delayed or dead, as stored, or "cancelled" or "expired" for a discarded job. Several

@@ -22,7 +22,7 @@ from django_pgbus.batches import stats as batch_stats
 from django_pgbus.batches.stats import BatchStats
 from django_pgbus.events.stats import Copy
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.formats.document import options_in
+from django_pgbus.formats.document import external_id_in, options_in
 from django_pgbus.formats.payload import RESULT_SEPARATOR, decode_result
 from django_pgbus.jobs import constraints
 from django_pgbus.jobs import stats as job_stats
@@ -42,7 +42,7 @@ from django_pgbus.reporting.masking import (
 )
 from django_pgbus.tasks.masking import MASK, has_injected_arguments, value_without
 from django_pgbus.tasks.policy import SensitiveSteps
-from django_pgbus.tasks.scrubbing import Scrubber, key_masker
+from django_pgbus.tasks.scrubbing import Scrubber, key_masker, masked_key
 from django_pgbus.workflows import links, stats
 from django_pgbus.workflows.children_sql import STORED_LINKS
 
@@ -152,7 +152,9 @@ class JobView(Contents):
 
     @cached_property
     def external_id(self) -> str | None:
-        """Return the id that the job has in the library that sent it, if any."""
+        """Return the id that the job has in the library that sent it, or that its event's publisher gave, if any."""
+        if self.code.kind == "handler":
+            return _publishers_id(self.job.payload, self.secrets)
         sent = external.describe(self.job.payload)
         return sent and sent.id
 
@@ -304,19 +306,35 @@ def _first_failed(members: Sequence[Any]) -> int | None:
     return min(failed)[1] if failed else None
 
 
-def published_event(copies: Sequence[Copy]) -> Any:
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShownEvent:
+    """An event's payload and headers, and the string that its publisher gave as its id, all masked."""
+
+    document: Any = field(default=MASK, repr=False)
+    external_id: str | None = None
+
+
+def published_event(copies: Sequence[Copy]) -> ShownEvent:
     """
-    Return an event's payload and headers, masking every key that any of the handlers of these jobs declares sensitive.
+    Return an event, masking every key that any of the handlers of these jobs declares sensitive.
 
     Otherwise a value that one handler hides could be read through another handler's job for the same event.
     """
     codes = [code_at(path, None, copies[0].event_id) for path in {copy.task for copy in copies}]
     if any(code.found is None for code in codes) or (job := job_stats.job(copies[0].id)) is None:
-        return MASK
+        return ShownEvent()
     try:
-        return masked_event(job.payload, tuple(name for code in codes for name in code.sensitive)).document
+        shown = masked_event(job.payload, tuple(name for code in codes for name in code.sensitive))
     except UNREADABLE:
-        return MASK
+        return ShownEvent()
+    return ShownEvent(document=shown.document, external_id=_publishers_id(job.payload, shown.secrets))
+
+
+def _publishers_id(payload: str, secrets: list[Any] | None) -> str | None:
+    """Return an event's id as it was given. Like a key, it may have been built from a sensitive value."""
+    if not (id := external_id_in(payload)):
+        return None
+    return MASK if secrets is None else masked_key(id, secrets)
 
 
 def _link_arguments(link: links.Link, secrets: list[Any] | None) -> str:

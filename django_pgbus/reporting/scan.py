@@ -135,10 +135,10 @@ class Scan:
         return id if self._in_error_group(self._candidates(id, id + 1, 1, self._restrictions({}, 0))) else None
 
     def event_matches(self, limit: int) -> list[int]:
-        """Return the newest jobs of the event that the search text names, if they meet the other filters."""
+        """Return the matching jobs of the event that the text names, among those not yet covered. This uses an index."""
         if self.event is None or self.filter.event not in (None, self.event):
             return []
-        return Scan(replace(self.filter, text="", event=self.event)).run(limit, STEP_SECONDS)
+        return Scan(replace(self.filter, text="", event=self.event), self.before).run(limit, STEP_SECONDS)
 
     def _step(self, wanted: int) -> list[int]:
         """Cover the next range of ids, or the part of it that holds `wanted` matches."""

@@ -38,7 +38,8 @@ class Found:
     cursor: pass it to `find()` to continue.
     scanned: how many jobs this call read. If the page is full, some of them may be beyond the cursor.
     covered_to: when the oldest covered job was enqueued; None if the search is complete.
-    event: the event whose id is the search text, if any.
+    event: the event whose id is the search text, if any. If the first page is cut short, it ends with the jobs of that
+        event that the scan has not reached. A later page lists them again.
     """
 
     jobs: Sequence[ListedJob]
@@ -65,12 +66,12 @@ def find(
     scan = Scan(filter, start)
     spelled = scan.matcher.id if scan.matcher else None
     first = [spelled] if cursor == "" and spelled and scan.exact_match() else []
-    if cursor == "":
-        first = list(dict.fromkeys(first + scan.event_matches(limit)))[:limit]
     # One more match than fits tells whether there is a next page. The scan may also meet the job with the exact id.
     room = limit - len(first)
-    ids = [id for id in scan.run(limit + 2, seconds, steps) if id not in (spelled, *first)]
+    ids = [id for id in scan.run(room + 1 + (spelled is not None), seconds, steps) if id != spelled]
     full = len(ids) > room
+    if cursor == "" and len(ids) < room and not scan.complete:
+        ids += [id for id in scan.event_matches(room) if id != spelled]
     ids = ids[:room]
     listed = {job.id: job for job in stats.jobs(first + ids, scan.places)} if first or ids else {}
     jobs = masked_jobs([listed[id] for id in first + ids if id in listed and listed[id].state in scan.states])

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 from uuid import UUID
 
+from django_pgbus.formats.document import external_id_in
 from django_pgbus.jobs import constraints
 from django_pgbus.postgres.keys import key_problem
 from django_pgbus.postgres.values import first_missing
@@ -88,6 +89,8 @@ class Matcher:
             if code.kind == "task" and not has_injected_arguments(code.found, args, kwargs):
                 yield from zip(code.parameters, args, strict=False)
             if code.kind == "handler":
+                if external_id := external_id_in(job.payload):
+                    yield masked_key(external_id, secrets)
                 headers = [value for name, value in shown.document["headers"].items() if name not in TRACE_HEADERS]
                 # The correlation and causation headers usually hold event ids.
                 yield from (

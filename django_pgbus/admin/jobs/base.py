@@ -157,7 +157,7 @@ class BaseJobAdmin(EventCopiesAdmin):
 
     @admin.display(description=_("external ID"))
     def external_id(self, obj: Any) -> str:
-        """Return the id that the job has in the library that sent it."""
+        """Return the id that the job has in the library that sent it, or that its event's publisher gave."""
         return formatting.printable(obj.view.external_id)
 
     @admin.display(description=_("parent job"))

@@ -102,6 +102,8 @@ def _event_fields(job: Any) -> tuple[str, ...]:
     fields = ["topic_text"]
     if job.constraints is not None:  # The job of an idempotent handler has constraints.
         fields.append("counts_once")
+    if job.view.external_id:
+        fields.append("external_id")
     fields += ["event_text", "handler_path", "payload_text"]
     if _part(job, "headers") and not job.view.hidden:
         fields.append("headers_text")

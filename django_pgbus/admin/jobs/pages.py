@@ -20,7 +20,7 @@ from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
 from django_pgbus.jobs.stats import DELAYED, DONE, MESSAGES, discard_reason
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import Archived, Delayed
-from django_pgbus.reporting import job_status
+from django_pgbus.reporting import duplicates, job_status
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind
 
 TASK_FIELDSET: Final[Any] = (_("Task"), {"fields": ("arguments",)})
@@ -144,6 +144,18 @@ class ArchivedAdmin(AllJobsAdmin):
         ),
     )
     finished = timestamp_field("finished_at", _("finished at"))
+
+    def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
+        """Return the job. The status of a duplicate links to the job that runs instead."""
+        job = super().get_object(request, object_id, from_field)
+        if job is None:
+            return None
+        if duplicates.was_dropped(job.note):
+            job.started_at = None  # Up to 0.5.0, the time of the claim was stored.
+        if id := duplicates.replacement(job.note):
+            link = formatting.link(self.current_url(request, id), gettext("Job %(id)s took its place.") % {"id": id})
+            job.standing = replace(job.standing, reason=format_html("{} {}", job.standing.reason, link))
+        return job
 
     def standing(self, row: Any) -> DisplayStatus:
         """Return the job's outcome as a status."""

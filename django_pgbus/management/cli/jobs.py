@@ -59,7 +59,8 @@ def _run(terminal: Terminal, options: Options) -> None:
             )
         except ValueError as error:
             raise UsageError(str(error)) from error
-        jobs += found.jobs
+        listed = {job.id for job in jobs}  # The jobs of an event can be on two pages.
+        jobs += [job for job in found.jobs if job.id not in listed]
         if soonest:  # The search runs in id order, so any page may hold the job that is due first.
             jobs = sorted(jobs, key=lambda job: (job.due_at, job.id))[:limit]
         cursor, scanned, full = found.cursor, scanned + found.scanned, len(jobs) >= limit and not soonest

@@ -92,9 +92,14 @@ class Events:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EventInfo:
-    """One event: its job for each handler (`copies`), its idempotency claims, and its payload (redacted by default)."""
+    """
+    One event: its job for each handler (`copies`), its idempotency claims, and its payload (redacted by default).
+
+    `external_id` is the string that the publisher gave as the event's id.
+    """
 
     event_id: UUID
+    external_id: str | None
     topic: str
     published_at: datetime
     copies: list[EventCopy]
@@ -155,8 +160,10 @@ def pgbus_event(
         )
     situation = job_status.read_snapshot()
     show = payloads.may_show(include_payload)
+    published = published_event(copies)
     return EventInfo(
         event_id=event,
+        external_id=published.external_id and formatting.safe_text(published.external_id),
         topic=formatting.name(copies[0].topic or ""),
         published_at=formatting.known_utc(copies[0].enqueued_at),
         copies=[_copy(copy, situation) for copy in copies],
@@ -169,7 +176,7 @@ def pgbus_event(
             )
             for one in stats.claims_of(event)
         ],
-        payload=formatting.safe_text(as_json(published_event(copies))) if show else payloads.REDACTED,
+        payload=formatting.safe_text(as_json(published.document)) if show else payloads.REDACTED,
         redaction=payloads.why_redacted(include_payload),
     )
 
