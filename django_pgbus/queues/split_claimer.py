@@ -29,8 +29,9 @@ class StartMarks(NamedTuple):
     """
     How a feature records starts in the claim. Both statements get the claim's parameters and `task_sets`.
 
-    `claim` extends `claim_sql.claim_for_pools()`, and marks nothing if it takes more jobs than there are `ready_children`.
-    `find` returns the `Token` of each job that the worker has leased and that `claim` may have marked.
+    claim: extends `claim_sql.claim_for_pools()` to also mark the claimed jobs as started. It marks none if it claims
+        more jobs than there are ready child processes (`ready_children`).
+    find: returns the fencing token of each job that this worker has leased and that `claim` may have marked as started.
     """
 
     claim: Statement
@@ -46,7 +47,7 @@ class _LostClaim(NamedTuple):
 
 
 def _of_other_pool(pool: Pool, needs_child: Mapping[str, bool]) -> list[str]:
-    """Return those of the tasks that this pool passes over."""
+    """Return the tasks that this pool skips because they run in the other pool."""
     if pool is Pool.EITHER:
         return []
     if pool is Pool.THREADS:
@@ -55,7 +56,7 @@ def _of_other_pool(pool: Pool, needs_child: Mapping[str, bool]) -> list[str]:
 
 
 def _last_ready(row: Any, pool: Pool, levels: list[Level]) -> dict[Level, int]:
-    """Return the position of the last ready job, of any task, in each level that had one. Every row of a claim has them."""
+    """Return {level: position of its last ready job, of any task}, omitting empty levels. `row` is any row of the claim."""
     positions = row.threads_ends if pool is Pool.THREADS else row.children_ends
     return {level: position for level, position in zip(levels, positions, strict=True) if position is not None}
 

@@ -159,6 +159,7 @@ LOCK_WAITERS = Statement(
     locks=("blocked_executions",),
 )
 
+# Archive parked jobs that LOCK_WAITERS has locked. Each one's note names its successor.
 ARCHIVE_REPLACED = Statement(
     sql=f"""
     WITH gone AS (

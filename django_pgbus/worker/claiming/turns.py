@@ -211,7 +211,7 @@ class Turns:
         return all(_is_covered(own.spec, specs) for own in self._groups)
 
     def _turn_at(self, work: Work) -> float:
-        """Return the monotonic time at which this process acts on waiting work."""
+        """Return the monotonic time at which to act on a notification. Idle processes ahead of this one act first."""
         place = self.place(work.queue)
         if place == 0:
             return self._head_start_until
@@ -221,7 +221,7 @@ class Turns:
         return self._waiting[work].since + delay
 
     def _is_behind_one_other_worker(self, queue: str | None) -> bool:
-        """Return whether all processes ahead of this one share a supervisor, which is not this one's."""
+        """Return whether all processes ahead of this one belong to a single other supervisor."""
         supervisors = {self._peers[id].supervisor for id in self._ahead(queue)}
         own = self._peers.get(self._id)
         return len(supervisors) == 1 and own is not None and own.supervisor not in supervisors
@@ -229,7 +229,7 @@ class Turns:
     # --- the work ---------------------------------------------------------------------------------------
 
     def add(self, work: Work, position: int = 0, *, since: float | None = None) -> None:
-        """Hold work until `take()` returns it. Several notifications share one turn."""
+        """Defer notified work until `take()` returns it. A repeated notification keeps the due time of the first."""
         if known := self._waiting.get(work):
             self._waiting[work] = _Waiting(known.since, known.first_position, latest_position=position)
         else:
