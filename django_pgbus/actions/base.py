@@ -19,6 +19,7 @@ from django_pgbus.conf import database
 from django_pgbus.postgres import retrying
 from django_pgbus.reporting import inputs
 from django_pgbus.reporting.job_status import Text
+from django_pgbus.reporting.parked_summary import ParkedSummary
 
 Data = Mapping[str, Any]
 EXPECTED_JSON: Final[dict[type | None, Any]] = {
@@ -51,6 +52,7 @@ class Confirmation:
     hidden: Sequence[tuple[str, Any]] = ()  # What the operator saw. `carry_out` gets it back as strings.
     type_number: int | None = None  # The number of jobs, which the operator must type in the admin.
     cancel_instead: Sequence[int] = ()  # The jobs that the operator is offered to cancel instead.
+    parked: ParkedSummary | None = None  # The parked jobs that the action would discard.
     template: str = "confirm.html"
     context: Data = field(default_factory=dict)  # More for the template, such as `criteria` and `choices`.
 

@@ -582,38 +582,86 @@ def _named_keys(table: str, order: str) -> str:
     )"""
 
 
-def _busy_keys(rows: str, table: str) -> str:
-    """Select the keys of `rows` that contain `part`, unless their name in `table` masks it."""
-    part, name = _lowered("%(part)s::text"), f"(SELECT nullif(name, '') FROM {table} WHERE key = busy.key)"
+def _busy_keys(rows: str, table: str, rank: str = "-count(*)") -> str:
+    """Select the keys of `rows` that contain `part`, lowest `rank` first, unless their name in `table` masks the part."""
+    part = _lowered("%(part)s::text")
+    name = f"(SELECT nullif(name, '') FROM {table} WHERE key = busy.key)"
     return f"""(
         SELECT key
-        FROM (
-            SELECT key FROM (SELECT key FROM {rows} LIMIT %(reach)s::int) AS used GROUP BY key ORDER BY key OFFSET 0
-        ) AS busy
+        FROM (SELECT key, {rank} AS rank FROM ({rows}) AS used GROUP BY key ORDER BY rank, key OFFSET 0) AS busy
         WHERE strpos({_lowered("key")}, {part}) > 0 AND coalesce(strpos({_lowered(name)}, {part}) > 0, true)
-        ORDER BY key
+        ORDER BY rank, key
         LIMIT %(most)s::int
     )"""
 
 
-def _waiters(waits_for: str) -> str:
-    return f"pgbus_blocked_executions WHERE waits_for = '{waits_for}' ORDER BY key, due_at, priority DESC, id"
+def _awaited_keys(waits_for: str, table: str) -> list[str]:
+    """Select the matching keys with the most parked jobs, both at the start of the index and in the sample."""
+    first = f"""
+        SELECT key FROM pgbus_blocked_executions WHERE waits_for = '{waits_for}'
+        ORDER BY key, due_at, priority DESC, id LIMIT %(reach)s::int
+    """
+    sampled = f"SELECT key FROM sampled WHERE waits_for = '{waits_for}'"
+    return [_busy_keys(first, table), _busy_keys(sampled, table)]
 
 
-# Find keys by a part of their name in any case, among the first `reach` keys of each kind. The first `reach` slots and
-# parked jobs are read too, so that a mass of idle keys does not hide those that hold up work.
+# About 500 pages of parked jobs. They reveal a large backlog that lies beyond the first `reach` jobs of the index.
+_SAMPLED_WAITERS = """
+    SELECT waits_for, key
+    FROM pgbus_blocked_executions TABLESAMPLE SYSTEM (
+        least(100, 100.0 * 500 * 8192 / greatest(pg_relation_size('pgbus_blocked_executions'), 1))
+    ) REPEATABLE (0)
+"""
+_OLDEST_WAITERS = """
+    SELECT key, parked_at
+    FROM (
+        SELECT waits_for, key, due_at, parked_at FROM pgbus_blocked_executions ORDER BY parked_at LIMIT %(reach)s::int
+    ) AS oldest
+    WHERE %(by_wait)s::bool AND waits_for = 'semaphore' AND due_at IS NULL
+"""
+
+# Find keys by a part of their name in any case, among the first `reach` keys of each kind. Slots and parked jobs are read
+# too, so that a mass of idle keys does not hide those that hold up work.
 _KEY_SOURCES = [
     *(_named_keys(table, order) for table, order in _KEY_TABLES.items()),
-    _busy_keys("pgbus_semaphore_slots ORDER BY key, ordinal", "pgbus_semaphores"),
-    _busy_keys(_waiters("semaphore"), "pgbus_semaphores"),
-    _busy_keys(_waiters("key"), "pgbus_uniqueness_keys"),
-    _busy_keys(_waiters("rate"), "pgbus_rate_limits"),
+    _busy_keys("SELECT key FROM pgbus_semaphore_slots ORDER BY key, ordinal LIMIT %(reach)s::int", "pgbus_semaphores"),
+    _busy_keys(_OLDEST_WAITERS, "pgbus_semaphores", rank="min(parked_at)"),
+    *_awaited_keys("semaphore", "pgbus_semaphores"),
+    *_awaited_keys("key", "pgbus_uniqueness_keys"),
+    *_awaited_keys("rate", "pgbus_rate_limits"),
 ]
 _UNREAD_KEYS = " OR ".join(
     f"EXISTS (SELECT FROM {table} ORDER BY {order} LIMIT 1 OFFSET %(reach)s::int)"
     for table, order in _KEY_TABLES.items()
 )
-SIMILAR_KEYS = Statement(sql=f"SELECT ARRAY({' UNION '.join(_KEY_SOURCES)}) AS keys, {_UNREAD_KEYS} AS cut_short")
+SIMILAR_KEYS = Statement(
+    sql=f"""
+    WITH sampled AS MATERIALIZED ({_SAMPLED_WAITERS})
+    SELECT ARRAY({" UNION ".join(_KEY_SOURCES)}) AS keys, {_UNREAD_KEYS} AS cut_short
+    """
+)
+
+
+# --- The read-only statement behind `parked_summary.py` -----------------------------------------------------
+
+# Returns the first `limit` of these parked jobs for each task, with the task's number of jobs and longest wait. The tasks
+# take turns, so that the first rows have an example of each.
+PARKED_BY_TASK = Statement(
+    sql="""
+    SELECT id, task, nth, number, extract(epoch FROM statement_timestamp() - since)::float8 AS oldest
+    FROM (
+        SELECT id, task,
+               row_number() OVER (of_task ORDER BY id) AS nth,
+               count(*) OVER of_task AS number,
+               min(parked_at) FILTER (WHERE due_at IS NULL) OVER of_task AS since
+        FROM pgbus_blocked_executions
+        WHERE id = ANY (%(ids)s::bigint[])
+        WINDOW of_task AS (PARTITION BY task)
+    ) AS job
+    WHERE nth <= %(limit)s::int
+    ORDER BY nth, number DESC, task
+    """
+)
 
 
 # --- The read-only statement behind `health.py` -------------------------------------------------------------

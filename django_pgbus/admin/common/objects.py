@@ -92,6 +92,8 @@ def action_view(
     if isinstance(outcome, Confirmation):
         context = {field.name: getattr(outcome, field.name) for field in fields(outcome)}
         context |= {"crumb": action.label, "back": back, "form": form, "error": error, **outcome.context}
+        if outcome.parked and not admin.has_all(request, "pgbus.view_blockedexecution"):
+            context["parked"] = None
         if outcome.cancel_instead and isinstance(admin, ObjectActionAdmin):
             context["instead"] = admin.cancel_links(request, outcome.cancel_instead)
         return admin.page(request, outcome.template, context)

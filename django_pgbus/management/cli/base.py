@@ -54,7 +54,8 @@ def explanation(asked: Confirmation) -> list[str]:
     """Return the sentences of a confirmation, without its question."""
     ids = " ".join(map(str, asked.cancel_instead))
     instead = ids and f"To cancel, run `pgbus cancel {ids}`, with --force for a job that hangs."
-    return [str(text) for text in (asked.warning, asked.stands, asked.aside, instead) if text]
+    parked = asked.parked.sentences() if asked.parked else []
+    return [str(text) for text in (asked.warning, asked.stands, asked.aside, *parked, instead) if text]
 
 
 def run_action(terminal: Terminal, action: Action, given: Data, *, ask: bool = False) -> None:

@@ -1,0 +1,162 @@
+"""Locks says why a holder is not running and lists the busiest matches first. Discard says which jobs it would drop."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+from django.urls import reverse
+from django.utils import timezone
+
+from django_pgbus.actions import keys as key_actions
+from django_pgbus.actions.rerun import RERUN
+from django_pgbus.jobs import blocked_executions
+from django_pgbus.management.cli import locks as locks_command
+from django_pgbus.models import Delayed
+from django_pgbus.reporting import formatting, parked_summary
+from django_pgbus.reporting import keys as key_names
+from django_pgbus.tasks.masking import MASK
+from tests.admin.key_tasks import TOKEN, secretive
+from tests.support.constrained import enqueue, one, run, unique
+from tests.support.factories import (
+    BlockedExecutionFactory,
+    QueueStateFactory,
+    StoredStepFactory,
+    UniquenessKeyFactory,
+    WorkerFactory,
+)
+from tests.support.locks_page import PAGE, address, ask, confirm, limited, unique_rows
+from tests.support.queueing import fail
+from tests.support.terminal import document, pgbus
+
+pytestmark = pytest.mark.django_db(transaction=True)
+
+
+def text_of(client, url):
+    return ask(client, url).content.decode()
+
+
+def summary(client):
+    return ask(client, address("discard_parked", key="a")).context["parked"]
+
+
+def days_ago(days):
+    return timezone.now() - timedelta(days=days)
+
+
+@pytest.mark.parametrize(("task", "rows"), [(one, limited), (unique, unique_rows)], ids=["slot", "uniqueness key"])
+def test_a_row_says_why_its_holder_is_not_running(admin_client, task, rows):
+    enqueue(task, "a")
+    (unserved,) = rows(admin_client)["a"]["reasons"]
+    assert "worker" in unserved
+
+    WorkerFactory()
+    assert rows(admin_client)["a"]["reasons"] == []
+
+    fail(run(), delay=timedelta(days=3, minutes=10).total_seconds())
+    QueueStateFactory(queue="default", paused_at=timezone.now())
+    retry, paused = rows(admin_client)["a"]["reasons"]
+    assert "ValueError" in retry
+    assert formatting.age(timedelta(days=3).total_seconds()) in retry
+    assert "paused" in paused
+    assert retry in text_of(admin_client, reverse(PAGE))
+
+    Delayed.objects.update(due_at=days_ago(1), errors=[{"exception": f"not a class {TOKEN}"}])
+    overdue, _ = rows(admin_client)["a"]["reasons"]
+    assert "ago" in overdue
+    assert TOKEN not in overdue
+
+
+def test_jobs_are_described_only_to_users_who_may_view_them(login):
+    enqueue(one, "a")
+    fail(run(), delay=600)
+    BlockedExecutionFactory(key="a", task="shop.refund")
+    for may_view, more in ((False, ["view_message"]), (True, ["view_delayed", "view_blockedexecution"])):
+        client = login("view_semaphore", "discard_parked", *more, username=str(may_view))
+        assert ("ValueError" in text_of(client, reverse(PAGE))) is may_view
+        assert ("shop.refund" in text_of(client, address("discard_parked", key="a"))) is may_view
+
+
+def test_the_query_counts_do_not_grow_with_holders_or_tasks(admin_client):
+    def queries(url):
+        ask(admin_client, url)
+        with CaptureQueriesContext(connection) as captured:
+            ask(admin_client, url)
+        return len(captured)
+
+    counts = []
+    for keys in ("a", "bcdef"):
+        for key in keys:
+            for task in (one, unique):
+                enqueue(task, key)
+                fail(run(), delay=600)
+            BlockedExecutionFactory(key="a", task=f"shop.{key}")
+        counts.append([queries(reverse(PAGE)), queries(address("discard_parked", key="a"))])
+    assert counts[0] == counts[1]
+
+
+@pytest.mark.parametrize("reach", [100, 2], ids=["counted", "sampled"])
+@pytest.mark.parametrize(("waits_for", "kind"), [("semaphore", "concurrency"), ("key", "unique")])
+def test_a_search_ranks_its_matches_before_it_cuts_them(monkeypatch, waits_for, kind, reach):
+    monkeypatch.setattr(key_names, "MAX_KEYS", 2)
+    monkeypatch.setattr(locks_command, "MAX_KEYS", 2)
+    monkeypatch.setattr(key_names, "MAX_SEARCHED_KEYS", reach)
+    for key, jobs in {"order-1": 1, "order-2": 1, "order-3": 2, "order-4": 3, "other": 4}.items():
+        UniquenessKeyFactory(key=key)
+        BlockedExecutionFactory.create_batch(jobs, key=key, waits_for=waits_for)
+    found = document("locks", "--search", "order")[kind]
+    assert [row["key"] for row in found[:2]] == ["order-4", "order-3"]
+
+
+def test_a_search_by_wait_begins_with_the_longest_wait(admin_client, monkeypatch):
+    monkeypatch.setattr(key_names, "MAX_KEYS", 2)
+    for days in (1, 2, 3):
+        BlockedExecutionFactory(key=f"order-{days}", parked_at=days_ago(days))
+    assert next(iter(limited(admin_client, q="order", order="wait"))) == "order-3"
+
+
+def test_discard_summarizes_only_the_jobs_that_it_would_drop(admin_client):
+    syncs = BlockedExecutionFactory.create_batch(6, key="a", task="shop.sync", parked_at=days_ago(2))
+    not_due = BlockedExecutionFactory(key="a", task="shop.refund", parked_at=days_ago(5), due_at=days_ago(-1))
+    workflow = BlockedExecutionFactory(key="a", task="shop.workflow", parked_at=days_ago(9))
+    StoredStepFactory(job_id=workflow.id)
+    BlockedExecutionFactory(key="b", task="shop.other")
+
+    found = summary(admin_client)
+    assert found.tasks == [("shop.sync", "6"), ("shop.refund", "1")]
+    assert found.oldest_wait == formatting.age(timedelta(days=2).total_seconds())
+    assert [job.id for job in found.examples] == [job.id for job in (syncs[0], not_due, *syncs[1:4])]
+    assert not found.note
+
+
+def test_a_summary_says_what_it_leaves_out(admin_client, monkeypatch):
+    monkeypatch.setattr(parked_summary, "MAX_TASKS", 1)
+    for module in (key_actions, blocked_executions):
+        monkeypatch.setattr(module, "MAX_COUNT", 3)
+    for name in "abcd":
+        BlockedExecutionFactory(key="a", task=f"shop.{name}")
+    found = summary(admin_client)
+    assert [number for _, number in found.tasks] == ["1", "2"]
+    assert "3" in found.note
+
+
+def test_the_page_and_the_command_show_masked_examples(admin_client):
+    secretive.enqueue(TOKEN)
+    job = secretive.enqueue(TOKEN)
+    (row,) = limited(admin_client).values()
+    command = ("release", f"api-{TOKEN}", "--discard-parked")
+    for text in (text_of(admin_client, row["discard_url"]), pgbus(*command, "--dry-run").out, pgbus(*command).err):
+        assert secretive.module_path in text
+        assert MASK in text.partition(f"#{job.id} ")[2]
+        assert TOKEN not in text
+
+
+def test_discard_names_the_action_that_the_job_offers_afterwards(admin_client):
+    enqueue(one, "a")
+    job = enqueue(one, "a")
+    url = address("discard_parked", key="a")
+    assert str(RERUN.label) in text_of(admin_client, url)
+    confirm(admin_client, url)
+    assert str(RERUN.label) in text_of(admin_client, reverse("admin:pgbus_archived_change", args=[job]))
