@@ -14,7 +14,8 @@ def listed(client: Client, model: str, **query: Any) -> Any:
         query["state"] = "ready,running"
     response = client.get(reverse(f"admin:pgbus_{model}_changelist", query=query), follow=True)
     assert response.status_code == 200
-    assert response.request["PATH_INFO"] == reverse("admin:pgbus_message_changelist")
+    page = model if model == "blockedexecution" else "message"
+    assert response.request["PATH_INFO"] == reverse(f"admin:pgbus_{page}_changelist")
     return response.context
 
 

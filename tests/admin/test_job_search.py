@@ -67,7 +67,8 @@ def test_search_finds_arguments_in_every_state(admin_client):
             reverse(f"admin:pgbus_{model}_changelist", query={"o": "1"}), follow=True
         ).content.decode()
         assert re.search(r'class="pgbus-arguments"[^>]*>[^<]*order-abc', text), model
-        assert f'action="{url()}"' in text
+        target = reverse(f"admin:pgbus_{model}_changelist") if model == "blockedexecution" else url()
+        assert f'action="{target}"' in text
 
 
 def test_filters_are_exact(admin_client):

@@ -515,3 +515,15 @@ def test_names_marked_as_safe_are_still_escaped(admin_client: Client, monkeypatc
 def test_a_name_that_is_not_utf8_is_shown(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(health, "unknown_tasks", lambda: ["shop.\udcff"])
     assert "shop.\\udcff has waiting jobs" in shown(admin_client).content.decode()
+
+
+def test_idle_queues_fold_into_one_line(admin_client: Client) -> None:
+    WorkerFactory()
+    MessageFactory(queue="busy")
+    DelayedFactory(queue="later")
+    QueueStateFactory(queue="paused", paused_at=rows.now())
+    for name in ("quiet", "calm"):
+        QueueStateFactory(queue=name, paused_at=None)
+
+    assert set(table(admin_client, "queues")) == {"busy", "later", "paused"}
+    assert "calm, quiet" in shown(admin_client).text

@@ -69,8 +69,8 @@ def test_a_key_and_a_queue_narrow_the_list(admin_client: Client) -> None:
     assert found(admin_client, MODEL, queue="mail") == [key]
     assert found(admin_client, MODEL, key="no such") == []
     active = listed(admin_client, MODEL, key="a")["form"]["active"]
-    assert [(str(one["label"]), one["value"]) for one in active] == [("State", "Parked"), ("Key", "a")]
-    assert len(admin_client.get(active[1]["url"]).context["rows"]) == 3
+    assert [(str(one["label"]), one["value"]) for one in active] == [("Key", "a")]
+    assert len(admin_client.get(active[0]["url"]).context["rows"]) == 3
 
 
 def test_invalid_query_parameters_cause_no_server_error(admin_client: Client) -> None:

@@ -143,7 +143,8 @@ KINDS: Final = {
 }
 SPECIAL: Final = {
     "pgbus_message_changelist": Kind.JOBS,
-    **{f"pgbus_{model}_changelist": Kind.TABLE for model in ("delayed", "blockedexecution", "archived", "deadletter")},
+    "pgbus_blockedexecution_changelist": Kind.JOBS,
+    **{f"pgbus_{model}_changelist": Kind.TABLE for model in ("delayed", "archived", "deadletter")},
     "pgbus_streamlog_change": Kind.DETAIL,  # ours, where others are forms of Django's
     "pgbus_queuestate_change": Kind.LEADING,
     "pgbus_schedule_change": Kind.DETAIL,

@@ -35,7 +35,7 @@ class Operator:
 
     def open(self, model: str) -> None:
         """Follow the overview's link to a page."""
-        self.click(self.page.locator(f"#content a[href$='/pgbus/{model}/']:visible").first)
+        self.click(self.page.locator(f"#main a[href$='/pgbus/{model}/']:visible").first)
 
     def listed(self) -> list[int]:
         return [int(text) for text in self.page.locator("#result_list tbody .field-job").all_inner_texts()]

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 from django.urls import reverse
+from playwright.sync_api import expect
 
 from django_pgbus.models import Archived, BlockedExecution, Slot, UniquenessKey
 from django_pgbus.testing import run_enqueued
@@ -73,7 +74,7 @@ def test_a_lock_links_to_its_parked_jobs_and_their_pages(shop: LockedShop, opene
     page.wait_for_url(f"**/semaphore/?q={shop.running}")
     reach(page, "a[href*='state=parked'][aria-label]")
     page.keyboard.press("Enter")
-    page.wait_for_url("**/message/?*")
+    page.wait_for_url("**/blockedexecution/?*")
     reach(page, f"a[href*='/{shop.parked.pk}/change/']")
     page.keyboard.press("Enter")
     page.wait_for_url(f"**/blockedexecution/{shop.parked.pk}/change/**")
@@ -88,7 +89,7 @@ def test_a_lock_links_to_its_parked_jobs_and_their_pages(shop: LockedShop, opene
 
 def test_on_call_free_a_stuck_lock(shop: LockedShop, opened: Any) -> None:
     page = opened(reverse("admin:app_list", args=["pgbus"]))
-    page.locator(".pgbus-all-pages").get_by_role("link", name="Locks", exact=True).click()
+    page.locator("#nav-sidebar").get_by_role("link", name="Locks", exact=True).click()
     page.get_by_role("link", name=f"Release {shop.running}", exact=True).click()
     page.locator(".pgbus-confirm input[type=submit]").click()
     page.wait_for_selector(".messagelist .success")
@@ -100,7 +101,7 @@ def test_an_order_number_leads_to_the_holder_whose_release_lets_the_parked_jobs_
     run()
     enqueue(one, "ProcessOrder-4712")
     page = opened(reverse("admin:app_list", args=["pgbus"]))
-    page.locator(".pgbus-all-pages").get_by_role("link", name="Locks", exact=True).click()
+    page.locator("#nav-sidebar").get_by_role("link", name="Locks", exact=True).click()
     page.get_by_label("Find a key").fill("4711")
     page.keyboard.press("Enter")
     page.wait_for_url("**/semaphore/?q=4711")
@@ -129,3 +130,21 @@ def test_discarding_one_key_leaves_the_other_untouched(opened: Any) -> None:
     assert page.get_by_role("link", name="2 parked for order-4711").inner_text() == "2"
     assert [state(id) for id in jobs["order-471"]] == ["ready", "discarded", "discarded"]
     assert [state(id) for id in jobs["order-4711"]] == ["ready", "parked", "parked"]
+
+
+def test_parked_jobs_shows_six_holders_at_once_and_leads_to_release(opened: Any, page: Any) -> None:
+    jobs = {key: [enqueue(one, key) for _ in range(4)] for key in ("order-4711", "order-4712")}
+    page.set_viewport_size({"width": 1280, "height": 800})
+    opened(reverse("admin:app_list", args=["pgbus"]))
+    page.get_by_role("link", name="Parked jobs", exact=True).click()
+    expect(page.locator("#nav-sidebar [aria-current]")).to_have_text("Parked jobs")
+    expect(page.locator("#changelist-search input[type=text]:visible")).to_have_count(1)
+    expect(page.locator(".field-holder a")).to_have_text([f"Job {ids[0]}" for ids in jobs.values() for _ in ids[1:]])
+    expect(page.locator(".field-holder").last).to_be_in_viewport(ratio=1)
+
+    page.get_by_role("link", name="order-4711").first.click()
+    expect(page.locator(".field-job")).to_have_text([str(id) for id in jobs["order-4711"][1:]])
+    page.get_by_role("link", name="Release", exact=True).click()
+    page.locator(".pgbus-confirm input[type=submit]").click()
+    page.wait_for_selector(".messagelist .success")
+    assert [state(ids[1]) for ids in jobs.values()] == ["ready", "parked"]

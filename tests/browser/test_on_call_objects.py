@@ -23,7 +23,7 @@ CONFIRM = ".pgbus-confirm [type=submit]"
 
 def click(page, selector):
     with page.expect_navigation():
-        page.locator(f"#content {selector}:visible").first.click()
+        page.locator(f"#main {selector}:visible").first.click()
 
 
 def test_on_call_pause_run_send_and_enqueue(strict, opened, complaints, settings):

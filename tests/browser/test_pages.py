@@ -38,11 +38,12 @@ PAGES = {  # by the fixture that creates their data
 OWN_MARKUP = {
     "jobs-none", "jobs-ready", "dead-letter-gone", "batch-failed", "event", "copy-dead", "rewind-refused",
     "confirm-rewind", "locks-found", "overview", "overview-empty", "jobs-filtered", "jobs-invalid-filter", "errors",
+    "parked-for-key",
 }  # fmt: skip
 # No table of these pages scrolls sideways in a window 1280 pixels wide.
 FITTING = {
     "jobs", "jobs-found", "batches", "events", "streams", "stream", "locks", "overview", "insights", "errors",
-    "incident-workers", "incident-queues", "incident-dead-letters",
+    "incident-workers", "incident-queues", "incident-dead-letters", "parked-for-key",
 }  # fmt: skip
 # Only these pages have a table that scrolls sideways on a phone: its figures are compared down the columns.
 SCROLLING_NARROW = {"insights", "insights-day", "insights-week", "insights-task"}

@@ -47,7 +47,7 @@ STATUS: Final = {
     "pgbus_queuestate_change": 302,
     "pgbus_archived_discard": 302,  # The sample job has not restarted.
     "pgbus_blockedexecution_run_now": 302,  # The sample job is already due.
-    **{f"pgbus_{name}_changelist": 302 for name in ("delayed", "blockedexecution", "deadletter", "archived")},
+    **{f"pgbus_{name}_changelist": 302 for name in ("delayed", "deadletter", "archived")},
     "pgbus_message_enqueue": 302,  # No task is allowed.
     "send": 302,  # No step is named.
     "pgbus_schedule_add": 200,

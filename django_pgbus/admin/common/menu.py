@@ -110,12 +110,13 @@ def _arranged(app: dict[str, Any], request: HttpRequest) -> dict[str, Any]:
     ]
     if unused == listed:  # The user would have no page left.
         unused = []
+    app_url = app.get("app_url", "")
     overview = {
         **listed[0],
         "name": gettext("Overview"),
         "object_name": "Overview",
         # Django highlights each entry whose URL is part of the current path. Without the fragment, this one always is.
-        "admin_url": f"{app.get('app_url', '')}#top",
+        "admin_url": app_url if request.path == app_url else f"{app_url}#top",
         "add_url": None,
         "view_only": True,
     }

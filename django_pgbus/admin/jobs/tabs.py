@@ -53,7 +53,9 @@ def tabs(
     return [
         {
             "label": label,
-            "url": all_url + JobSearch(kept).query_string(**query) if kept and name != "errors" else url,
+            "url": page.list_url(JobSearch(query)) + JobSearch(kept).query_string(**query)
+            if kept and name != "errors"
+            else url,
             "number": "" if counts is None or name in {ALL, "errors"} else formatting.count(getattr(counts, name)),
             "current": name == current,
         }

@@ -1,0 +1,105 @@
+"""What the job list adds for parked jobs: the holder of each job's key, and the actions on one key."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from django.http import HttpRequest
+from django.utils.translation import gettext
+
+from django_pgbus.actions.base import Action
+from django_pgbus.actions.keys import DISCARD_LOCK, DISCARD_PARKED, RELEASE, VIEW_LIMITED, VIEW_UNIQUE
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import PgbusAdmin
+from django_pgbus.admin.jobs import labels as job_labels
+from django_pgbus.admin.jobs.search_form import JobSearch
+from django_pgbus.batches.models import Batch
+from django_pgbus.concurrency.models import Semaphore
+from django_pgbus.jobs import stats
+from django_pgbus.jobs.constraints import texts_for
+from django_pgbus.jobs.stats import ListedJob
+from django_pgbus.queues.models import BlockedExecution
+from django_pgbus.queues.stats import Count
+from django_pgbus.reporting.holders_sql import HOLDERS
+from django_pgbus.reporting.job_status import SystemSnapshot
+
+MAX_HOLDERS: Final = 101  # One is named, and the others are counted.
+VIEW_PERMISSIONS: Final = {"semaphore": VIEW_LIMITED, "key": VIEW_UNIQUE}  # Other kinds of key have no holder.
+
+
+class ParkedList:
+    """One page of parked jobs, with the holders that the user may view. The number of queries is fixed."""
+
+    def __init__(self, page: PgbusAdmin, request: HttpRequest, jobs: Sequence[ListedJob], now: SystemSnapshot) -> None:
+        self.page = page
+        self.request = request
+        self.jobs = jobs
+        self.kinds = {kind for kind, permission in VIEW_PERMISSIONS.items() if page.has_all(request, permission)}
+        keys = sorted({job.key for job in jobs if job.key and job.waits_for in self.kinds})
+        found = HOLDERS.rows(keys=keys, limit=MAX_HOLDERS) if keys else []
+        self.holders = {(row.waits_for, row.key): row for row in found}
+        holding = stats.jobs([row.id for row in found]) if found else []
+        self.holding = {job.id: job for job in holding}
+        self.now = now.with_waits(holding)
+
+    def context(self, search: JobSearch, rows: Sequence[dict[str, Any]]) -> dict[str, Any]:
+        """Return the context that differs from that of other job lists. `rows` has the template row of each job."""
+        is_one_key = "key" in search.values and len({job.waits_for for job in self.jobs}) == 1
+        # These actions ignore the list's filters, so a list that shows only some of the key's jobs does not offer them.
+        is_whole_key = is_one_key and search.values.keys() <= {"state", "key", "waits_for"}
+        buttons = [button for button in self._buttons(self.jobs[0]) if button["url"]] if is_whole_key else []
+        return {
+            "title": gettext("Parked jobs"),
+            "rows": [self._row(job, row) for job, row in zip(self.jobs, rows, strict=True)],
+            "key_buttons": buttons,
+            "discards_key": any(button.get("destroys") for button in buttons),
+        }
+
+    def _row(self, job: ListedJob, row: dict[str, Any]) -> dict[str, Any]:
+        repeats_state = row["why"] == texts_for(job.waits_for).before_key
+        return row | {
+            "key_url": self.page.link(self.request, BlockedExecution, waits_for=job.waits_for, key=_reference(job)),
+            "why": "" if repeats_state else row["why"],
+            "holder": self._holder(job) if job.waits_for in self.kinds else None,
+        }
+
+    def _holder(self, job: ListedJob) -> dict[str, Any]:
+        """Return the cell of the key's holder. Its task and status are shown only to a user who may view its page."""
+        if (holder := self.holders.get((job.waits_for, job.key))) is None:
+            return {"name": gettext("no holder")}
+        if holder.is_batch:
+            return {
+                "name": gettext("Batch %(id)s") % {"id": holder.id},
+                "url": self.page.link(self.request, Batch, "change", holder.id),
+            }
+        cell: dict[str, Any] = {"name": gettext("Job %(id)s") % {"id": holder.id}}
+        if holder.holders > 1:
+            cell["others"] = formatting.count(Count(holder.holders - 1, more=holder.holders == MAX_HOLDERS))
+        row = self.holding.get(holder.id)
+        if row and (url := self.page.link(self.request, job_labels.MODELS[row.place], "change", row.id)):
+            cell["url"] = url
+            cell["task"] = formatting.path_html(row.task)
+            cell["standing"] = job_labels.standing(row, self.now)
+        return cell
+
+    def _buttons(self, job: ListedJob) -> Iterator[dict[str, Any]]:
+        """Yield the Locks page's actions on the job's key. The URL is empty if the user lacks a permission."""
+        key = _reference(job)
+        holder = self.holders.get((job.waits_for, job.key))
+        if job.waits_for == "semaphore":
+            if holder and not holder.ordered:
+                yield {"label": gettext("Release"), "url": self._action_url(RELEASE, key=key)}
+            yield {"label": gettext("Discard"), "url": self._action_url(DISCARD_PARKED, key=key), "destroys": True}
+        elif holder:
+            yield {"label": gettext("Release lock"), "url": self._action_url(DISCARD_LOCK, key=key, job=holder.id)}
+        yield {"label": gettext("Locks"), "url": self.page.link(self.request, Semaphore, q=key), "secondary": True}
+
+    def _action_url(self, action: Action, **query: Any) -> str:
+        if not self.page.has_all(self.request, *action.permissions):
+            return ""
+        return self.page.link(self.request, Semaphore, action.name, **query)
+
+
+def _reference(job: ListedJob) -> str:
+    return job_labels.key_reference(job.key or "", job)
