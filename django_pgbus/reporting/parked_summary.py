@@ -12,7 +12,7 @@ from django_pgbus.reporting import formatting, sql
 from django_pgbus.reporting.masking import argument_previews
 
 MAX_TASKS: Final = 10
-MAX_EXAMPLES: Final = 5
+MAX_EXAMPLES: Final = 5  # at most MAX_TASKS, because both come from the same rows
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,14 +50,14 @@ class ParkedSummary:
 
 def summarize(ids: Sequence[int], *, partial: bool) -> ParkedSummary | None:
     """Summarize the jobs in two queries, or return None if none is parked. `partial` means that there are more jobs."""
-    rows = sql.PARKED_BY_TASK.rows(ids=list(ids), limit=MAX_EXAMPLES)
+    rows = sql.PARKED_BY_TASK.rows(ids=list(ids), limit=MAX_TASKS)
     if not rows:
         return None
     first_of_task = [row for row in rows if row.nth == 1]
-    tasks = [(formatting.printable(row.task), formatting.number(row.number)) for row in first_of_task[:MAX_TASKS]]
-    if others := sum(row.number for row in first_of_task[MAX_TASKS:]):
+    tasks = [(formatting.printable(row.task), formatting.number(row.number)) for row in first_of_task]
+    if others := rows[0].total - sum(row.number for row in first_of_task):
         tasks.append((gettext("Other tasks"), formatting.number(others)))
-    oldest = max((row.oldest for row in first_of_task if row.oldest is not None), default=None)
+    oldest = rows[0].oldest
     examples = rows[:MAX_EXAMPLES]
     previews = argument_previews(examples)
     note = gettext("This summary covers only %(number)s of the jobs.") % {"number": formatting.number(len(ids))}

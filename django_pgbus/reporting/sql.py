@@ -644,22 +644,19 @@ SIMILAR_KEYS = Statement(
 
 # --- The read-only statement behind `parked_summary.py` -----------------------------------------------------
 
-# Returns the first `limit` of these parked jobs for each task, with the task's number of jobs and longest wait. The tasks
-# take turns, so that the first rows have an example of each.
+# Returns `limit` of these parked jobs. The tasks take turns, the most frequent first. `number` counts the jobs of the row's
+# task, while `total` and `oldest` cover all the jobs.
 PARKED_BY_TASK = Statement(
     sql="""
-    SELECT id, task, nth, number, extract(epoch FROM statement_timestamp() - since)::float8 AS oldest
-    FROM (
-        SELECT id, task,
-               row_number() OVER (of_task ORDER BY id) AS nth,
-               count(*) OVER of_task AS number,
-               min(parked_at) FILTER (WHERE due_at IS NULL) OVER of_task AS since
-        FROM pgbus_blocked_executions
-        WHERE id = ANY (%(ids)s::bigint[])
-        WINDOW of_task AS (PARTITION BY task)
-    ) AS job
-    WHERE nth <= %(limit)s::int
+    SELECT id, task,
+           row_number() OVER (PARTITION BY task ORDER BY id) AS nth,
+           count(*) OVER (PARTITION BY task) AS number,
+           count(*) OVER () AS total,
+           extract(epoch FROM statement_timestamp() - min(parked_at) FILTER (WHERE due_at IS NULL) OVER ())::float8 AS oldest
+    FROM pgbus_blocked_executions
+    WHERE id = ANY (%(ids)s::bigint[])
     ORDER BY nth, number DESC, task
+    LIMIT %(limit)s::int
     """
 )
 
