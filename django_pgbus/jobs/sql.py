@@ -326,7 +326,7 @@ DISCARDABLE_OF_KEYS = Statement(
     SELECT blocked.id
     FROM (
         SELECT job.id
-        FROM (SELECT DISTINCT key FROM unnest(%(keys)s::text[]) AS key ORDER BY key) AS wanted
+        FROM (SELECT key FROM unnest(%(keys)s::text[]) AS key GROUP BY key ORDER BY key) AS wanted
         CROSS JOIN LATERAL (
             SELECT id
             FROM pgbus_blocked_executions
