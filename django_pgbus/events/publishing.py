@@ -196,7 +196,7 @@ def _store_one(id: UUID, topic: str, body: str, priority: int | None) -> int:
         id=str(id), topic=topic, payload=body, prefixes=prefixes, suffixes=suffixes, priority=priority
     )
     lowest_positions: dict[Level, int] = {}
-    for position, queue, job_priority in sorted(rows, reverse=True):  # The last position of a level is its lowest.
+    for position, queue, job_priority in sorted(rows, reverse=True):  # Each level's lowest position is assigned last.
         lowest_positions[Level(queue, job_priority)] = position
     if lowest_positions:
         wake.after_commit(lowest_positions)

@@ -23,7 +23,7 @@ _ARCHIVED_START = (
 
 # --- Parked jobs (see `blocked_executions.py`) ----------------------------------------------------------------
 
-RELEASED_RECHECK = "interval '2 seconds'"  # how often a job whose slot was released checks for its turn
+RELEASED_RECHECK = "interval '2 seconds'"  # how long MAKE_DUE postpones a job that must let older jobs go first
 _HAS_STEPS = "EXISTS (SELECT FROM pgbus_steps AS step WHERE step.job_id = {}.id OFFSET 0)"
 _KEY_HOLDER_IS_CANCELLED = """(
     SELECT holder.discard_requested
@@ -36,7 +36,7 @@ _KEY_HOLDER_IS_CANCELLED = """(
 # workflow that has stored a step is never dropped, because its work would stay half done. Nor is a job whose
 # key is held by a cancelled job, which will not do the work. The note of a dropped job names the job that holds its key.
 #
-# A `delivery_increment` of 1 keeps the current run from storing an outcome. See `ParkRequest`.
+# A `delivery_increment` of 1 changes the job's delivery number, so that the current run cannot store an outcome.
 # Only a job that has snoozed has a `due_in`. It has run without a crash, so it is no longer a suspect.
 PARK = Statement(
     sql=f"""
@@ -134,7 +134,8 @@ def awaited_keys(waits_for: str) -> str:
     """
     Return a query for the distinct keys that due jobs wait for. `waits_for` is an expression for the kind of wait.
 
-    It uses a loose index scan. The collation and the condition on the length select the index `pgbus_blocked_awaited`.
+    It uses a loose index scan. `COLLATE "C"` and `length(key) > 0` repeat the definition of the partial index
+    `pgbus_blocked_awaited`, so that PostgreSQL can use that index.
     """
     return f"""
     WITH RECURSIVE waited AS (
@@ -175,8 +176,8 @@ AWAITED_KEYS = Statement(sql=awaited_keys("%(waits_for)s::text"))
 # Mark waiting jobs as due once their scheduled time has passed, so that they can get a slot or a uniqueness key. Their
 # waiting time is measured from the scheduled time. Only the returned rows are locked.
 #
-# A job whose slot an operator has `released` lets older jobs go first. It `yields` if one of the next 1,000 due jobs of
-# its key was parked before it. The UPDATE therefore has two cases:
+# `released` is true if an operator has taken away the job's slot. Such a job lets older jobs go first: it `yields` if one
+# of the next 1,000 due jobs of its key was parked before it and is not in a paused queue. The UPDATE has two cases:
 #
 # - A job that yields is postponed by RELEASED_RECHECK, and keeps its `parked_at`.
 # - Any other job gets a `due_at` of NULL, which means due. Its old `due_at` becomes its `parked_at`.
@@ -427,7 +428,8 @@ FIRST_PARKED_JOBS = """scheduled AS ( -- the first scheduled parked job of each 
 # --- Statements that span several tables --------------------------------------------------------------------
 
 # Finds a job by id in all job tables. One statement uses one snapshot, so a job that is moving between tables is found in
-# exactly one of them. See `FoundJobRow` for the columns. The types of a typed `result` follow it on a second line.
+# exactly one of them. See `FoundJobRow` for the columns. If the return value has values such as UUIDs or dates, `result`
+# has a second line that lists their types.
 FIND = Statement(
     sql=f"""
     SELECT CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state, message.id, message.queue,
@@ -629,7 +631,7 @@ NEXT_JOBS = Statement(
     """
 )
 
-# Locks those of the delayed jobs into which no debounced call was merged after `seen_at`.
+# Locks those of the delayed jobs into which no debounced call was merged after `seen_at`. A merge updates `enqueued_at`.
 LOCK_DELAYED_AS_SEEN = Statement(
     sql="""
     SELECT delayed.id
@@ -649,8 +651,8 @@ LOCK_DELAYED_AS_SEEN = Statement(
 # All job ids come from one sequence, so the primary keys order jobs across all tables. A page continues below the last id
 # of the previous page, so every page costs the same. One statement finds the ids of a page, and another reads those rows.
 
-# Where an id range that begins at `start` must end (exclusive) to have at most `rows` jobs in each of the tables `places`.
-# It is NULL if no table has more than that.
+# Returns the exclusive end of the longest id range that begins at `start` and has at most `rows` jobs in each table that
+# `places` names. The result is NULL if none of these tables has more than `rows` jobs from `start` on.
 END_OF_RANGE = Statement(
     sql="""
     SELECT least(
@@ -917,7 +919,8 @@ RECENTLY_DISCARDED = Statement(
     """
 )
 
-# Turns jobs that this transaction has archived as succeeded into discarded ones, if SUCCEED has noted a cancel request.
+# Turns jobs that this transaction has archived as succeeded into discarded ones, if they had a cancel request. SUCCEED
+# writes a `note` only for such jobs.
 DISCARD_IF_REQUESTED = Statement(
     sql="""
     UPDATE pgbus_archive
