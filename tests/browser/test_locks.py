@@ -49,7 +49,7 @@ def test_an_action_works_for_a_key_with_newlines_and_markup(shop: LockedShop, op
         reach(page, f"a[href*='/{decision}/'][aria-label*='label']")
         page.keyboard.press("Enter")
         page.wait_for_url(f"**/{decision}/?key=*")
-        assert ODD in page.locator(".pgbus-key code").inner_text()
+        assert ODD in page.locator("p.pgbus-key code").inner_text()
         reach(page, "input[type=submit]")
         assert page.evaluate("() => document.activeElement.value") == button
         page.keyboard.press("Enter")

@@ -177,6 +177,7 @@ class Examples:
             "pgbus_error_discard": {"": self.error_group},
             "pgbus_inboxstate_changelist": {"": {}},
             "pgbus_worker_changelist": {"": {}},
+            "pgbus_blockedexecution_changelist": {"": {}},
             "pgbus_message_changelist": {
                 "": {},
                 **{f"of {state} jobs": {"state": state} for state in STATE_LABELS},
@@ -278,7 +279,7 @@ def _of_pattern(route: str, pattern: URLPattern, examples: Examples) -> Iterator
     for label, query in asked.items():
         parameters = QueryDict(urlencode(query))
         scans = name == "pgbus_message_changelist" and (JobSearch.of(parameters).is_active or "export" in query)
-        scans |= name in SEARCHING
+        scans |= name in SEARCHING or name == "pgbus_blockedexecution_changelist"
         address = f"/{route}?{urlencode(query)}".rstrip("?")
         yield Page(f"{name} {label}".rstrip(), address, status, scans=scans)
 
