@@ -268,7 +268,7 @@ REQUEUE_EXPIRED = Statement(
 
 # Archives cancelled jobs as discarded when their worker has stopped or crashed, instead of requeueing them. A job whose
 # row is locked is skipped, and a later poll finds it once its lease has expired. A NULL in `deliveries` matches any
-# claim whose lease has expired, and a NULL in `claimed_at` matches any claim time.
+# claim whose lease has expired, and a NULL in `claimed_at` matches any claim time. The jobs in `never_ran` get no start.
 DISCARD_MARKED = Statement(
     sql=f"""
     WITH mine AS (
@@ -290,7 +290,7 @@ DISCARD_MARKED = Statement(
         RETURNING {job("message")}, message.worker, message.claimed_at
     )
     INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
-    SELECT {JOB}, 'discarded', '', worker, claimed_at
+    SELECT {JOB}, 'discarded', '', worker, CASE WHEN id <> ALL (%(never_ran)s::bigint[]) THEN claimed_at END
     FROM gone
     RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery, {HAS_COMPENSATIONS},
               {HAS_FAILURE_TASK}

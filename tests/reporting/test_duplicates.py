@@ -8,7 +8,8 @@ from django.urls import reverse
 from django_pgbus import publish, publish_many
 from django_pgbus.events.running import decode_event
 from django_pgbus.events.text_ids import id_from_text
-from django_pgbus.jobs import operations, stats
+from django_pgbus.jobs import end, operations, recover, stats
+from django_pgbus.jobs.outcomes import Cancelled
 from django_pgbus.models import Message
 from django_pgbus.observability.mcp.tools.events import pgbus_event
 from django_pgbus.observability.mcp.tools.jobs import pgbus_job, pgbus_jobs
@@ -18,6 +19,7 @@ from django_pgbus.tasks import results
 from django_pgbus.tasks.masking import MASK
 from tests.support import rows
 from tests.support.factories import ArchivedFactory, MessageFactory, SubscriptionFactory
+from tests.support.queueing import claim_one, put
 from tests.support.terminal import document
 
 pytestmark = pytest.mark.django_db
@@ -108,3 +110,19 @@ def test_a_duplicate_leads_to_the_job_that_ran(admin_client, note):
     assert f'href="{url_of(ran)}"' in admin_client.get(url_of(job)).text
     assert document("show", job.id)["replaced_by"] == pgbus_job(job.id).replaced_by == ran.id
     assert pgbus_job(ran.id).replaced_by is None
+
+
+@pytest.mark.parametrize("has_run", [False, True])
+@pytest.mark.parametrize("is_requeued", [False, True])
+def test_a_claimed_job_that_is_cancelled_has_a_start_only_if_it_ran(has_run, is_requeued):
+    put()
+    job = claim_one()
+    job.started = has_run
+    Message.objects.update(discard_requested=True)
+    if is_requeued:
+        recover.requeue_held([job])
+    else:
+        end.archive_cancelled([Cancelled(delivery=job, ran_for=float(has_run))], now=0.0)
+    found = operations.find(job.id)
+    assert found.state == "discarded"
+    assert (found.started_at is not None) is has_run
