@@ -11,6 +11,7 @@ from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from django.urls import resolve, reverse
 
+from django_pgbus.actions.jobs import CANCEL, RETRY
 from tests.admin.conftest import Login
 from tests.admin.job_lists import listed
 from tests.support import rows
@@ -66,6 +67,20 @@ def test_each_kind_of_key_has_its_own_holder(admin_client: Client) -> None:
     assert lock["url"] == reverse("admin:pgbus_batch_change", args=[batch])
     assert rate is None
     assert "url" not in free
+
+
+def test_a_key_with_trailing_whitespace_does_not_lead_to_another_key(admin_client: Client) -> None:
+    padded = BlockedExecutionFactory(key="a ")
+    BlockedExecutionFactory(key="a")
+    [link] = [row["key_url"] for row in listed(admin_client, MODEL)["rows"] if row["key"] == padded.key]
+    assert [row["key"] for row in admin_client.get(link, follow=True).context["rows"]] == [padded.key]
+
+
+def test_the_menu_has_no_actions_for_other_states(admin_client: Client) -> None:
+    blocked_key("a")
+    offered = dict(listed(admin_client, MODEL)["actions"])
+    assert CANCEL.name in offered
+    assert RETRY.name not in offered
 
 
 def test_a_holder_is_hidden_without_the_permission_for_its_lock(login: Login) -> None:

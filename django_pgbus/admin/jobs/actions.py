@@ -81,9 +81,14 @@ class JobActionAdmin(PgbusAdmin):
             buttons.append({"label": RERUN.label, "url": self.url(RERUN.name, quote(pk)), "destroys": False})
         return buttons
 
-    def menu(self, request: HttpRequest) -> list[tuple[str, Text]]:
+    def menu(self, request: HttpRequest, *, only_parked: bool = False) -> list[tuple[str, Text]]:
         """Return the name and label of each action that the user may run on ticked jobs."""
-        return [(name, label) for name, label in MENU_LABELS.items() if permitted_states(self, request, ACTIONS[name])]
+        entries = []
+        for name, label in MENU_LABELS.items():
+            states = permitted_states(self, request, ACTIONS[name])
+            if "parked" in states or (states and not only_parked):
+                entries.append((name, label))
+        return entries
 
     def matching_menu(
         self, request: HttpRequest, wanted: JobFilter | None, matches: Sequence[stats.ListedJob] | None
