@@ -54,6 +54,7 @@ def _overrides(condition: str) -> str:
     """
 
 
+# List the overrides of either concurrency limits or rate limits.
 OVERRIDES = Statement(sql=f"{_overrides('kind = %(kind)s::text')} ORDER BY override.key")
 
 # List the halted keys, each with its dead letter as `job`, and then the paused keys.
@@ -68,6 +69,7 @@ STOPPED = Statement(
     """
 )
 
+# Count the halted keys and the paused keys, each up to `limit`.
 COUNT_STOPPED = Statement(
     sql=f"""
     SELECT (SELECT count(*) FROM ({_HALTED}) AS halted) AS halted,

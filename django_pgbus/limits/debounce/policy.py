@@ -73,6 +73,7 @@ def as_timedelta(duration: float | timedelta) -> timedelta:
 
 
 def _duration_error(name: str, value: object) -> str | None:
+    """Return why the value of the option `name` is not a valid duration, or None."""
     seconds = as_seconds(value)
     longest = MAX_DURATION.total_seconds()
     if seconds is not None and 0 < seconds <= longest:

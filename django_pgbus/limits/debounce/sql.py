@@ -8,8 +8,9 @@ _LATEST_CALL = "greatest(waiting.enqueued_at, excluded.enqueued_at)"
 # Inserts one delayed job per key, or updates the job that already waits with that key. The keys must be distinct. They
 # are taken in ascending order, so two callers that pass many keys cannot deadlock.
 #
-# An updated row stays locked until the caller's transaction ends. MOVE_DUE skips it, so the job cannot run before the
-# caller's changes are visible. If MOVE_DUE has deleted the row first, nothing conflicts and a new job is inserted.
+# An updated row stays locked until the caller's transaction ends. Workers skip locked rows when they move due jobs to
+# their queues, so the job cannot run before the caller's changes are visible. If a worker has moved the job first, nothing
+# conflicts and a new job is inserted.
 #
 # Overlapping transactions could keep the row locked forever. The first call after `at_most` therefore also retires the
 # key by appending the job's id, so that later calls insert a new job.

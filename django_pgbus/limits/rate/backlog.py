@@ -11,7 +11,7 @@ from django_pgbus.limits.rate.pacing import Head
 from django_pgbus.queues.message import Delivery, Level
 
 KEYS_PER_PAGE: Final = 500
-RETRY_SECONDS: Final = 0.02  # before a key is tried again that was locked, or gave no job
+RETRY_SECONDS: Final = 0.02  # the wait after a claim has found a key locked, or has got no job from it
 NEVER: Final = float("inf")
 
 
@@ -19,9 +19,11 @@ class Backlog:
     """
     The first waiting job (*head*) of each rate limit key in each queue that one queue group serves.
 
-    This is only a hint: a claim reads the rows again. `rank` gives a queue's place in the group's claim order, or None.
-    `lead` gives the number of jobs by which a level is ahead of the others with its rank and priority, which the group
-    serves in rotation. `accepts` tells whether the group's pool runs a task.
+    This is only a hint: a claim reads the rows again. Three functions describe the queue group:
+
+    rank: returns a queue's place in the claim order, or None if the group does not serve the queue.
+    lead: returns by how many claimed jobs a level is ahead. Among levels of equal rank and priority, the lowest goes first.
+    accepts: returns whether the group's pool runs a task.
     """
 
     def __init__(
@@ -34,8 +36,9 @@ class Backlog:
         self._lead = lead
         self._accepts = accepts
         self._heads: dict[str, list[Head]] = {}  # by key
-        self._count = 0  # of all heads
-        # Each head is also in one of these heaps. A stale entry, which is no longer in `_heads`, is dropped at the top.
+        self._head_count = 0
+        # Each head is also in one of these heaps. A stale entry, which is no longer in `_heads`, is dropped once it
+        # reaches the top of its heap.
         self._later: list[tuple[float, Head]] = []  # (due time, head), soonest first
         self._due: dict[Level, list[Head]] = {}  # oldest job first
 
@@ -51,14 +54,14 @@ class Backlog:
     def update(self, heads: Mapping[str, Sequence[Head]]) -> None:
         """Replace what is known about these keys."""
         for key, found in heads.items():
-            self._count -= len(self._heads.pop(key, ()))
+            self._head_count -= len(self._heads.pop(key, ()))
             if served := [head for head in found if self._rank(head.queue) is not None and self._accepts(head.task)]:
                 self._heads[key] = served
-                self._count += len(served)
+                self._head_count += len(served)
                 for head in served:
                     heapq.heappush(self._later, (head.due, head))
         entries = len(self._later) + sum(map(len, self._due.values()))
-        if entries > 2 * self._count + KEYS_PER_PAGE:  # Most entries are stale, so rebuild the heaps.
+        if entries > 2 * self._head_count + KEYS_PER_PAGE:  # Most entries are stale, so rebuild the heaps.
             self._later = sorted((head.due, head) for of_key in self._heads.values() for head in of_key)
             self._due = {}
 
@@ -87,14 +90,14 @@ class Backlog:
                 break
 
     def precedes(self, job: Delivery) -> bool:
-        """Return whether a head is due that should start before this claimed job."""
+        """Return whether a parked job is due that should start before this claimed job."""
         own_level = Level(job.queue, job.priority)
-        own_turn = self._turn(job.level)
+        own_order = self._claim_order(job.level)
         for level, head in self._due_levels():
             if level == own_level:
                 if head.id < job.id:
                     return True
-            elif self._turn(level) <= own_turn:
+            elif self._claim_order(level) <= own_order:
                 return True
         return False
 
@@ -104,17 +107,18 @@ class Backlog:
         """
         Return up to `limit` due heads that precede the ready jobs, in order. Pass the result of the claim to `update()`.
 
-        The level with the lowest *turn* (its place in the claim order) goes first, whether its jobs are ready or parked.
-        Within a level, the older job goes first. Each head is therefore returned with the id at which its claim must stop:
-        that of the level's first ready job, if it has one.
+        A head is the first parked job of a key in a queue. `first_ready_ids` has the first ready job of each level.
+
+        Levels are served in claim order, whether their jobs are ready or parked. Within a level, the older job goes first.
+        Each head maps to the id at which its claim must stop: that of its level's first ready job, or None.
         """
-        first_ready_turn = min(map(self._turn, first_ready_ids), default=None)
+        first_ready_order = min(map(self._claim_order, first_ready_ids), default=None)
         chosen: dict[Head, int | None] = {}
-        by_turn_and_age = sorted((self._turn(level), head.id, level) for level, head in self._due_levels())
-        for turn, _head_id, level in by_turn_and_age:
+        by_order_and_age = sorted((self._claim_order(level), head.id, level) for level, head in self._due_levels())
+        for order, _head_id, level in by_order_and_age:
             if level.queue in paused:
                 del self._due[level]  # The scan finds its heads again once the queue is resumed.
-            elif first_ready_turn is None or turn <= first_ready_turn:
+            elif first_ready_order is None or order <= first_ready_order:
                 stop_id = first_ready_ids.get(level)
                 for head in self._peek(level, limit - len(chosen), stop_id):
                     chosen[head] = stop_id
@@ -139,8 +143,8 @@ class Backlog:
             {key: [head._replace(due=max(head.due, soonest)) for head in self._heads.get(key, ())] for key in keys}
         )
 
-    def _turn(self, level: Level) -> tuple[int | None, int, int]:
-        """Return a level's *turn*, which is a sort key. The group claims from the level with the lowest turn first."""
+    def _claim_order(self, level: Level) -> tuple[int | None, int, int]:
+        """Return a sort key for levels. The queue group claims from the level with the lowest value first."""
         return self._rank(level.queue), -level.priority, self._lead(level)
 
     def _due_levels(self) -> list[tuple[Level, Head]]:
@@ -158,4 +162,5 @@ class Backlog:
         return heap[0] if heap else None
 
     def _is_current(self, head: Head) -> bool:
+        """Return whether this heap entry is still valid, that is, `update()` has not replaced or removed it."""
         return any(head is one for one in self._heads.get(head.key, ()))

@@ -21,20 +21,24 @@ TIMER_IDLE_SECONDS: Final = 1.0
 CAPACITY_REPORT_SECONDS: Final = 0.05
 MAX_MISSES: Final = 20  # a job that has missed this many tokens in a row gives up its thread
 SWITCH_SECONDS: Final = 0.0005  # the shortened value for `sys.setswitchinterval()`
+# A job is passed to its thread early by the lead time (`clock.lead`) or by the interval between tokens, each divided by
+# its number here, whichever is less.
+EARLY_LEAD_DIVISOR: Final = 3
+EARLY_INTERVAL_DIVISOR: Final = 4
 
 
 class _SwitchInterval:
     """
     Makes Python pass the GIL on sooner while rate-limited jobs are about to start.
 
-    A thread that computes keeps the GIL for 5 ms, and a statement needs it many times. Beside a few such threads, taking a
-    token would last half a second, and waking for it would take longer than the token is valid.
+    By default, a CPU-bound thread keeps the GIL for 5 ms at a time, and running one SQL statement acquires the GIL many
+    times. With a few such threads, taking a token would last half a second, and the token would expire before its job woke.
     """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._users: set[object] = set()
-        self._usual = 0.0
+        self._usual_interval = 0.0
 
     def shorten(self, user: object, *, wanted: bool) -> None:
         """Record whether `user` needs the short interval. The usual one returns when no user does."""
@@ -42,12 +46,12 @@ class _SwitchInterval:
             return
         with self._lock:
             if not self._users:
-                self._usual = sys.getswitchinterval()
+                self._usual_interval = sys.getswitchinterval()
             if wanted:
                 self._users.add(user)
             else:
                 self._users.discard(user)
-            interval = min(SWITCH_SECONDS, self._usual) if self._users else self._usual
+            interval = min(SWITCH_SECONDS, self._usual_interval) if self._users else self._usual_interval
             sys.setswitchinterval(interval + 1e-7)  # Python truncates the value to whole microseconds.
 
 
@@ -73,7 +77,8 @@ class _Purse:
     """
     The unspent tokens that this process has for one key and limit.
 
-    Its jobs share them. A job that reaches a thread late then uses a later token, instead of making every job late.
+    The key's claimed jobs share these tokens. A job that reaches a thread late then uses a later token, instead of making
+    every job late.
     """
 
     def __init__(self) -> None:
@@ -88,9 +93,9 @@ class Start:
 
     def __init__(self, paced: PacedJobs, purse: _Purse, delivery: Delivery, first: Token) -> None:
         self._paced = paced
-        self.purse = purse
+        self.purse = purse  # the tokens that this job shares with the other claimed jobs of its key
         self._delivery = delivery
-        self._first = first  # the token that the job was claimed with, which tells its key and limit
+        self._original_token = first  # the token that the job was claimed with, which tells its key and limit
         self.token: Token | None = None  # the token that is set aside for the job
         self._misses = 0  # how many tokens have expired while they were set aside for the job
 
@@ -111,7 +116,7 @@ class Start:
             self.purse.expired = []
             count = sum(job.token is None for job in self.purse.jobs)
         try:
-            fresh = pacing.exchange(self._first, expired, count)
+            fresh = pacing.exchange(self._original_token, expired, count)
         except Exception as error:
             report_error("replacement of a rate limit's token", error)
             return False
@@ -134,7 +139,7 @@ class Start:
                     self.token = token
                 else:
                     purse.expired.append(token)
-            del purse.expired[: -tokens.MAX_GIVEN_BACK]
+            del purse.expired[: -tokens.MAX_GIVEN_BACK]  # Keep only the newest expired tokens.
         return self.token is not None
 
     def spend(self) -> float | None:
@@ -150,14 +155,14 @@ class Start:
                 self.token = None
                 self._misses += 1
                 return None
-            self.purse.jobs.discard(self)
+            self.purse.jobs.discard(self)  # The job counts as started, so `close()` will not return its token.
             return 0.0
 
     def close(self) -> None:
         """Record that the job has ended or will not start here. The last job of a key gives back the unspent tokens."""
         with self._paced.lock:
             purse = self.purse
-            if self in purse.jobs:
+            if self in purse.jobs:  # The job has not started, so another job can use its token.
                 purse.jobs.remove(self)
                 if self.token is not None:
                     insort(purse.tokens, self.token)
@@ -166,7 +171,7 @@ class Start:
             unspent = purse.expired + purse.tokens
             purse.expired = []
             purse.tokens = []
-            purse_key = (self._first.key, self._first.rate)
+            purse_key = (self._original_token.key, self._original_token.rate)
             if self._paced.purses.get(purse_key) is purse:
                 del self._paced.purses[purse_key]
         if unspent:
@@ -174,7 +179,7 @@ class Start:
             self._paced.on_capacity()
 
     def refuse(self) -> None:
-        """Have the consumer park the job again."""
+        """Have the thread that claims jobs park the job again."""
         self._paced.refused.append(self._delivery)
         self._paced.on_capacity()
 
@@ -190,7 +195,7 @@ class PacedJobs:
     def __init__(self, on_capacity: Callable[[], None]) -> None:
         self.on_capacity = on_capacity
         self.lock = threading.Lock()  # guards the purses
-        self.purses: dict[object, _Purse] = {}  # by (key, limit)
+        self.purses: dict[object, _Purse] = {}  # the unspent tokens that jobs share, by (key, limit)
         self.unspent: deque[Token] = deque()  # for the consumer to give back
         self.refused: deque[Delivery] = deque()  # for the consumer to park
         self._changed = threading.Condition()  # guards the next two fields, and wakes the timer
@@ -211,8 +216,8 @@ class PacedJobs:
                     purse.jobs.add(start)
                     insort(purse.tokens, token)
                     # Pass the job on a little early: while threads compete for the GIL, it takes a while to reach its task.
-                    head_start = min(tokens.clock.lead / 3, token.rate.interval / 4)
-                    held = _HeldJob(token.earliest - head_start, group, delivery)
+                    early_by = min(tokens.clock.lead / EARLY_LEAD_DIVISOR, token.rate.interval / EARLY_INTERVAL_DIVISOR)
+                    held = _HeldJob(token.earliest - early_by, group, delivery)
                     insort(self._jobs, held, key=lambda job: job.due)
             if not self._has_timer:
                 self._start_timer()
@@ -257,6 +262,7 @@ class PacedJobs:
         return taken
 
     def _start_timer(self) -> None:
+        """Start the timer thread. The caller must hold `_changed`."""
         try:
             threading.Thread(target=self._run_timer, name="pgbus-rate-timer", daemon=True).start()
         except RuntimeError as error:

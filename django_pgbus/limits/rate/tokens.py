@@ -28,21 +28,32 @@ USABLE_ALLOWANCE: Final = 0.8
 DEADLINE_MARGIN_SECONDS: Final = 0.02
 # A job is not given up yet if its deadline is more than this long after the last token that a claim could take now.
 DEADLINE_LOOKAHEAD_SECONDS: Final = 0.3
-# While a high limit is not being reached, jobs get *long* tokens, which stay valid for longer: by this many times
-# `Rate.reserve`, the time that each period leaves unused. A long token also counts as this many ordinary ones. So the extra
-# validity covers no more starts than would fit into the reserve, and late starts cannot break the limit.
+# While a high limit is not being reached, jobs get *long* tokens. With N for this constant, a long token costs N ordinary
+# tokens, and stays valid for an extra N * `Rate.reserve` seconds. (The reserve is the time that each period leaves unused.)
+# A job can then be N reserves late, but jobs start N times less often, so all the late starts fit into one reserve.
 LONG_TOKEN_INTERVALS: Final = 8
 MAX_CLOCK_DRIFT: Final = 0.0005  # seconds per second, the most that NTP slews a clock
 MAX_KEYS: Final = 200  # the most rate limit keys that one transaction handles
 MAX_EXPIRED: Final = 1000  # the most expired jobs that one transaction handles
 MAX_GIVEN_BACK: Final = MAX_BURST  # the most expired tokens that a process remembers for one key
+# A token is postponed until after its commit if that commit would take more than this fraction of the token's valid time.
+MAX_COMMIT_FRACTION: Final = 0.25
+ROUNDING_SECONDS: Final = 1e-5  # storing a time in the database changes it by less than this
+
+# The weight of a new measurement in the moving average of round trips. The average rises quickly and falls slowly, because
+# an estimate that is too low lets tokens expire.
+RISING_WEIGHT: Final = 1 / 2
+FALLING_WEIGHT: Final = 1 / 8
+MAX_ROUND_TRIP_SECONDS: Final = MAX_LEAD_SECONDS / 4  # a slower round trip counts as this long
+COMMITS_REMEMBERED: Final = 8
 
 
 class Token(NamedTuple):
     """
     The right to start one job between the monotonic times `earliest` and `latest`.
 
-    `at` is `earliest` by the database's clock, and `next_at` the key's state just after the token was taken.
+    at: the same moment as `earliest`, by the database's clock.
+    next_at: the time of the key's next token, as stored just after this one was taken. `give_back()` needs it.
     """
 
     earliest: float
@@ -58,33 +69,32 @@ class _DatabaseClock:
     """
     Converts the database's time to this process's monotonic time, and measures how long a statement takes.
 
-    The *offset* is the monotonic time at which a statement was sent, minus the database time that it read. A delayed
-    statement makes the offset too small, so the largest recent one is the best. The time of the reply is only an upper
-    bound, because a thread that waits for the GIL reads every reply late.
+    The conversion is `monotonic time = database time + offset`. The database reads its clock after a statement is sent and
+    before the reply is received, so each statement gives a lower and an upper bound for the offset. The highest recent
+    lower bound is used. The upper bound is less precise, because a thread that waits for the GIL reads every reply late.
     """
 
     def __init__(self) -> None:
         self._sample = (float("-inf"), 0.0)  # (offset, when it was measured), one value because threads share it
         self._round_trip = 0.0  # the estimated duration of a short statement
         self._commit = 0.0  # the estimated duration of a commit
-        self._commits = [0.0] * 8  # the durations of the latest commits
+        self._commits = [0.0] * COMMITS_REMEMBERED  # the durations of the latest commits
 
     def measure(self, sent: float, database_time: float, received: float) -> None:
         """Record that the database's clock showed `database_time` between two monotonic times."""
         offset, measured_at = self._sample
-        offset -= (received - measured_at) * MAX_CLOCK_DRIFT
+        offset -= (received - measured_at) * MAX_CLOCK_DRIFT  # The clocks may have drifted apart since then.
         lowest = sent - database_time
         highest = received - database_time
-        # The true offset lies between these bounds. An old offset below them is less precise than `lowest`. One above them
-        # is wrong, because a clock was set or the server has changed.
+        # Keep the stored offset only if it is within the new bounds. If it is too low, the new lower bound is more precise.
+        # If it is too high, it is wrong: a clock was set, or another server has taken over.
         if not lowest <= offset <= highest:
             self._sample = (lowest, received)
 
     def time_round_trip(self, seconds: float) -> None:
         """Record the duration of a short statement."""
-        change = min(seconds, MAX_LEAD_SECONDS / 4) - self._round_trip
-        # The estimate rises quickly and falls slowly, because too low a value costs more than too high a one.
-        self._round_trip += change / (2 if change > 0 else 8)
+        change = min(seconds, MAX_ROUND_TRIP_SECONDS) - self._round_trip
+        self._round_trip += change * (RISING_WEIGHT if change > 0 else FALLING_WEIGHT)
 
     def time_commit(self, seconds: float) -> None:
         """Record the duration of a commit that has stored tokens."""
@@ -98,7 +108,7 @@ class _DatabaseClock:
 
     @property
     def lead(self) -> float:
-        """Return the seconds that this process needs to commit a token."""
+        """Return the *lead time*: the estimated seconds from taking a token to the end of its transaction."""
         return min(self._round_trip * ROUND_TRIPS_UNTIL_START + self._commit * COMMITS_UNTIL_START, MAX_LEAD_SECONDS)
 
     @property
@@ -116,11 +126,12 @@ clock: Final = _DatabaseClock()
 
 
 def _stored_rate(row: Any) -> Rate | None:
+    """Return the limit that was last applied to a key's row, or None if there is none yet."""
     return None if row.starts is None else Rate(to=row.starts, per=row.period, burst=row.burst)
 
 
 def next_at_under(rate: Rate, row: Any) -> float:
-    """Return the `next_at` that a key's row would have if its last starts had been counted under `rate`."""
+    """Return the time of a key's next token (`next_at`), converted from the limit stored in its row to `rate`."""
     if (stored := _stored_rate(row)) is None or stored.interval == rate.interval:
         return float(row.next_at)
     last_start = row.next_at - stored.interval
@@ -141,12 +152,13 @@ class KeyState:
 
     key: str
     name: str
+    # The limit under which `next_at` was computed, or None if no limit has been applied to the key yet.
     starts: int | None
     period: float | None
     burst: int | None
-    next_at: float
-    wake_at: float | None
-    released: list[int]
+    next_at: float  # when the next token is due, ignoring `burst`
+    wake_at: float | None  # when workers should read the key again, or None if no job waits
+    released: list[int]  # the ids of jobs that were moved to their queues, and still need a token
     now: float
     override: Override = None
     is_ample: bool = False  # no token was taken in advance, so the limit is not being reached
@@ -164,7 +176,7 @@ class KeyState:
         self.next_at = min(self.next_at, furthest(rate, self.now))
 
     def has_token(self, rate: Rate, ahead: float = 0.0) -> bool:
-        """Return whether the next token is due soon enough to be taken."""
+        """Return whether the next token is due soon enough to be taken. `ahead` allows that many seconds more."""
         return rate.token_at(self.next_at, self.now) <= self.now + _horizon(ahead)
 
     def tokens_expected(self, ahead: float) -> int:
@@ -184,30 +196,32 @@ class KeyState:
 
     def take(self, rate: Rate) -> Token:
         """Take the next token. If a high limit has room to spare, the token is *long*: it costs more and lasts longer."""
-        # Jobs in `released` may come from a worker of 0.2.0, which leaves no spare time (`reserve`) for long tokens.
+        # Long tokens are safe only if all workers leave `rate.reserve` unused, which workers of 0.2.0 do not. Any id in
+        # `released` may mean that such a worker uses this key.
         has_room = self.is_ample and not self.released and self.next_at < self.now + BATCH_SECONDS
         is_long = has_room and rate.reserve > 0
         valid_for = rate.allowance * USABLE_ALLOWANCE
         if is_long:
             valid_for += rate.reserve * LONG_TOKEN_INTERVALS
-        # If the commit would use up much of that time, the token is due only after the commit.
-        delay = clock.lead if clock.lead > valid_for / 4 else 0.0
+        # `clock.lead` is the time until this transaction has committed. It must not use up much of `valid_for`.
+        delay = clock.lead if clock.lead > valid_for * MAX_COMMIT_FRACTION else 0.0
         at = rate.token_at(self.next_at, self.now + delay)
         self.next_at = rate.advance(self.next_at, at, LONG_TOKEN_INTERVALS if is_long else 1)
         earliest = clock.monotonic(at)
         return Token(earliest, earliest + valid_for, at, self.next_at, self.key, rate, self.override)
 
     def give_back(self, unspent: Iterable[Token]) -> None:
-        """Undo the taking of these tokens, as far as the tokens that were taken after them allow."""
+        """Refund unspent tokens, newest first, by moving `next_at` back by up to one interval for each."""
         for token in sorted(unspent, key=lambda token: token.next_at, reverse=True):
             interval = token.rate.interval
             if (self.starts, self.period) != (token.rate.to, token.rate.seconds):
                 continue  # The token was taken under another limit.
-            was_taken_last = abs(self.next_at - token.next_at) < min(1e-5, interval / 2)  # equal, apart from rounding
+            was_taken_last = abs(self.next_at - token.next_at) < min(ROUNDING_SECONDS, interval / 2)
             if was_taken_last:
                 self.next_at -= interval
             else:
-                # Later tokens may be due up to MAX_AHEAD_SECONDS from now. Refund only the part of the interval after that.
+                # Other jobs hold later tokens, which may be due up to MAX_AHEAD_SECONDS from now. To stay clear of them,
+                # refund only the part of this token's interval that lies beyond that time.
                 used = max(0.0, self.now + MAX_AHEAD_SECONDS - token.at)
                 self.next_at -= max(0.0, interval - used)
         if self.wake_at is not None:
@@ -221,7 +235,7 @@ class KeyState:
 
 
 def _horizon(ahead: float) -> float:
-    """Return how many seconds from now a token that is taken now may be due. `ahead` extends the usual time."""
+    """Return how many seconds into the future a claim may take tokens, including `ahead` extra seconds."""
     return min(clock.claim_ahead + BATCH_SECONDS + ahead, MAX_AHEAD_SECONDS)
 
 
@@ -236,6 +250,7 @@ def lock_unless_locked(keys: Collection[str]) -> dict[str, KeyState]:
 
 
 def _locked(statement: Statement, keys: Iterable[str]) -> dict[str, KeyState]:
+    """Run a statement that locks these keys, and return their states. Its result also calibrates `clock`."""
     if not (wanted := sorted(set(keys))):
         return {}
     sent = time.monotonic()
