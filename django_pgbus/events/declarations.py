@@ -14,9 +14,9 @@ from django_pgbus.releases.known import is_in_apps
 
 MAX_SUBSCRIPTIONS: Final = 10_000
 
-# By path, the handlers that were imported only to resolve another release's name. This code does not declare them: their
-# module may be a file that a rollback has left behind.
-_strays: Final[dict[str, Handler]] = {}
+# {path: handler} for the handlers that `_resolve()` loaded as a side effect of looking up a name. They do not count as part
+# of this release, because their module may be a file that a rollback has left behind.
+_imported_for_lookup: Final[dict[str, Handler]] = {}
 
 
 def terms_of(handler: Handler) -> Terms:
@@ -46,10 +46,11 @@ def is_ours(path: str) -> bool:
 
 
 def _declared() -> dict[str, Declaration]:
+    """Return the handlers that this process's code declares, by name."""
     return {
         handler.stored_name: Declaration(handler.target.__module__, terms_of(handler))
         for handler in list(handlers.values())
-        if handler.patterns and _strays.get(handler.path) is not handler
+        if handler.patterns and _imported_for_lookup.get(handler.path) is not handler
     }
 
 
@@ -61,13 +62,14 @@ def _resolve(name: str, declaration: Declaration | None) -> str | None:
     at_path = handler_at(path) if is_ours(path) else loaded_handler_at(path)
     handler = handler_named(name) or at_path
     for new_path in set(handlers) - loaded_before:
-        _strays[new_path] = handlers[new_path]
+        _imported_for_lookup[new_path] = handlers[new_path]
     if handler and handler.stored_name != name:  # This code keeps the old name as an alias, so it declares the handler.
-        _strays.pop(handler.path, None)
+        _imported_for_lookup.pop(handler.path, None)
     return handler.stored_name if handler else None
 
 
 def _stored() -> set[str]:
+    """Return the names of the handlers that have a subscription in the database."""
     return {row.handler for row in sql.SUBSCRIPTIONS.rows(limit=MAX_SUBSCRIPTIONS)}
 
 

@@ -15,19 +15,20 @@ def check() -> Findings:
     paths = {row.handler for row in subscriptions.stored()}
     first_names = names.first_names(known.view(fresh=True)) if paths else {}
     unknown = subscriptions.unknown(paths)
+    # Group the subscribed paths by the name that their handler had before any rename.
     paths_by_handler = defaultdict(list)
     for path in sorted(paths):
         handler = handler_at(path)
         name = handler.stored_name if handler else path
         paths_by_handler[first_names.get(name, name)].append(path)
-    doubled = [same for same in paths_by_handler.values() if len(same) > 1]
-    for same in doubled:
+    duplicated = [aliases for aliases in paths_by_handler.values() if len(aliases) > 1]
+    for aliases in duplicated:
         yield Finding(
             Grade.WARN,
             "events",
-            f"one handler is subscribed as {' and as '.join(same)}, so it gets several copies of each event",
+            f"one handler is subscribed as {' and as '.join(aliases)}, so it gets several copies of each event",
             "Run manage.py migrate, or start a worker. If it happens again, stop the workers of pgbus 0.3.0.",
-            same[0],
+            aliases[0],
         )
     for path in unknown:
         yield Finding(
@@ -37,7 +38,7 @@ def check() -> Findings:
             f"If no other service or running release defines it: manage.py pgbus_subscriptions --unbind {path}",
             path,
         )
-    if not unknown and not doubled:
+    if not unknown and not duplicated:
         yield Finding(Grade.OK, "events", f"all {len(paths)} subscribed handler(s) exist in this code")
 
 

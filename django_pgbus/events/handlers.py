@@ -123,7 +123,7 @@ def subscribe(
         function = _function(target)
         try:
             policy = Policy(
-                max_attempts=checked_max_attempts(max_attempts) or 0,
+                max_attempts=checked_max_attempts(max_attempts) or 0,  # 0 stands for the MAX_ATTEMPTS setting.
                 backoff=checked_backoff(backoff, "event"),
                 retry_on=checked_exceptions(retry_on, "retry_on"),
                 no_retry_on=checked_exceptions(no_retry_on, "no_retry_on"),
@@ -203,13 +203,14 @@ def find_handler(path: str) -> tuple[Handler, Callable[..., Any]]:
         try:
             return _find_by_path(path)
         except ImportError:
-            autodiscover(send_signal=False)  # A name does not say which module declares it.
+            autodiscover(send_signal=False)  # `path` may be a `name=` from a module that is not imported yet.
             if (named := handler_named(path)) is None:
                 raise
     return _find_by_path(named.path)
 
 
 def _find_by_path(path: str) -> tuple[Handler, Callable[..., Any]]:
+    """Import the handler at a dotted path, and return it with the function to call. Raise ImportError if there is none."""
     found = imported(path, "handler")
     handler = handlers.get(path) or handler_for_target(found)
     if handler is None or not callable(found):
@@ -242,22 +243,23 @@ def handler_for_target(found: Any) -> Handler | None:
     """Return the handler that this function or class stands for, or None if there is no such handler."""
     if not callable(found):
         return None
-    # A decorator above `@subscribe` may leave no trace of what it wraps, but its result is found at the handler's path.
+    # With a decorator above `@subscribe`, `found` is a wrapper of the target. The wrapper is what the handler's path names.
     return next((one for one in list(handlers.values()) if one.target is found or _loaded(one.path) is found), None)
 
 
 def _loaded(path: str) -> Any:
     """Return the object at a dotted path in an already imported module, or None."""
     names = path.split(".")
-    for cut in range(len(names) - 1, 0, -1):  # Try the longest module name first.
-        if (found := sys.modules.get(".".join(names[:cut]))) is not None:
-            for name in names[cut:]:
+    for module_depth in range(len(names) - 1, 0, -1):  # Try the longest module name first.
+        if (found := sys.modules.get(".".join(names[:module_depth]))) is not None:
+            for name in names[module_depth:]:
                 found = getattr(found, name, None)
             return found
     return None
 
 
 def _function(target: Any) -> Callable[..., Any]:
+    """Return the `handle` method of a handler class, or else the handler function itself."""
     function: Callable[..., Any] = getattr(target, "handle") if inspect.isclass(target) else target  # noqa: B009
     return function
 
@@ -275,7 +277,7 @@ def _checked_path(target: Any) -> str:
             f"subscribe() expects a function or a class with a `handle` method, got {short_repr(target)}."
         )
     path = f"{target.__module__}.{name}"
-    if "<" in name:
+    if "<" in name:  # as in "<lambda>" or "outer.<locals>.inner"
         raise InvalidHandler(
             f"Workers cannot import {name}: define the handler at the top level of a module. A decorator below "
             "@subscribe must use functools.wraps; otherwise move it above @subscribe."
@@ -286,12 +288,12 @@ def _checked_path(target: Any) -> str:
         raise InvalidHandler(f"{path} has no method `handle(self, event)`.")
     if is_class:
         error = call_error(target, 0) or call_error(target.handle, 2)  # Handler(), then handle(self, event)
-        rule = "class must take no constructor arguments, and its `handle` method "
+        rule = "A handler class must take no constructor arguments, and its `handle` method must take one event."
     else:
         error = call_error(target, 1)
-        rule = ""
+        rule = "A handler must take one event."
     if error:
-        raise InvalidHandler(f"{path} has the wrong signature: {error}. A handler {rule}must take one event.")
+        raise InvalidHandler(f"{path} has the wrong signature: {error}. {rule}")
     if inspect.isgeneratorfunction(_function(target)) or inspect.isasyncgenfunction(_function(target)):
         raise InvalidHandler(
             f"{path} contains a yield, so calling it would not run its body. A handler cannot be a generator."
@@ -300,6 +302,7 @@ def _checked_path(target: Any) -> str:
 
 
 def _checked_name(value: object) -> str | None:
+    """Return the `name` option as a plain string or None, or raise InvalidHandler."""
     if value is None:
         return None
     if not isinstance(value, str) or not _NAME.fullmatch(value):
@@ -311,6 +314,7 @@ def _checked_name(value: object) -> str | None:
 
 
 def _checked_priority(value: object) -> int:
+    """Return the `priority` option, or raise InvalidHandler."""
     try:
         return checked_priority(value)
     except ValueError as error:
@@ -318,6 +322,7 @@ def _checked_priority(value: object) -> int:
 
 
 def _checked_flag(name: str, value: object) -> bool:
+    """Return the value of the boolean option `name`, or raise InvalidHandler."""
     if not isinstance(value, bool):
         raise InvalidHandler(f"{name} must be True or False, got {short_repr(value)}.")
     return value

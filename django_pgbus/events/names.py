@@ -35,12 +35,16 @@ def forget() -> None:
 
 
 def renamed() -> list[str]:
-    """Return the remembered names that are not first names."""
+    """Return the names that handlers got through a rename, as far as this process knows them."""
     return sorted(name for name, first in _remembered.copy().items() if name != first)
 
 
 def first_name(name: str) -> str:
-    """Return the name that a handler had before any rename. Only workers and their children look it up, once per name."""
+    """
+    Return the name that a handler had before any rename.
+
+    Workers and their child processes query it once per name. Other processes return `name` unchanged.
+    """
     if not (known.has_own_release() or lookup.is_worker()):
         return name
     if name not in _remembered:

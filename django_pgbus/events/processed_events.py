@@ -69,16 +69,16 @@ class CompletedCache:
     def add(self, deliveries: Iterable[Delivery]) -> None:
         """Remember that these jobs have handled their events. Call this only after the completed claims are committed."""
         now = time.monotonic()
-        until = now + CACHE_TTL_SECONDS
+        expires_at = now + CACHE_TTL_SECONDS
         with self._lock:
             for delivery in deliveries:
                 key = key_of(delivery), delivery.server
-                self._until[key] = until
+                self._until[key] = expires_at
                 self._until.move_to_end(key)
             # The oldest entry is first. Drop expired ones too, or a worker would grow until the cache is full.
             while self._until:
-                oldest_until = next(iter(self._until.values()))
-                if oldest_until > now and len(self._until) <= MAX_CACHED_CLAIMS:
+                oldest_expiry = next(iter(self._until.values()))
+                if oldest_expiry > now and len(self._until) <= MAX_CACHED_CLAIMS:
                     break
                 self._until.popitem(last=False)
 
@@ -99,12 +99,12 @@ completed: Final = CompletedCache()
 
 def key_of(delivery: Delivery) -> Key:
     """Return the (event id, handler name) pair that identifies the idempotency claim that this job needs."""
-    event, name = _unowned_key(delivery)
-    owner = tenant_keys.owner(tenant_keys.tenant_of(delivery.payload))
-    return event, f"{name}@{owner}" if owner else name
+    event, name = _key_without_tenant(delivery)
+    tenant = tenant_keys.owner(tenant_keys.tenant_of(delivery.payload))
+    return event, f"{name}@{tenant}" if tenant else name
 
 
-def _unowned_key(delivery: Delivery) -> Key:
+def _key_without_tenant(delivery: Delivery) -> Key:
     """Return the key of the job's claim without the tenant that owns it."""
     assert delivery.event is not None
     return delivery.event, names.first_name(delivery.task)
@@ -112,11 +112,11 @@ def _unowned_key(delivery: Delivery) -> Key:
 
 def find_for(deliveries: Iterable[Delivery]) -> dict[Key, EventClaim]:
     """Return the claims that apply to these jobs, by `key_of()`. A claim that names no tenant applies to all tenants."""
-    unowned = {key_of(delivery): _unowned_key(delivery) for delivery in deliveries}
-    found = find([*unowned, *unowned.values()])
+    fallback_keys = {key_of(delivery): _key_without_tenant(delivery) for delivery in deliveries}
+    found = find([*fallback_keys, *fallback_keys.values()])
     claims = {}
-    for key, unowned_key in unowned.items():
-        if claim := found.get(key) or found.get(unowned_key):
+    for key, fallback_key in fallback_keys.items():
+        if claim := found.get(key) or found.get(fallback_key):
             claims[key] = claim
     return claims
 
@@ -184,6 +184,7 @@ def count_skipped(rows: Sequence[tuple[str, str]]) -> None:
 
 
 def _claim_arrays(deliveries: Sequence[Delivery]) -> dict[str, list[Any]]:
+    """Return the parallel arrays that identify each job's event claim and run in a statement."""
     return {
         "events": [delivery.event for delivery in deliveries],
         "handlers": [handler for _event, handler in map(key_of, deliveries)],
@@ -193,4 +194,5 @@ def _claim_arrays(deliveries: Sequence[Delivery]) -> dict[str, list[Any]]:
 
 
 def _lease() -> str:
+    """Return the length of a lease as a PostgreSQL interval."""
     return f"{get_settings().VISIBILITY_TIMEOUT} seconds"

@@ -136,29 +136,30 @@ def _publish(
     delay: float | timedelta | None,
 ) -> list[int]:
     """Publish (topic, JSON payload) pairs, in a tracing span if tracing is on. Return the number of handlers per event."""
-    given = None if event_ids is None else list(event_ids)
-    ids = [new_id() for _ in pairs] if given is None else [_checked_id(id) for id in given]
+    given_ids = None if event_ids is None else list(event_ids)
+    ids = [new_id() for _ in pairs] if given_ids is None else [_checked_id(id) for id in given_ids]
     if len(ids) != len(pairs):
         raise ValueError(f"event_ids must contain one id per event, got {len(ids)} ids for {len(pairs)} events.")
     if not pairs:
         return []
     options = {"priority": None if priority is None else checked_priority(priority), "delay": _checked_delay(delay)}
-    shared = _headers(headers, correlation_id)
-    bodies = [event_body(payload, shared) for _, payload in pairs]
-    if given:
-        bodies = [with_external_id(body, text_to_store(id)) for body, id in zip(bodies, given, strict=True)]
+    headers_json = _headers(headers, correlation_id)
+    bodies = [event_body(payload, headers_json) for _, payload in pairs]
+    if given_ids:  # An id that is not a UUID is stored as a hash, so keep its text for display.
+        bodies = [with_external_id(body, text_to_store(id)) for body, id in zip(bodies, given_ids, strict=True)]
+    # The document wraps each body with the middleware's context and the trace headers, if there are any.
     document = Document(context=middleware.capture()) if get_settings().MIDDLEWARE else PLAIN
     topics = [topic for topic, _ in pairs]
     if not tracing.hooks:
         return _store_and_signal(ids, topics, [document.around(body) for body in bodies], options)
-    about = tracing.Sending(
+    span_info = tracing.Sending(
         operation="publish",
         destination=topics[0] if len(set(topics)) == 1 else "",
         count=len(pairs),
         id=str(ids[0]) if len(ids) == 1 else "",
     )
-    with tracing.sending(about):
-        document = document._replace(trace=about.headers)
+    with tracing.sending(span_info):
+        document = document._replace(trace=span_info.headers)
         return _store_and_signal(ids, topics, [document.around(body) for body in bodies], options)
 
 
@@ -190,7 +191,7 @@ def _store_and_signal(
 
 
 def _store_one(id: UUID, topic: str, body: str, priority: int | None) -> int:
-    """Do what `_store()` does, for one event without a delay."""
+    """Insert the jobs of one event without a delay, wake workers after the commit, and return the number of jobs."""
     prefixes, suffixes = lookups(topic)
     rows = sql.PUBLISH_ONE.tuples(
         id=str(id), topic=topic, payload=body, prefixes=prefixes, suffixes=suffixes, priority=priority
@@ -205,33 +206,34 @@ def _store_one(id: UUID, topic: str, body: str, priority: int | None) -> int:
 
 def _store(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], options: Mapping[str, Any]) -> list[int]:
     """Insert one job per event and matching handler, and wake workers after the commit. Return the job count per event."""
-    found = [lookups(topic) for topic in topics]
+    topic_lookups = [lookups(topic) for topic in topics]
     rows = sql.PUBLISH.tuples(
         ids=list(ids),
         topics=list(topics),
         payloads=texts(bodies),
-        prefixes=[prefixes for prefixes, _ in found],
-        suffixes=[suffixes for _, suffixes in found],
+        prefixes=[prefixes for prefixes, _ in topic_lookups],
+        suffixes=[suffixes for _, suffixes in topic_lookups],
         **options,
     )
     counts = [0] * len(topics)
-    levels: dict[Level, int] = {}
-    due: dict[str, float] = {}
-    for kind, nth, copies, queue, priority, position in rows:
+    lowest_positions: dict[Level, int] = {}
+    due_in: dict[str, float] = {}
+    for kind, event_number, job_count, queue, priority, position in rows:
         match kind:
             case "event":
-                counts[nth - 1] = copies
+                counts[event_number - 1] = job_count
             case "ready":
-                levels[Level(queue, priority)] = position
+                lowest_positions[Level(queue, priority)] = position
             case "later":
-                levels[Level(queue, priority)] = 0  # A delayed job has no position yet.
-                due[queue] = options["delay"].total_seconds()
-    if levels:
-        wake.after_commit(levels, due)
+                lowest_positions[Level(queue, priority)] = 0  # A delayed job has no position yet.
+                due_in[queue] = options["delay"].total_seconds()
+    if lowest_positions:
+        wake.after_commit(lowest_positions, due_in)
     return counts
 
 
 def _checked(topic: Any, payload: Any) -> tuple[str, str]:
+    """Validate an event, and return its topic and its encoded payload."""
     return check_topic(topic), encode_payload(payload)
 
 
@@ -241,10 +243,12 @@ def encode_payload(payload: Any) -> str:
 
     If the payload has values such as UUIDs or dates, this includes the "types" member that lists them.
     """
-    return encode_typed(payload, "payload", "The payload takes", ',"types":')
+    # `takes` begins the error message for a payload that is too large.
+    return encode_typed(payload, name="payload", takes="The payload takes", separator=',"types":')
 
 
 def _checked_pair(index: int, pair: Any) -> tuple[str, str]:
+    """Validate and encode one event of `publish_many()`. An error names the event's index."""
     place = f"events[{index}]"
     match pair:
         case [topic, payload]:
@@ -267,15 +271,16 @@ def _headers(headers: Mapping[str, Any] | None, correlation_id: str | None) -> s
         raise InvalidPayload(
             f"correlation_id must be a non-empty string, got {short_repr(correlation_id)}.", path="correlation_id"
         )
-    cause = current.get()
-    carried = {} if cause is None else {CORRELATION: cause.correlation_id, CAUSE: str(cause.id)}
-    carried |= headers or {}
+    handled_event = current.get()
+    merged = {} if handled_event is None else {CORRELATION: handled_event.correlation_id, CAUSE: str(handled_event.id)}
+    merged |= headers or {}
     if correlation_id is not None:
-        carried[CORRELATION] = correlation_id
-    return encode_value(carried, "headers", "The headers take") if carried else "{}"
+        merged[CORRELATION] = correlation_id
+    return encode_value(merged, "headers", "The headers take") if merged else "{}"
 
 
 def _checked_delay(value: object) -> timedelta | None:
+    """Validate `delay`, and return it as a timedelta, or None if there is no delay."""
     if value is None:
         return None
     seconds = as_seconds(value)
@@ -287,6 +292,7 @@ def _checked_delay(value: object) -> timedelta | None:
 
 
 def _checked_id(value: object) -> UUID:
+    """Validate `event_id`, and return it as a UUID."""
     if isinstance(value, UUID):
         return value
     if not isinstance(value, str):

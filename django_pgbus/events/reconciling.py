@@ -34,8 +34,9 @@ from django_pgbus.events.topics import compiled
 from django_pgbus.postgres import retrying
 from django_pgbus.releases import known
 
-WORKER_LOCK_TIMEOUT: Final = "250ms"
-WRITER_LOCK_TIMEOUT: Final = "2s"  # Many workers may start at once, and each of them writes only briefly.
+WORKER_LOCK_TIMEOUT: Final = "250ms"  # how long a worker waits for a locked subscription
+# How long a worker waits for other writers of the table. This is longer, because many workers may start at once.
+WRITER_LOCK_TIMEOUT: Final = "2s"
 
 
 class Row(NamedTuple):
@@ -79,8 +80,8 @@ def reconcile(*, own: Collection[str] = (), rebinds: bool = False, waits: bool =
     """
     Make the table agree with the releases in force, and return the number of subscriptions that differed.
 
-    own: the names of the handlers whose subscriptions are marked as declared now.
-    rebinds: whether to restore those of their subscriptions that an operator has removed.
+    own: the names of the handlers in the caller's code. Their subscriptions get a new `declared_at`.
+    rebinds: whether to restore the subscriptions of the `own` handlers that an operator has removed.
     waits: whether to wait for locks without a limit. Otherwise a timeout raises the database's error.
 
     Locks: subscriptions, unbindings.
@@ -90,6 +91,7 @@ def reconcile(*, own: Collection[str] = (), rebinds: bool = False, waits: bool =
     aliases = _unrecorded_aliases(before)
     first_names = _first_names(before, aliases)
     names.remember(first_names)
+    # A handler is unsubscribed only if no deployed release declares it and this process cannot import it either.
     undeclared = _undeclared(before, first_names)
     absent = {name for name in undeclared if known.has_own_release() and _is_absent(name, before.view)}
     planned = _wanted(before, first_names, absent)
@@ -154,6 +156,7 @@ def write(rows: Sequence[Row]) -> None:
 
 
 def _read() -> _State:
+    """Read the releases, the subscriptions and the operators' removals from the database."""
     # Read the workers before the releases. Until a starting worker has stored its release, it looks like a worker of
     # 0.3.0, which protects all subscriptions. In the opposite order, it could store its release between the two reads,
     # and neither read would protect its subscriptions.
@@ -169,7 +172,7 @@ def _read() -> _State:
 def _unrecorded_aliases(state: _State) -> dict[str, str]:
     """Return {stored name: this code's name} for the names that no release knows. Workers of 0.3.0 store such names."""
     unrecorded = {row.handler for row in state.stored} - names.first_names(state.view).keys()
-    return {name: ours for name in sorted(unrecorded) if (ours := HANDLERS.resolve(name, None))}
+    return {name: local_name for name in sorted(unrecorded) if (local_name := HANDLERS.resolve(name, None))}
 
 
 def _first_names(state: _State, aliases: Mapping[str, str]) -> dict[str, str]:
@@ -192,7 +195,7 @@ def _in_force(view: known.View, first_names: Mapping[str, str]) -> dict[str, lis
 
 
 def _wanted(state: _State, first_names: Mapping[str, str], removed: Collection[str]) -> set[Row]:
-    """Return the whole table as it should be."""
+    """Return the rows that the subscriptions table should have. `removed` names the handlers to unsubscribe."""
     in_force = _in_force(state.view, first_names)
     stored_rows = defaultdict(list)
     for row in state.rows:
@@ -215,21 +218,21 @@ def _merged_rows(
     declarations: Sequence[known.Found], unbound_patterns: set[str], legacy_rows: Sequence[Row]
 ) -> set[Row]:
     """Return the subscriptions of one handler. `legacy_rows` are stored rows that a worker of 0.3.0 may rely on."""
-    leading = declarations[0]
+    highest_ranked = declarations[0]
     all_terms = [found.declaration.terms for found in declarations]
     patterns = {pattern for terms in all_terms for pattern in terms["patterns"]}
     patterns -= unbound_patterns
     patterns |= {row.pattern for row in legacy_rows}
     idempotent = any(terms["idempotent"] for terms in all_terms) or any(row.idempotent for row in legacy_rows)
     # A worker of 0.3.0 may know the handler only by its old name.
-    old_names = {row.handler for row in legacy_rows} - {leading.name}
-    name = min(old_names, default=leading.name)
-    terms = leading.declaration.terms
+    old_names = {row.handler for row in legacy_rows} - {highest_ranked.name}
+    name = min(old_names, default=highest_ranked.name)
+    terms = highest_ranked.declaration.terms
     return {Row(name, pattern, terms["queue"], terms["priority"], idempotent) for pattern in patterns}
 
 
 def _undeclared(state: _State, first_names: Mapping[str, str]) -> set[str]:
-    """Return the stored names that no deployed code can still declare."""
+    """Return the names of the subscribed handlers that no deployed code has any more."""
     now = state.view.now
     if state.has_legacy_worker or now is None:
         return set()
@@ -238,29 +241,32 @@ def _undeclared(state: _State, first_names: Mapping[str, str]) -> set[str]:
         for name in release.declarations.get(HANDLERS.name, ()):
             releases_by_handler[first_names[name]].append(release)
     in_force = _in_force(state.view, first_names)
-    recorded_since = min(release.deployed_at for release in state.view.releases)
+    first_deployed_at = min(release.deployed_at for release in state.view.releases)
 
     def may_be_declared(row: Any) -> bool:
+        """Return whether some deployed code may still have this subscription's handler."""
         handler = first_names.get(row.handler, row.handler)
         if releases := releases_by_handler[handler]:
-            return handler in in_force or _may_return(releases)
+            return handler in in_force or _may_come_back(releases)
         # No release knows the handler. A worker of 0.3.0 may have stored it, and gets a grace period to restart.
-        since = max(row.declared_at, recorded_since)
-        if timezone.is_naive(since):
-            since = timezone.make_aware(since)
-        return bool(now - since <= known.GRACE)
+        grace_start = max(row.declared_at, first_deployed_at)
+        if timezone.is_naive(grace_start):
+            grace_start = timezone.make_aware(grace_start)
+        return bool(now - grace_start <= known.GRACE)
 
     kept = {row.handler for row in state.stored if may_be_declared(row)}
     return {row.handler for row in state.stored} - kept
 
 
-def _may_return(releases: Iterable[known.Release]) -> bool:
+def _may_come_back(releases: Iterable[known.Release]) -> bool:
     """
     Return whether a handler that no release in force declares may come back when its workers restart.
 
-    `releases` are the earlier releases that declare the handler. If `migrate` stored one of them, the handler counts as
-    removed. If only workers stored them, the handler may exist only in those workers' environment, so a newer release can
-    lack it although nobody removed it. The handler is then kept until all of `releases` are `GONE` (no longer in use).
+    `releases` are the earlier releases that have the handler. There are two cases:
+
+    - `migrate` recorded one of them. The handler was in the deployed code and is now missing, so it was removed.
+    - Only workers recorded them. The handler may exist only in those workers' environment, where a newer `migrate` does
+      not see it. It is kept until all of `releases` are `GONE` (no longer in use).
     """
     releases = list(releases)
     if any(release.is_migrated for release in releases):
@@ -273,7 +279,7 @@ def _is_absent(name: str, view: known.View) -> bool:
     path = path_of(name, view.names(HANDLERS.name).get(name))
     if not is_ours(path):
         return False
-    # Services that share an app need not declare the same handlers in it.
+    # Another service may have its own handlers in an app that it shares with this one. Keep those.
     installed = [config.name for config in apps.get_app_configs()]
     declaring = [release for release in view.releases if name in release.declarations.get(HANDLERS.name, ())]
     if declaring and all(release.is_other_service(installed) for release in declaring):

@@ -30,9 +30,9 @@ class RunnableHandler(Runnable):
         try:
             handler, self.func = find_handler(path)
         except ImportError:
-            if (same := names.handler_for(path)) is None:
+            if (renamed := names.handler_for(path)) is None:
                 raise
-            handler, self.func = find_handler(same.stored_name)
+            handler, self.func = find_handler(renamed.stored_name)
         self.handler = handler
         self.is_async = inspect.iscoroutinefunction(self.func)
         self.policy = dataclasses.replace(
@@ -45,7 +45,7 @@ class RunnableHandler(Runnable):
         call.args = (call.subject,)
 
     def lacks(self, call: Call, error: BaseException | None) -> Need | None:
-        """Return what this worker lacks if its version of the handler does not subscribe to the event's topic."""
+        """Return None if this version of the handler subscribes to the event's topic, or else a `Need` for one that does."""
         topic = call.delivery.topic or ""
         if any(matches(pattern, topic) for pattern in self.handler.patterns):
             return None

@@ -166,6 +166,7 @@ DROP_OTHERS = Statement(
     locks=("subscriptions",),
 )
 
+# Delete the subscriptions with these (handler, pattern) pairs.
 DROP = Statement(
     sql="""
     DELETE FROM pgbus_subscriptions AS subscription
@@ -176,6 +177,7 @@ DROP = Statement(
     locks=("subscriptions",),
 )
 
+# Insert subscriptions, or update the options and `declared_at` of those that exist.
 DECLARE = Statement(
     sql="""
     INSERT INTO pgbus_subscriptions AS known (pattern, handler, queue, priority, idempotent, prefix, suffix, regex)
@@ -226,6 +228,7 @@ UNBIND = Statement(
     locks=("subscriptions",),
 )
 
+# Forget that an operator has removed subscriptions of these handlers, so that they can be stored again.
 REBIND = Statement(sql="DELETE FROM pgbus_unbindings WHERE handler = ANY (%(handlers)s::text[])", locks=("unbindings",))
 
 # List the subscriptions that operators have removed. `has_legacy_worker` is true if a live worker has stored no release, as
@@ -243,6 +246,7 @@ UNBOUND_AND_LEGACY = Statement(
     """
 )
 
+# List up to `limit` subscriptions.
 SUBSCRIPTIONS = Statement(
     sql="""
     SELECT subscription.pattern, subscription.handler, subscription.queue, subscription.priority,
@@ -264,12 +268,14 @@ SUBSCRIPTIONS = Statement(
 # `= ANY (ARRAY[value])` and `OFFSET 0` do not change any result. They make the planner look rows up by index. See
 # `Statement` for the reason.
 
-# Read idempotency claims without locking them. `holder` is the job that took the claim; its lease counts only while it is
-# still in the same run (has the same delivery number). For one lease period after PostgreSQL starts, no lease counts as
-# expired, which gives workers time to reconnect. `remaining` is the number of seconds for which the claim is certain to
-# stay valid. OFFSET 0 forces a lookup by key, even in a cached plan that was made while the table was empty.
-# `silent` is true for a pending claim if neither it nor its holder has a valid lease. `has_message` is true while the
-# job that took the claim is ready, running or delayed, and not cancelled.
+# Read idempotency claims without locking them. `holder` is the job that took the claim, if it is still in the same run.
+#
+# - `remaining`: the seconds for which the claim is certain to stay valid.
+# - `silent`: the claim has expired. It is pending, and neither it nor its holder has a valid lease.
+# - `has_message`: the job that took the claim is ready, running or delayed, and not cancelled.
+#
+# For one lease period after PostgreSQL starts, no lease counts as expired, which gives workers time to reconnect.
+# OFFSET 0 forces a lookup by key, even in a cached plan that was made while the table was empty.
 FIND = Statement(
     sql=f"""
     SELECT claim.event_id AS event,
@@ -312,10 +318,13 @@ FIND = Statement(
 )
 
 # Insert idempotency claims for handlers that are about to run. DISTINCT ON keeps one request per claim, because ON CONFLICT
-# cannot change a row twice in one statement. An existing claim is taken over if it is pending, its lease has expired, and
-# the run that took it no longer has a job lease. If two workers try this at once, the second waits for the first and then
-# sees the new lease. The old run's job row is read without a lock. That is safe because a job lease that has been cleared
-# is never renewed, so an outdated snapshot can only prevent a takeover.
+# cannot change a row twice in one statement.
+#
+# A pending claim is taken over if its lease has expired and the run that took it no longer has a lease on its job. If two
+# workers try this at once, the second waits for the first and then sees the new lease.
+#
+# The old run's job is read without a lock. A run never regains a cleared lease, so an outdated read can prevent a
+# takeover, but cannot cause a wrong one.
 TAKE = Statement(
     sql=f"""
     INSERT INTO pgbus_processed_events AS claim (event_id, handler, message_id, delivery, leased_until)
@@ -426,6 +435,7 @@ RELEASE = Statement(
 
 # --- counts -------------------------------------------------------------------------------------------
 
+# Record how many jobs were skipped as duplicates, by reason and handler. SUM_COUNTS merges the rows later.
 COUNT_SKIPPED = Statement(
     sql="""
     INSERT INTO pgbus_event_counts (status, reason, name, amount)
@@ -477,9 +487,11 @@ SUM_COUNTS = Statement(
 # the handler could otherwise run again. OFFSET 0 makes PostgreSQL check the claims one by one, oldest first, until it
 # reaches the limit. With joins it would read all jobs and all claims.
 #
-# A claim's `handler` is the job's `task`, followed by "@schema" for a tenant; starts_with() matches both forms. A `renamed`
-# handler's claims are stored under its original name, which its jobs do not match. While such a job exists, all claims of
-# its event are kept.
+# A claim's `handler` is the job's `task`, followed by "@schema" for a tenant; starts_with() matches both forms.
+# `renamed` lists the new names of renamed handlers. Their jobs cannot be matched with their claims, which keep the original
+# name, so a job of such a handler protects all claims of its event.
+#
+# `after` is the completion time, in Unix seconds, that the previous call has `reached`.
 PURGE_CLAIMS = Statement(
     sql="""
     WITH old AS (
@@ -563,5 +575,5 @@ PURGE_COUNTS = Statement(
 )
 
 _HAS_SUBSCRIPTIONS = "(SELECT min(id) FROM pgbus_subscriptions) IS NOT NULL"
-# The conditions that the sweeps in `sweeps.py` name as `needs`.
+# SQL conditions by name. A sweep is skipped while the condition that its `needs` argument names is false.
 IN_USE = {"subscriptions": _HAS_SUBSCRIPTIONS, "subscriptions_in_deploy": f"{_HAS_SUBSCRIPTIONS} AND {IS_DEPLOYING}"}

@@ -89,10 +89,10 @@ def counts() -> Counts:
     """Return the number of event handler jobs in each state."""
     row = stats_sql.COUNTS.row(limit=MAX_COUNT)
     # If counting stopped at the limit, the ready and running counts are both lower bounds: an unread job may be either.
-    more = row.in_line > MAX_COUNT
+    is_lower_bound = row.in_line > MAX_COUNT
     return Counts(
-        ready=Count.capped(row.ready, MAX_COUNT, more=more),
-        running=Count.capped(row.running, MAX_COUNT, more=more),
+        ready=Count.capped(row.ready, MAX_COUNT, more=is_lower_bound),
+        running=Count.capped(row.running, MAX_COUNT, more=is_lower_bound),
         delayed=Count.capped(row.delayed, MAX_COUNT),
         dead=Count.capped(row.dead, MAX_COUNT),
         processed=Count.capped(row.processed, MAX_COUNT),
@@ -115,11 +115,16 @@ def processed(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
 
 
 def find_id(text: str) -> UUID | None:
-    """Return the UUID of the stored event that was published with `event_id=text`, or else `text` as a UUID, or None."""
+    """
+    Return the event id that a search text stands for, or None.
+
+    The text is either the string that a stored event was published with as its `event_id`, or a UUID.
+    """
     if not (text := text.strip()):
         return None
     id = id_from_text(text)
-    if str(id) == text or copies(id, 1) or claims_of(id, 1):
+    is_uuid = str(id) == text
+    if is_uuid or copies(id, most=1) or claims_of(id, most=1):
         return id
     return parse_event_id(text)
 
@@ -141,12 +146,12 @@ def subscriptions(text: str = "", most: int = MAX_SUBSCRIPTIONS) -> list[Subscri
 
 def handled(topics: Iterable[str]) -> set[str]:
     """Return the given topics that currently match at least one subscription."""
-    asked = list(topics)
-    found = [lookups(topic) for topic in asked]
+    topic_list = list(topics)
+    topic_lookups = [lookups(topic) for topic in topic_list]
     rows = stats_sql.HANDLED.tuples(
-        topics=asked,
-        prefixes=[prefixes for prefixes, _ in found],
-        suffixes=[suffixes for _, suffixes in found],
+        topics=topic_list,
+        prefixes=[prefixes for prefixes, _ in topic_lookups],
+        suffixes=[suffixes for _, suffixes in topic_lookups],
     )
     return {topic for (topic,) in rows}
 
@@ -217,13 +222,13 @@ def counters() -> Counters:
     row = stats_sql.COUNTERS.row(limit=MAX_COUNT, lease=_lease())
     by_reason = zip(row.skip_reasons, row.skip_amounts, row.skip_rows, row.skip_last_at, strict=True)
     skipped = [
-        Skipped(reason=reason, number=Count(amount, more=rows > MAX_COUNT), last_at=last_at)
-        for reason, amount, rows, last_at in by_reason
+        Skipped(reason=reason, number=Count(amount, more=rows_read > MAX_COUNT), last_at=last_at)
+        for reason, amount, rows_read, last_at in by_reason
     ]
-    more = row.pending > MAX_COUNT
+    is_lower_bound = row.pending > MAX_COUNT
     return Counters(
-        running=Count.capped(row.pending - row.silent, MAX_COUNT, more=more),
-        silent=Count.capped(row.silent, MAX_COUNT, more=more),
+        running=Count.capped(row.pending - row.silent, MAX_COUNT, more=is_lower_bound),
+        silent=Count.capped(row.silent, MAX_COUNT, more=is_lower_bound),
         completed=Count.capped(row.completed, MAX_COUNT),
         unrouted=Count(row.unrouted, more=row.unrouted_rows > MAX_COUNT),
         skipped=skipped,
@@ -249,13 +254,16 @@ def unrouted(text: str = "", most: int = MAX_TOPICS) -> list[UnroutedTopic]:
 
 
 def _claims(rows: list[Any]) -> list[ClaimStats]:
+    """Convert rows to `ClaimStats`."""
     return [ClaimStats(**row._asdict()) for row in rows]
 
 
 def _lease() -> str:
+    """Return the length of a lease as a PostgreSQL interval."""
     return f"{get_settings().VISIBILITY_TIMEOUT} seconds"
 
 
 def _copy(row: Any) -> Copy:
+    """Convert a row to a `Copy`. A parked handler job always waits for a newer worker."""
     waits_for = requirements.WAITS_FOR if row.place == "parked" else ""
     return Copy(**row._asdict(), waits_for=waits_for)

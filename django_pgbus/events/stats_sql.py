@@ -76,6 +76,7 @@ COUNTS = Statement(
 )
 
 # List the unfinished handler jobs. The oldest events come first, because they are the most likely to be overdue.
+# Search up to `reach` rows of each table for `text`, and return up to `most`. 'line' stands for `pgbus_messages`.
 PENDING = Statement(
     sql=f"""
     SELECT copy.place, copy.state, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts,
@@ -181,6 +182,7 @@ PROCESSED = Statement(
 
 # List the handler jobs of one event. The statement uses a single snapshot, so a job that is moving between tables appears
 # exactly once.
+# BETWEEN is used instead of `=` so that only the (event_id, id) index can provide the sort order.
 COPIES = Statement(
     sql=f"""
     SELECT copy.place, copy.state, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts,
@@ -270,6 +272,7 @@ SUBSCRIPTIONS = Statement(
 )
 
 # Return the given topics that currently match a subscription. The matching is the same as in `sql.PUBLISH`.
+# `words` has the topic's words and both wildcards. A pattern with any other word cannot match, so its regex is skipped.
 HANDLED = Statement(
     sql="""
     SELECT topic.name
@@ -421,7 +424,7 @@ CLAIMS = Statement(
     """
 )
 
-# List the claims of all handlers on one event.
+# List the claims of all handlers on one event. A pending claim is `silent` if its lease and its job's have expired.
 OF_EVENT = Statement(
     sql=f"""
     SELECT claim.event_id, claim.handler, claim.message_id, claim.delivery, claim.claimed_at, claim.processed_at,

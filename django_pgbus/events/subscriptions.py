@@ -24,19 +24,21 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
     Store the subscriptions of the given handlers (by default, all loaded handlers) and return their number.
 
     Each handler's patterns replace its stored patterns. Subscriptions of other handlers are kept, because they may belong
-    to another service that shares the database. If `declared` is None, subscriptions under the old path of a renamed
-    handler are also removed if that path remains as an alias, since the handler would otherwise receive each event twice.
+    to another service that shares the database.
 
-    This stores no release. If a release in force declares one of the handlers, workers restore that release's terms.
+    A renamed handler may keep its old path as an alias. If `declared` is None, the subscriptions under that path are
+    removed, since the handler would otherwise receive each event twice.
+
+    This records no release. If a deployed release has one of the handlers, workers restore that release's subscriptions.
 
     `lock_timeout` is a duration such as "250ms". If a subscription stays locked for longer, the database error is raised.
 
     Locks: subscriptions, unbindings.
     """
-    chosen = {handler.stored_name: handler for handler in (handlers.values() if declared is None else declared)}
+    by_name = {handler.stored_name: handler for handler in (handlers.values() if declared is None else declared)}
     rows = [
         reconciling.Row(name, pattern, handler.queue, handler.priority, handler.idempotent)
-        for name, handler in chosen.items()
+        for name, handler in by_name.items()
         for pattern in handler.patterns
     ]
     if not rows:
@@ -46,13 +48,17 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
     def transition() -> None:
         with transaction.atomic(using=database()):
             sql.LOCK_WRITERS.tuples(lock_timeout=lock_timeout)
-            others = [row for row in stored() if row.handler not in chosen] if declared is None else []
+            other_rows = [row for row in stored() if row.handler not in by_name] if declared is None else []
             # A stored name that is not declared, but leads to a loaded handler, is an alias from before a rename.
-            old = [row for row in others if loaded_handler_at(row.handler)]
-            sql.LOCK_SUBSCRIPTIONS.tuples(handlers=[*names, *(row.handler for row in old)], lock_timeout=lock_timeout)
+            alias_rows = [row for row in other_rows if loaded_handler_at(row.handler)]
+            sql.LOCK_SUBSCRIPTIONS.tuples(
+                handlers=[*names, *(row.handler for row in alias_rows)], lock_timeout=lock_timeout
+            )
             sql.DROP_OTHERS.count(handlers=names, patterns=[row.pattern for row in rows])
-            if old:
-                sql.DROP.count(handlers=[row.handler for row in old], patterns=[row.pattern for row in old])
+            if alias_rows:
+                sql.DROP.count(
+                    handlers=[row.handler for row in alias_rows], patterns=[row.pattern for row in alias_rows]
+                )
             reconciling.write(rows)
             sql.REBIND.count(handlers=names)
 
@@ -85,6 +91,7 @@ def declare_at_start(*, rebinds: bool = True) -> int:
 
 
 def _declare_release(*, rebinds: bool, waits: bool) -> int:
+    """Update the subscriptions from the recorded releases, and return how many this process's code declares."""
     own = HANDLERS.declared()
     reconciling.reconcile(own=own, rebinds=rebinds, waits=waits)
     count = sum(len(one.terms["patterns"]) for one in own.values())
@@ -132,7 +139,7 @@ class SubscriptionWriter:
         self.due_at = 0.0  # when to write the event subscriptions; infinite once they are written
 
     def check_if_lost(self) -> None:
-        """Schedule another write, because a failover may have lost the last one. Newer releases keep precedence."""
+        """Schedule another write, because a failover may have lost the last one."""
         self.due_at = 0.0
 
     def write_if_due(self) -> None:
@@ -143,7 +150,7 @@ class SubscriptionWriter:
         try:
             self._declare()
         except Exception as error:
-            if self._loop.is_loss(error):
+            if self._loop.is_loss(error):  # The connection is lost, and the loop must reconnect.
                 raise
             signals.loop_failed.send_robust(sender=type(self._loop), part=self._loop.part, exception=error)
         else:

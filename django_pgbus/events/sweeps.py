@@ -59,9 +59,10 @@ def purge_counts() -> int:
     return sql.PURGE_COUNTS.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=MAX_ROWS)
 
 
+# The second argument is the interval in seconds. A sweep that handles its maximum number of rows runs again at once.
 SWEEPS: Final = (
     Sweep("reconcile subscriptions", 10, reconciling.reconcile, needs="subscriptions_in_deploy"),
-    # A release can also go out of force through time alone, when no deploy is in progress.
+    # An old release can also expire while no deploy is in progress, which ends its subscriptions.
     Sweep("expire subscriptions", 300, reconciling.reconcile, needs="subscriptions"),
     Sweep("purge event claims", 120, purge_claims, MAX_ROWS, resumes=True),
     Sweep("purge orphaned event claims", 300, purge_orphaned, MAX_ROWS),

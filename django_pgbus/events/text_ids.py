@@ -29,7 +29,7 @@ def text_to_store(value: UUID | str) -> str:
     if isinstance(value, UUID) or _UUID_TEXT.fullmatch(value):
         return ""
     text = escaped(value[:MAX_SHOWN_CHARACTERS])
-    if first_missing(text) is not None:
+    if first_missing(text) is not None:  # The database's encoding lacks one of the characters.
         text = text.encode("ascii", "backslashreplace").decode()
     return f"{text}..." if len(value) > MAX_SHOWN_CHARACTERS else text
 

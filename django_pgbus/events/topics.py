@@ -57,10 +57,10 @@ def compiled(pattern: object) -> Pattern:
 
 @lru_cache(maxsize=4096)
 def _compiled(pattern: str) -> Pattern:
+    """Validate a pattern, and derive its literal prefix and suffix and its regular expression."""
     words = pattern.split(".")
-    as_topic = ".".join(
-        "x" if word in {ONE, ANY} else word for word in words
-    )  # The rules for topics apply to the rest.
+    # Replace each wildcard with an ordinary word, so that the pattern can be validated as a topic.
+    as_topic = ".".join("x" if word in {ONE, ANY} else word for word in words)
     if problem := _problem(as_topic):
         raise InvalidTopic(
             f"The pattern {_quoted(pattern)} {problem}. A whole word may also be '*' (one word) or '#' (zero or more)."
@@ -96,12 +96,13 @@ def matches(pattern: str, topic: str) -> bool:
     words = check_topic(topic).split(".")
     # reached[n] is True if the pattern words processed so far can match exactly the first n words of the topic.
     reached = [True] + [False] * len(words)
-    for part in pattern.split("."):
-        if part == ANY:  # Every position from the first reached one onward is now reached.
+    for pattern_word in pattern.split("."):
+        if pattern_word == ANY:  # Every position from the first reached one onward is now reached.
             reached = list(accumulate(reached, operator.or_))
         else:  # Each reached position advances by one word, if that word matches.
             reached = [False] + [
-                before and part in {ONE, word} for before, word in zip(reached[:-1], words, strict=True)
+                was_reached and pattern_word in {ONE, word}
+                for was_reached, word in zip(reached[:-1], words, strict=True)
             ]
     return reached[-1]
 
@@ -120,12 +121,13 @@ def lookups(topic: str) -> tuple[str, str]:
 
 
 def _word_regex(word: str) -> str:
-    # The regular expression for one word of a pattern, including the dot before it. The group is non-capturing, which lets
-    # PostgreSQL use its faster (DFA) matching algorithm.
+    """Return the regular expression for one word of a pattern, including the dot before it."""
+    # The group is non-capturing, which lets PostgreSQL use its faster (DFA) matching algorithm.
     return {ONE: r"\.[^.]+", ANY: r"(?:\.[^.]+)*"}.get(word, rf"\.{word}")
 
 
 def _problem(text: str) -> str | None:
+    """Return why a topic is invalid, as the end of a sentence, or None if it is valid."""
     if not text:
         return "is empty"
     if len(text) > MAX_LENGTH:
@@ -135,6 +137,7 @@ def _problem(text: str) -> str | None:
 
 @lru_cache(maxsize=4096)
 def _word_problem(text: str) -> str | None:
+    """Return why one of a topic's words is invalid, or None if all are valid."""
     words = text.split(".")
     if "" in words:
         return "has an empty word (it starts or ends with a dot, or has two dots in a row)"
@@ -144,4 +147,5 @@ def _word_problem(text: str) -> str | None:
 
 
 def _quoted(text: str) -> str:
+    """Quote text for an error message, shortened to 60 characters."""
     return ascii(text if len(text) <= 60 else text[:57] + "...")

@@ -35,8 +35,8 @@ class ParkRequest:
     limit: Bound | None  # the job's concurrency limit, if any; its key is stored even if the job waits for another rule
     due_in: float | None = None  # seconds until the job may run, or None if it may run now
     fenced: bool = True  # whether to increment the delivery number, so that the current run cannot store an outcome
-    # A reason to discard the job instead of parking it. It is ignored for a workflow that has stored a step, and if a
-    # cancelled job holds the uniqueness key.
+    # If not empty, the job is discarded as a duplicate, for this reason. Two kinds of job are parked anyway: a workflow
+    # that has stored a step, and a job whose uniqueness key is held by a cancelled job.
     dropped: str = ""
     deadline: float | None = None  # the Unix time at which a sweep ends the wait, for example because the job expires
 
@@ -108,6 +108,7 @@ def promote_after_commit(awaited: Iterable[Awaited]) -> None:
 
 
 def _promote_collected(awaited: Collection[Awaited]) -> None:
+    """Promote the jobs of all keys that `promote_after_commit()` was given during one transaction."""
     hooks.promote(awaited)
 
 
@@ -125,8 +126,8 @@ def move_to_queues(ids: list[int]) -> list[ReadyRow]:
 
     The caller must have locked the jobs.
     """
-    nothing: list[None] = [None] * len(ids)
-    return sql.PROMOTE.rows(ids=ids, ordinals=nothing, durations=nothing, constraints=nothing) if ids else []
+    nulls: list[None] = [None] * len(ids)
+    return sql.PROMOTE.rows(ids=ids, ordinals=nulls, durations=nulls, constraints=nulls) if ids else []
 
 
 def of_key(waits_for: str, key: str, limit: int) -> list[int]:
@@ -161,7 +162,7 @@ def started_workflows(waits_for: str, key: str) -> Count:
 
 
 def preview_discard(waits_for: str, keys: Sequence[str]) -> list[int]:
-    """Return the ids that `discardable()` would return among the first `MAX_COUNT` jobs of these keys, without locking."""
+    """Read up to `MAX_COUNT` jobs that wait for these keys, and return the ids, except of workflows with a stored step."""
     return [id for (id,) in sql.DISCARDABLE_OF_KEYS.tuples(waits_for=waits_for, keys=list(keys), limit=MAX_COUNT)]
 
 
@@ -179,7 +180,7 @@ def discardable(waits_for: str, key: str, up_to: int, limit: int, seen_at: str |
 
 def discard(ids: Sequence[int]) -> list[EndedJob]:
     """
-    Archive those of the jobs that are parked as discarded, and return them. The caller must pass them to `end.end`.
+    Discard the parked jobs among `ids`, and return them. The caller must pass them to `end.end`.
 
     Locks: blocked_executions.
     """

@@ -112,7 +112,8 @@ class FailureTask(NamedTuple):
 
 
 B = TypeVar("B", bound=Bound)
-# When a new job takes the uniqueness key of a cancelled job, the cancelled job holds a key with this prefix until it stops.
+# A cancelled job that is still running gives its uniqueness key up to a new job. Until the cancelled job stops, it holds a
+# placeholder key with this prefix instead.
 STOPPING_PREFIX = "pgbus-stopping:"
 
 
@@ -165,7 +166,7 @@ class Constraints:
             members["idempotent"] = True
         requires = self.requires.union(*(rule.requires for rule in self.rules))
         if self.on_failure:
-            # For a discarded job, the pending flag is cleared when its `on_failure` task is enqueued.
+            # If the job is discarded, `on_failure_pending` stays set until its `on_failure` task has been enqueued.
             members |= {"on_failure": self.on_failure._asdict(), "on_failure_pending": True}
             requires |= {requirements.ON_FAILURE}
         if requires:
@@ -193,7 +194,7 @@ def kinds() -> tuple[type[Bound], ...]:
 
 def waits() -> list[str]:
     """Return every `waits_for` value that a parked job can have."""
-    return [*(kind.waits_for for kind in kinds()), "feature"]
+    return [*(kind.waits_for for kind in kinds()), requirements.WAITS_FOR]
 
 
 def texts_for(waits_for: str) -> Texts:
@@ -214,7 +215,7 @@ def read(text: str | None) -> Constraints:
     members = json.loads(text)
     requires: frozenset[str] = frozenset()
     match members:
-        case [list(names), dict(inner)]:  # the form with required features; see `Constraints.text()`
+        case [list(names), dict(inner)]:  # [required features, constraints]
             members = inner
             requires = frozenset(map(str, names))
             if missing := requires - requirements.supported():
@@ -225,7 +226,9 @@ def read(text: str | None) -> Constraints:
     if on_failure:
         requires -= {requirements.ON_FAILURE}  # `text()` adds it again.
     return Constraints(
-        rules=tuple(_parse(kind, member) for kind in kinds() if (member := members.get(kind.option)) is not None),
+        rules=tuple(
+            _parse(kind, stored_rule) for kind in kinds() if (stored_rule := members.get(kind.option)) is not None
+        ),
         idempotent=members.get("idempotent") is True,
         requires=requires,
         on_failure=on_failure,
@@ -233,6 +236,7 @@ def read(text: str | None) -> Constraints:
 
 
 def _parse(kind: type[Bound], member: Any) -> Bound:
+    """Build a rule of the class `kind` from its stored JSON, or raise ValueError."""
     match member:
         case {"key": str(key), "name": str(name)} if key_problem(key) is None:
             if rule := kind.parse(key, name, member):
@@ -241,6 +245,7 @@ def _parse(kind: type[Bound], member: Any) -> Bound:
 
 
 def _parse_failure_task(member: Any) -> FailureTask | None:
+    """Build the job's `on_failure` task, if it has one, from its stored JSON, or raise ValueError."""
     match member:
         case None:
             return None

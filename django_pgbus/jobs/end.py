@@ -70,7 +70,7 @@ def end(jobs: Iterable[EndedJob]) -> list[Callable[[], None]]:
     if not affected:
         return []
     affected.sort(key=lambda job: job.id)
-    return [afterwards for afterwards in hooks.on_end(affected) if afterwards]
+    return [callback for callback in hooks.on_end(affected) if callback]
 
 
 def complete(outcomes: Sequence[Success], now: float) -> dict[int, bool]:
@@ -85,7 +85,7 @@ def complete(outcomes: Sequence[Success], now: float) -> dict[int, bool]:
     def write(ordered: Sequence[Success]) -> dict[int, bool]:
         rows = outcome_sql.SUCCEED.tuples(**success_arrays(ordered, now))
         written = {id: False for id, _ in rows}  # {job id: whether it was discarded}
-        # A job with a successor is either a link of a chain, or has called restart().
+        # `next_link` is the job to enqueue next. A job outside a chain has one only if it has called restart().
         with_successor = (one.delivery for one in ordered if one.delivery.next_link is not None)
         restarting = [run.id for run in with_successor if run.id in written and not document.has_chain(run.payload)]
         if restarting:
@@ -99,8 +99,9 @@ def complete_transactional(success: Success, *, may_commit: bool = False) -> boo
     """
     Archive a transactional job in its own transaction, and return whether it still had its lease.
 
-    With `may_commit`, the COMMIT is sent in the same message if possible. The caller must then leave its `atomic()` block
-    without another statement, and with an exception if the result is False. The block still runs the `on_commit` hooks.
+    With `may_commit`, this function may also send the COMMIT, to save a round trip. The caller must then run no further
+    statement in its `atomic()` block. If the result is False, the caller must raise, so that the block rolls back.
+    After an early COMMIT, the block still runs its `on_commit` hooks.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
@@ -143,11 +144,11 @@ def _archive_and_commit(run: Delivery, params: dict[str, str]) -> bool:
 def _end_succeeded(success: Success) -> bool:
     """Let the features clean up after an archived job. Return False if one of them refuses the outcome."""
     try:
-        afterwards = end([EndedJob.from_outcome(success, "succeeded")])
+        callbacks = end([EndedJob.from_outcome(success, "succeeded")])
     except OutcomesRefused:
         return False
-    for function in afterwards:
-        function()
+    for callback in callbacks:
+        callback()
     return True
 
 
@@ -169,20 +170,20 @@ def snooze(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events, workflow_waits.
     """
-    # A failure that uses no attempt is stored as a snooze with an error. Parking stores no error, so such a job is only
-    # delayed, and asks for a slot after its next claim.
-    constrained = [one for one in outcomes if one.delivery.constraints is not None and one.error is None]
+    # A snooze that has an error is a failure that uses no attempt. Parking would lose the error, so such a job is
+    # delayed instead, and asks for a slot after its next claim.
+    parkable = [one for one in outcomes if one.delivery.constraints is not None and one.error is None]
     parked: dict[int, bool] = {}
-    if constrained:
-        for jobs in hooks.park_snoozed(constrained):
+    if parkable:
+        for jobs in hooks.park_snoozed(parkable):
             parked |= {job.id: job.state == "discarded" for job in jobs}
-    rest = [one for one in outcomes if one.delivery.id not in parked]
-    return parked | _store(lambda ordered: _reschedule(ordered, now), rest, "waiting")
+    to_delay = [one for one in outcomes if one.delivery.id not in parked]
+    return parked | _store(lambda ordered: _reschedule(ordered, now), to_delay, "waiting")
 
 
 def await_code(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
     """
-    Park jobs whose code this worker lacks, without counting an attempt. They release what a snoozed job releases.
+    Park jobs whose code this worker lacks, without counting an attempt. Like snoozed jobs, they free their slots.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
@@ -213,7 +214,8 @@ def archive_cancelled(outcomes: Sequence[Cancelled], now: float) -> dict[int, bo
     """
 
     def write(ordered: Sequence[Cancelled]) -> dict[int, bool]:
-        # RESCHEDULE archives a job that has a cancel request. If a failover has lost the request, the job runs again.
+        # Store each outcome as a retry: RESCHEDULE sees the job's cancel request and archives the job instead. If a
+        # failover has lost that request, the job runs again.
         retries = [
             Rescheduled(delivery=one.delivery, delay=0.0, reason="retry", error=None, ran_for=one.ran_for, ended=now)
             for one in ordered
@@ -235,14 +237,20 @@ def transition_for(outcome: StoredOutcome) -> Transition:
 
 
 def _reschedule(ordered: Sequence[Rescheduled], now: float) -> dict[int, bool]:
-    rows = outcome_sql.RESCHEDULE.tuples(**_failure_arrays(ordered, now), delays=[one.delay for one in ordered])
+    """Delay jobs until their next run. Return {job id: whether the job was discarded instead}."""
+    rows = outcome_sql.RESCHEDULE.tuples(**_failure_arrays(ordered, now), delays=[outcome.delay for outcome in ordered])
     written = {id: discarded for id, discarded, _ in rows}
-    for one in ordered:
-        new = one.replacement
-        was_delayed = written.get(one.delivery.id) is False  # The outcome was stored, and the job was not discarded.
-        if new is not None and was_delayed:
+    for outcome in ordered:
+        replacement = outcome.replacement
+        was_delayed = (
+            written.get(outcome.delivery.id) is False
+        )  # The outcome was stored, and the job was not discarded.
+        if replacement is not None and was_delayed:
             outcome_sql.REPLACE_DELAYED.count(
-                id=one.delivery.id, payload=new.payload, queue=new.queue, priority=new.priority
+                id=outcome.delivery.id,
+                payload=replacement.payload,
+                queue=replacement.queue,
+                priority=replacement.priority,
             )
     return written
 
@@ -258,6 +266,7 @@ def success_arrays(ordered: Sequence[Success], now: float) -> dict[str, Any]:
 
 
 def _failure_arrays(ordered: Sequence[Rescheduled | DeadLettered], now: float) -> dict[str, Any]:
+    """Return the parameters that `RESCHEDULE` and `DEAD_LETTER` share, for outcomes that are sorted by job id."""
     return {
         **token_arrays([one.delivery for one in ordered]),
         "reasons": [one.reason for one in ordered],
@@ -273,29 +282,29 @@ def _store(
     """
     Store outcomes with `write`, which runs one statement, and end their jobs in the same transaction.
 
-    If no job uses a feature, the statement runs alone, without BEGIN. `state` is the new state of the jobs, except
+    If no job needs cleanup, the statement runs alone, without BEGIN. `state` is the new state of the jobs, except
     those that `write` reports as discarded.
     """
     ordered = sorted(outcomes, key=attrgetter("delivery.id"))
-    affected = {one.delivery.id: one for one in filter(_uses_feature, ordered)}
-    if not affected:
+    needing_cleanup = {one.delivery.id: one for one in filter(_uses_feature, ordered)}
+    if not needing_cleanup:
         return retrying(lambda: write(ordered)) if ordered else {}
 
     def transition() -> tuple[dict[int, bool], list[Callable[[], None]]]:
         written = write(ordered)
         ended = []
-        for id, outcome in affected.items():
+        for id, outcome in needing_cleanup.items():
             if id in written:
                 was_discarded = written[id]
                 ended.append(EndedJob.from_outcome(outcome, "discarded" if was_discarded else state))
         return written, end(ended)
 
     try:
-        written, afterwards = atomically(transition)
+        written, callbacks = atomically(transition)
     except OutcomesRefused as refused:
         return _store(write, [one for one in ordered if one.delivery.id not in refused.ids], state)
-    for function in afterwards:
-        function()
+    for callback in callbacks:
+        callback()
     return written
 
 
@@ -314,9 +323,11 @@ def _uses_feature(outcome: StoredOutcome) -> bool:
 
 
 def _success_needs_cleanup(stored: constraints.Constraints) -> bool:
+    """Return whether an `on_end` hook may have work to do after a job with a non-NULL `constraints` column succeeds."""
     if stored.idempotent:
         return True
-    if stored.requires or stored.rules or stored.on_failure:
+    is_readable = bool(stored.requires or stored.rules or stored.on_failure)  # An invalid value is read as empty.
+    if is_readable:
         return any(rule.needs_cleanup for rule in stored.rules)
     return True  # The job has constraints that this version cannot read, so it may hold a slot or a key.
 

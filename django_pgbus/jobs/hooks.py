@@ -63,7 +63,7 @@ def check_members(batch: int, jobs: Sequence[NewJob]) -> None:
 
 @Hook
 def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
-    """Merge calls into waiting jobs, or return None if no rule of their task does. Only one feature defines this hook."""
+    """Merge debounced calls into waiting jobs, or return None for other calls. Only one feature defines this hook."""
 
 
 @Hook
@@ -88,19 +88,24 @@ def start_marks(tasks: Collection[str]) -> StartMarks | None:
     """
     Return the SQL that claims jobs of the process pool's `tasks` and records their starts in advance, or None.
 
-    This saves each run a statement. The claim returns an extra column: true if it has recorded the job's start, false if
-    it has only checked that the job may start, and NULL if it has done neither. It must not record the start of a suspect.
-    `on_end` must undo the record if the job is requeued as `unstarted`. Only one feature defines this hook.
+    A job that may run at most once must record its start before it runs. Doing that in the claim saves a statement.
+    The SQL must not do it for a suspect. It returns an extra column for each job:
+
+    - true: the start was recorded. If the job is requeued before it runs, `on_end` must undo the record.
+    - false: the job may start, but nothing was recorded.
+    - NULL: the job was not checked.
+
+    Only one feature defines this hook.
     """
 
 
 @Hook
 def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
     """
-    Acquire what newly claimed jobs need before they run, and return those that must not run now. `taken` is ignored.
+    Acquire what newly claimed jobs need before they run, and return those that must not run now.
 
     `deliveries` are the jobs with constraints that the earlier features have let through. A worker skips this hook if
-    no job of a claim has a rule or is idempotent.
+    no job of a claim has a rule or is idempotent. The `taken` list of the result is ignored.
     """
 
 
@@ -127,17 +132,18 @@ def unrepeatable(ids: Collection[int]) -> set[int]:
 @Hook
 def on_taken_away(ids: Collection[int]) -> None:
     """
-    Keep the old runs of these jobs from recording a start, which would forbid the new runs to start.
+    React to an operator's requeue of running jobs, in the same transaction.
 
-    This is called in the transaction in which an operator requeues the running jobs.
+    An old run must not record its start after this. A job that may start only once could otherwise not run again.
     """
 
 
 @Hook
 def on_returned(delivery: Delivery) -> None:
     """
-    Note that the function of a job with rules has returned, or has done its work and waits (`waits_after_work`).
+    Record that a job with rules has done its work without an error.
 
+    Either its function has returned, or the job now only waits (`Delivery.waits_after_work`).
     This may run in an event loop, so it must not block.
     """
 
@@ -145,14 +151,15 @@ def on_returned(delivery: Delivery) -> None:
 @Hook
 def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool, is_last: bool = False) -> Excuse | None:
     """
-    Note that a job with constraints has failed or raised TryLater, and excuse it if that may not be its fault.
+    Record that a job with constraints has failed or raised TryLater. Return an `Excuse` if that is to use no attempt.
 
-    An excused failure uses no attempt.
+    may_retry: False if the task rules out a retry after this error.
+    is_last: True on the last attempt of the job or step.
 
-    If the excuse has no delay, `acquire` must hold the job back. If a failure is excused, its stored error has the member
-    `"excused": true`. `may_retry` is False if the task rules out a retry after this error, and `is_last` is True on the last
-    attempt of the job or step. The hook runs in the job's thread, after a transactional job has been rolled back. It may
-    add `ErrorDetails`.
+    An `Excuse` without a delay makes the job due at once, so the feature's `acquire` hook must hold the job back. An
+    excused error is stored with `"excused": true`, and the hook may add details to the error through `ErrorDetails`.
+
+    The hook runs in the job's thread, after a transactional job has been rolled back.
     """
 
 
@@ -169,8 +176,10 @@ def on_end(jobs: Sequence[EndedJob]) -> Callable[[], None] | None:
     """
     Clean up after jobs, in the transaction that ends them or their runs. `jobs` is sorted by id.
 
-    The transaction may be rolled back and repeated. When it stores the outcomes of runs, the function that this hook
-    returns is called after its `atomic()` block. Raise `end.OutcomesRefused` to keep outcomes from being stored.
+    The transaction may be rolled back and repeated. If a worker is storing the outcomes of runs, the hook can also:
+
+    - return a function, which is called after the transaction's `atomic()` block;
+    - raise `end.OutcomesRefused`, to keep some outcomes from being stored.
     """
 
 
@@ -195,9 +204,9 @@ def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
 @Hook
 def before_cancel_parked(queued: Sequence[EndedJob]) -> None:
     """
-    Free what the newly archived jobs hold in tables that precede parked jobs in the lock order, such as their slots.
+    Free the slots of the `queued` jobs, which have just been archived, before the caller locks any parked job.
 
-    The caller may lock parked jobs before it calls `on_end`, which would then be too late to lock those tables.
+    Slots precede parked jobs in the lock order, so `on_end` would be too late. The same goes for any other such table.
     """
 
 

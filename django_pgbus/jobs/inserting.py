@@ -26,7 +26,7 @@ MAX_ROWS_PER_INSERT: Final = 1000
 
 
 class Allocation(NamedTuple):
-    """The statements with which a feature records a job's id while it inserts the job. See `send_with_new_id()`."""
+    """A feature's own INSERTs, for a ready and for a delayed job, which also store the job's id in the feature's table."""
 
     send: Statement
     send_later: Statement
@@ -46,8 +46,8 @@ def insert(jobs: Sequence[NewJob], allocation: Allocation | None = None) -> list
     if len(jobs) == 1 and first.due is None and first.batch is None:
         if is_plain:
             return [_insert_single(insert_sql.SEND, first)]
-        is_redriven = first.enqueued_at is not None
-        if first.id is not None and not is_redriven and not first.constraints.rules:
+        was_dead_letter = first.enqueued_at is not None
+        if first.id is not None and not was_dead_letter and not first.constraints.rules:
             return [_insert_single(insert_sql.SEND_WITH_ID, first, id=first.id, constraints=first.constraints.text())]
     created = _insert_in_chunks(jobs) if is_plain else _admit(jobs)
     if first.batch is not None or first.id is not None:
@@ -56,6 +56,7 @@ def insert(jobs: Sequence[NewJob], allocation: Allocation | None = None) -> list
 
 
 def _insert_allocated(job: NewJob, allocation: Allocation) -> list[AdmissionResult]:
+    """Insert one job with a feature's own statement."""
     more = {"constraints": job.constraints.text(), **allocation.params}
     if job.due is None:
         return [_insert_single(allocation.send, job, **more)]
@@ -63,6 +64,7 @@ def _insert_allocated(job: NewJob, allocation: Allocation) -> list[AdmissionResu
 
 
 def _insert_in_chunks(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
+    """Insert jobs without constraints atomically, with up to `MAX_ROWS_PER_INSERT` in each statement."""
     created: list[AdmissionResult] = []
     needs_transaction = len(jobs) > MAX_ROWS_PER_INSERT
     with transaction.atomic(using=database()) if needs_transaction else nullcontext():
@@ -80,18 +82,21 @@ def _admit(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
 
 
 def _count_batch_members(jobs: Sequence[NewJob], created: Sequence[AdmissionResult]) -> None:
+    """Add the jobs that were accepted to the counts of their batches."""
     stored = (job for job, outcome in zip(jobs, created, strict=True) if isinstance(outcome, Enqueued))
     if members := [job for job in stored if job.batch is not None]:
         hooks.members_added(members)
 
 
 def _insert_single(statement: Statement, job: NewJob, **more: Any) -> Enqueued:
+    """Insert one ready job and notify the workers. `more` has the statement's additional parameters."""
     more.update(queue=job.queue, priority=job.priority, task=job.task, backend=job.backend, payload=job.payload)
     row, _ = wake.insert_and_notify(statement, level_sql.NOTIFY_NEW, **more)
     return Enqueued(row.id, from_microseconds(microseconds_of_binary(row.enqueued_at)))
 
 
 def _insert_plain(jobs: Sequence[NewJob]) -> list[Enqueued]:
+    """Insert jobs without constraints in one statement. The jobs must differ only in their payloads."""
     first = jobs[0]
     more = {"batch": first.batch, "payloads": json_texts([job.payload for job in jobs])}
     if first.due is not None:
@@ -107,6 +112,7 @@ def _insert_plain(jobs: Sequence[NewJob]) -> list[Enqueued]:
 
 
 def _insert_later(statement: Statement, first: NewJob, **more: Any) -> list[Enqueued]:
+    """Insert jobs with the task, queue and due time of `first`. `more` has their payloads and other parameters."""
     level = Level(first.queue, first.priority)
     due = first.due
     rows = statement.rows(
@@ -123,5 +129,5 @@ def _insert_later(statement: Statement, first: NewJob, **more: Any) -> list[Enqu
     if positions:
         wake.after_commit({level: min(positions)})
     else:
-        wake.after_commit({level: 0}, {first.queue: rows[0].due_in})
+        wake.after_commit({level: 0}, due={first.queue: rows[0].due_in})  # A delayed job has no position yet.
     return [Enqueued(row.id, row.enqueued_at) for row in rows]

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 # The `reason` of a `DeadLettered` outcome whose job expired before it could start. It is also stored in the `note`
 # column of the job's archive row.
 EXPIRED: Final = "expired"
-# The same for a job that has failed with an exception that its task expects, as in Celery's `throws`.
+# The `reason` and `note` of a job that has raised an exception that its task expects, as in Celery's `throws`.
 EXPECTED: Final = "expected failure"
 
 
@@ -54,7 +54,7 @@ class NewJob:
     id: int | None = None  # set if the job's id was allocated in advance
     call: TaskCall | None = field(default=None, repr=False)  # None if the job was described earlier, in another process
     result: AnyTaskResult | None = field(default=None, repr=False)  # set once it has been built
-    # What a dead letter keeps when it is enqueued again. Only the `admit` hook stores these.
+    # A retried dead letter keeps its delivery number, errors and enqueue time. Only the `admit` hook stores these.
     delivery: int = 0
     errors: str | None = field(default=None, repr=False)
     enqueued_at: datetime | None = None
@@ -158,7 +158,8 @@ class EndedJob:
     force: bool = False  # whether the job was cancelled with `force=True`
     parked_for: str = ""  # the `waits_for` value of a parked job; empty if it is unknown or the job was not parked
     outcome: StoredOutcome | None = None  # set if a worker is storing the outcome of a run
-    unstarted: bool = False  # the requeued job has certainly not started, although its claim may have recorded a start
+    # True if the job was requeued before it ran. If its claim recorded a start in advance, that record must be undone.
+    unstarted: bool = False
     has_failure_task: bool = False  # whether the job was stored with an `on_failure` task
 
     @classmethod
@@ -196,7 +197,11 @@ class EndedJob:
 
 
 class ChildJobs(RunState):
-    """Whether a run has called a workflow function. `Delivery.workflow` shows that only in the job's own process."""
+    """
+    Whether a run has called a workflow function, and so may have enqueued child jobs.
+
+    If the job runs in the process pool, `FLAG_TO_WORKER` copies the flag to the worker process, which stores the outcome.
+    """
 
     may_exist: bool = field(default=False, metadata=FLAG_TO_WORKER)
 
@@ -205,7 +210,8 @@ def is_expired_parent(outcome: StoredOutcome) -> bool:
     """Return whether the job has expired and may have children. It can have them only if it has run."""
     run = outcome.delivery
     has_expired = type(outcome) is DeadLettered and outcome.reason == EXPIRED
-    return has_expired and (run.delivery > 1 or ChildJobs.of(run).may_exist)
+    was_claimed_before = run.delivery > 1
+    return has_expired and (was_claimed_before or ChildJobs.of(run).may_exist)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -214,15 +220,14 @@ class HeldMessage:
 
     id: int
     delivery: int
-    # When the worker claimed the job. Together with `delivery`, the number of the claim, it identifies the claim (see
-    # `Token`). If it is None, `delivery` alone does.
+    # When the worker claimed the job, if known. It tells claims apart if a failover has reused a delivery number.
     claimed_at: int | None = None
-    started: bool = False
+    started: bool = False  # whether the supervisor has learned that the run began
     suspect: bool = False
     running: bool | None = None  # whether the job was running when the process exited; None if unknown
     started_at: float = 0.0
-    # True if the claim may have recorded the job's start in advance, but the run certainly never began. A requeue then
-    # undoes that record. In contrast, `started=False` means only that the supervisor knows of no start.
+    # True if the run certainly never began, which `started=False` does not prove. The claim of an at-most-once job may
+    # record its start in advance, and this flag lets a requeue undo that record.
     unstarted: bool = False
 
 

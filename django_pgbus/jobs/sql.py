@@ -15,8 +15,9 @@ from django_pgbus.queues.fragments import (
     same_claim,
 )
 
+# The end of the note with which a duplicate job is archived, as in "Job 7 held its key."
 DROPPED_NOTE_END = " held its key."
-# Up to 0.5.0, a dropped duplicate was archived with the time of its claim as its start.
+# The start time of an archived job. It is NULL for a duplicate, which never ran, although versions up to 0.5.0 stored one.
 _ARCHIVED_START = (
     f"CASE WHEN strpos(archived.note, '{DROPPED_NOTE_END}') = 0 THEN archived.started_at END AS started_at"
 )
@@ -24,17 +25,22 @@ _ARCHIVED_START = (
 # --- Parked jobs (see `blocked_executions.py`) ----------------------------------------------------------------
 
 RELEASED_RECHECK = "interval '2 seconds'"  # how long MAKE_DUE postpones a job that must let older jobs go first
+# Whether a job is a workflow that has stored a step. `{}` is the job's table alias. OFFSET 0 forces a lookup by index.
 _HAS_STEPS = "EXISTS (SELECT FROM pgbus_steps AS step WHERE step.job_id = {}.id OFFSET 0)"
+# Whether the job that holds the uniqueness key `held.key` has a cancel request.
 _KEY_HOLDER_IS_CANCELLED = """(
     SELECT holder.discard_requested
     FROM pgbus_messages AS holder
     WHERE holder.id = (SELECT message_id FROM pgbus_uniqueness_keys WHERE key = held.key)
 )"""
 
-# Move claimed jobs to `pgbus_blocked_executions`, to wait for a slot or a uniqueness key. No attempt is counted. A job
-# is archived as discarded instead if an operator asked to discard it, or if it has a `drop_reason`. A
-# workflow that has stored a step is never dropped, because its work would stay half done. Nor is a job whose
-# key is held by a cancelled job, which will not do the work. The note of a dropped job names the job that holds its key.
+# Move claimed jobs to `pgbus_blocked_executions`, to wait for a slot or a uniqueness key. No attempt is counted.
+#
+# A job is archived as discarded instead if it has a cancel request, or if a `drop_reason` marks it as a duplicate. A
+# duplicate's note names the job that holds its key. The `drop_reason` is ignored in two cases:
+#
+# - The job is a workflow that has stored a step. Its work would stay half done.
+# - The key's holder is cancelled. Neither job would do the work.
 #
 # A `delivery_increment` of 1 changes the job's delivery number, so that the current run cannot store an outcome.
 # Only a job that has snoozed has a `due_in`. It has run without a crash, so it is no longer a suspect.
@@ -105,7 +111,8 @@ PARK = Statement(
 )
 
 # Move jobs that waited for a slot or a uniqueness key to the messages table, and create a slot for each job that is
-# given a slot number. `constraints` replaces the stored constraints of a job whose task no longer declares a limit.
+# given a slot number in `ordinals`.
+# `constraints` replaces the stored constraints of a job whose task no longer declares a limit.
 # The parameters are parallel arrays, and `nth` is a job's index in them.
 PROMOTE = Statement(
     sql=f"""
@@ -171,6 +178,7 @@ def awaited_keys(waits_for: str) -> str:
     """
 
 
+# List up to `limit` keys that due jobs wait for, starting after the key `after`.
 AWAITED_KEYS = Statement(sql=awaited_keys("%(waits_for)s::text"))
 
 # Mark waiting jobs as due once their scheduled time has passed, so that they can get a slot or a uniqueness key. Their
@@ -538,8 +546,8 @@ ANY_WAITING = Statement(
     """
 )
 
-# If a schedule with overlap="skip" waits for `job`, makes it also wait for the jobs `ids`, which that job has started. They
-# share one row, which is stored under the first of their ids.
+# A schedule with overlap="skip" enqueues nothing while a job that it tracks is unfinished. If it tracks `job`, this makes
+# it also track the jobs `ids`, which `job` has enqueued. One row lists them all, and its `job_id` is the first of them.
 TRACK_STARTED_JOBS = Statement(
     sql="""
     INSERT INTO pgbus_schedule_jobs (schedule_id, job_id, started_ids)
@@ -651,8 +659,8 @@ LOCK_DELAYED_AS_SEEN = Statement(
 # All job ids come from one sequence, so the primary keys order jobs across all tables. A page continues below the last id
 # of the previous page, so every page costs the same. One statement finds the ids of a page, and another reads those rows.
 
-# Returns the exclusive end of the longest id range that begins at `start` and has at most `rows` jobs in each table that
-# `places` names. The result is NULL if none of these tables has more than `rows` jobs from `start` on.
+# Finds where a page of jobs that begins at the id `start` must end, so that it has at most `rows` jobs from each table in
+# `places`. Returns the first id after the page, or NULL if all remaining jobs fit.
 END_OF_RANGE = Statement(
     sql="""
     SELECT least(
@@ -667,6 +675,7 @@ END_OF_RANGE = Statement(
 )
 
 # The ids of the newest jobs. A single statement has one snapshot, so a job that moves between tables is found once.
+# `places` names the tables to read: 'line' is `pgbus_messages`, and 'done' is the archive.
 NEWEST = Statement(
     sql="""
     (
@@ -718,9 +727,12 @@ NEWEST = Statement(
     """
 )
 
-# The jobs that wait for these concurrency or uniqueness keys, in the order in which they will get them, and the jobs and
-# batches that hold them. `due_at` is NULL for every waiting job that is already due; it is in the ORDER BY only to match the
-# index. `how` tells whether `id` is a 'parked' job, holds a 'slot', holds a uniqueness key ('lock'), or is a 'batch'.
+# Lists the jobs and batches that wait for or hold these keys. The four branches return, with their value of `how`:
+#
+# - 'parked': the waiting jobs that are due, next to run first. ORDER BY has `due_at` only to match the index.
+# - 'parked': the waiting jobs that are not due yet.
+# - 'slot': the jobs that hold a concurrency slot.
+# - 'lock' or 'batch': the job or the batch that holds a uniqueness key.
 AT_KEYS = Statement(
     sql="""
     (
@@ -775,6 +787,7 @@ AT_KEYS = Statement(
 
 # Reads the rows of a job list by id. A single statement has one snapshot, so each job appears in exactly one table.
 # Errors are read only for these rows.
+# `place` names the job's table, `since` is when the job entered its state, and `errors -> -1` is its latest error.
 JOBS = Statement(
     sql=f"""
     SELECT message.id, 'line' AS place, CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
@@ -902,7 +915,7 @@ COUNTS = Statement(
 )
 
 # Counts the discarded jobs among the newest `limit` jobs that finished in the last `seconds`. The outcome is not indexed,
-# because every job would pay for that index. The notes are interpreted as in `stats.discard_reason()`.
+# because every job would pay for that index. A discarded job without a note was cancelled.
 RECENTLY_DISCARDED = Statement(
     sql="""
     SELECT count(*) AS scanned,
@@ -932,7 +945,8 @@ DISCARD_IF_REQUESTED = Statement(
     locks=("archive",),
 )
 
-# Follows the notes of discarded duplicates from job `id` to the first job that is not one. `pattern` captures a job's id.
+# Finds the job that does the work of job `id`. The note of a discarded duplicate names the job that replaced it, which may
+# be a duplicate too, so this follows up to `limit` jobs. The regular expression `pattern` extracts the id from a note.
 LAST_REPLACEMENT = Statement(
     sql="""
     WITH RECURSIVE followed (id, depth) AS (

@@ -23,6 +23,7 @@ from django_pgbus.queues.stats import MAX_COUNT, Count
 
 DiscardReason = Literal["cancelled", "expired", "other"]
 
+# The places: one name for each table that can hold a job.
 MESSAGES: Final = "line"
 DELAYED: Final = "delayed"
 PARKED: Final = "parked"
@@ -30,6 +31,7 @@ DEAD: Final = "dead"
 DONE: Final = "done"
 OPEN: Final = (MESSAGES, DELAYED, PARKED, DEAD)  # every job table except the archive
 PLACES: Final = (*OPEN, DONE)
+# The place of a job in each state.
 STATES: Final = {
     "ready": MESSAGES,
     "running": MESSAGES,
@@ -120,10 +122,10 @@ class JobDetails(JobRow):
 class KeyUsers:
     """The ids of the jobs and batches that hold or wait for one concurrency or uniqueness key."""
 
-    parked: tuple[int, ...] = ()
-    slots: tuple[int, ...] = ()
-    locks: tuple[int, ...] = ()
-    batches: tuple[int, ...] = ()
+    parked: tuple[int, ...] = ()  # jobs that wait for the key
+    slots: tuple[int, ...] = ()  # jobs that hold a concurrency slot
+    locks: tuple[int, ...] = ()  # jobs that hold the uniqueness key
+    batches: tuple[int, ...] = ()  # batches that hold the uniqueness key
 
     @property
     def jobs(self) -> set[int]:
@@ -157,14 +159,14 @@ def at_key(key: str, limit: int) -> KeyUsers:
     """
     if key_problem(key):
         return KeyUsers()
-    found: dict[str, list[int]] = {"parked": [], "slot": [], "lock": [], "batch": []}
-    for how, id in sql.AT_KEYS.tuples(keys=sorted({key, stored(key)}), limit=limit):
-        found[how].append(id)
+    ids_by_role: dict[str, list[int]] = {"parked": [], "slot": [], "lock": [], "batch": []}
+    for role, id in sql.AT_KEYS.tuples(keys=sorted({key, stored(key)}), limit=limit):
+        ids_by_role[role].append(id)
     return KeyUsers(
-        parked=tuple(found["parked"]),
-        slots=tuple(found["slot"]),
-        locks=tuple(found["lock"]),
-        batches=tuple(found["batch"]),
+        parked=tuple(ids_by_role["parked"]),
+        slots=tuple(ids_by_role["slot"]),
+        locks=tuple(ids_by_role["lock"]),
+        batches=tuple(ids_by_role["batch"]),
     )
 
 
@@ -181,16 +183,16 @@ def job(id: int) -> JobDetails | None:
 
 def counts() -> JobCounts:
     """Return the number of jobs in each state."""
-    of_queues = queue_stats.totals(queue_stats.queues())
+    queue_totals = queue_stats.totals(queue_stats.queues())
     retrying = sum((delays.retrying for delays in queue_stats.delays().values()), Count(0))
     row = sql.COUNTS.row(limit=MAX_COUNT)
     return JobCounts(
-        ready=of_queues.ready,
-        running=of_queues.running,
-        delayed=of_queues.delayed,
+        ready=queue_totals.ready,
+        running=queue_totals.running,
+        delayed=queue_totals.delayed,
         retrying=retrying,
         parked=_count(row.parked),
-        dead=of_queues.dead,
+        dead=queue_totals.dead,
         finished=_count(row.finished),
     )
 
@@ -211,13 +213,14 @@ def discard_reason(state: str, note: str) -> DiscardReason | None:
 def recently_discarded(seconds: float) -> dict[DiscardReason, Count]:
     """Return how many jobs were discarded in the last `seconds`, by reason. Scans at most `MAX_RECENT_ROWS` jobs."""
     row = sql.RECENTLY_DISCARDED.row(seconds=seconds, limit=MAX_RECENT_ROWS)
-    more = row.scanned == MAX_RECENT_ROWS
+    is_lower_bound = row.scanned == MAX_RECENT_ROWS
     return {
-        "cancelled": Count(row.cancelled, more),
-        "expired": Count(row.expired, more),
-        "other": Count(row.other, more),
+        "cancelled": Count(row.cancelled, is_lower_bound),
+        "expired": Count(row.expired, is_lower_bound),
+        "other": Count(row.other, is_lower_bound),
     }
 
 
 def _count(number: int) -> Count:
+    """Cap a count at `MAX_COUNT`, and record whether it was higher."""
     return Count(min(number, MAX_COUNT), number > MAX_COUNT)
