@@ -20,7 +20,7 @@ _OF_TENANT = f"""(
        IN (%(tenant)s::text, {_readable("%(tenant_json)s::json::text")} #>> '{{}}')
 )"""
 
-# The job that holds `slot`, from whichever table it is in. One that is parked for a slot is listed with the parked jobs.
+# The job that holds `slot`, from whichever table it is in. A job that is parked for a slot is left to `_parked()`.
 # With `<>` in place of IS DISTINCT FROM, the planner could scan a whole partial index instead of using the primary key.
 _HOLDER = f"""
     SELECT {_COLUMNS},
@@ -43,11 +43,15 @@ _HOLDER = f"""
 
 
 def _parked(*, due: bool) -> str:
-    """Return a query for the tenant's jobs among the first `reach` parked jobs of the key that are due, or are not."""
+    """
+    Return a query for the key's parked jobs that are due or, without `due`, scheduled for later.
+
+    The query reads as many jobs as the parameter `reach` allows, and returns up to `limit` that belong to the tenant.
+    """
     # The jobs that are not due come first in the key's index. Searching for `due_at IS NOT NULL` would let the planner scan
     # the index of all scheduled jobs, so that condition follows the LIMIT.
-    searched = "due_at IS NULL" if due else "true"
-    kept = "true" if due else "due_at IS NOT NULL"
+    before_limit = "due_at IS NULL" if due else "true"
+    after_limit = "true" if due else "due_at IS NOT NULL"
     return f"""
     SELECT NULL::int AS ordinal, job.*
     FROM (
@@ -55,11 +59,11 @@ def _parked(*, due: bool) -> str:
         FROM pgbus_blocked_executions
         WHERE waits_for = 'semaphore'
           AND key = %(key)s::text
-          AND {searched}
+          AND {before_limit}
         ORDER BY due_at, priority DESC, id
         LIMIT %(reach)s::int
     ) AS job
-    WHERE {kept}
+    WHERE {after_limit}
       AND {_OF_TENANT}
     ORDER BY due_at, priority DESC, id
     LIMIT %(limit)s::int

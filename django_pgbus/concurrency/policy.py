@@ -24,6 +24,8 @@ ON_CONFLICT: Final[tuple[str, ...]] = get_args(OnConflict)
 ON_DEAD_LETTER: Final[tuple[str, ...]] = get_args(OnDeadLetter)
 DEFAULT_DURATION: Final = timedelta(minutes=15)
 MAX_LIMIT: Final = 10_000  # largest allowed `to`; a higher limit would behave like no limit
+_DURATION_BOUND: Final = 1e9  # A `duration` must be less than this many seconds.
+_INTEGER_BOUND: Final = 2**31  # A PostgreSQL integer is less than this.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,7 +69,7 @@ class Limit(Rule):
         """Return why the terms are invalid, or None."""
         if (seconds := as_seconds(self.duration)) is None:
             return f"duration must be a number of seconds or a timedelta, got {self.duration!r}"
-        if not 0 < seconds < 1e9:
+        if not 0 < seconds < _DURATION_BOUND:
             return f"duration must be greater than 0 and less than 1,000,000,000 seconds, got {self.duration!r}"
         return (
             count_problem("to", self.to, MAX_LIMIT)
@@ -78,6 +80,7 @@ class Limit(Rule):
         )
 
     def _order_problem(self) -> str | None:
+        """Return why `ordered` is invalid or does not fit the other arguments, or None."""
         if self.ordered not in (True, False):
             return f"ordered must be True or False, got {self.ordered!r}"
         if not self.ordered:
@@ -134,6 +137,7 @@ class Limit(Rule):
 
 
 def _breaks_order(option: str, remedy: str) -> str:
+    """Return the error text for a task option that cannot be combined with `ordered=True`."""
     return f"has ordered=True and cannot be combined with {option}, which would change the order. {remedy}"
 
 
@@ -163,8 +167,9 @@ class BoundLimit(Bound):
         """Return the stored rule, or None if it is invalid."""
         match terms:
             case {"to": int(to), "duration": int() | float() as duration, "on_conflict": str(on_conflict)}:
-                if 1 <= to < 2**31 and 0 < duration < 1e9 and on_conflict in ON_CONFLICT:
-                    if (mode := terms.get("on_dead_letter")) in ON_DEAD_LETTER:
+                is_in_range = 1 <= to < _INTEGER_BOUND and 0 < duration < _DURATION_BOUND
+                if is_in_range and on_conflict in ON_CONFLICT:
+                    if (mode := terms.get("on_dead_letter")) in ON_DEAD_LETTER:  # Only ordered jobs store this.
                         return OrderedLimit(key=key, name=name, duration=float(duration), on_dead_letter=str(mode))
                     kind = ReleasingLimit if terms.get("on_retry") == "release" else cls
                     return kind(key=key, name=name, to=to, duration=float(duration), on_conflict=on_conflict)
@@ -185,7 +190,7 @@ class BoundLimit(Bound):
         return replace(self, to=rule.to, duration=rule.seconds) if rule else None
 
     def strictest(self, declared: Sequence[Self]) -> Self:
-        """Apply the lowest `to`, with its `duration`."""
+        """Return a copy with the `to` and `duration` of the lowest of the `declared` limits."""
         lowest = min(declared, key=lambda one: one.to)
         return replace(self, to=min(lowest.to, self.highest), duration=lowest.duration)
 
@@ -199,7 +204,7 @@ class BoundLimit(Bound):
         return self.to if override is None else min(override, self.highest)
 
     def without_rejection(self) -> Self:
-        """Make the job wait for a slot."""
+        """Return a copy that makes the job wait for a slot, instead of being refused or dropped."""
         return replace(self, on_conflict="block")
 
 

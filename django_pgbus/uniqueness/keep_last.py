@@ -1,12 +1,14 @@
 """
 `on_conflict="keep_last"`: a job that is parked for its key replaces the older jobs of its task that are parked there.
 
-The replaced jobs were committed before their *successor* starts, so its run sees what their callers wrote. Replacing is a
-separate transaction after the one that parks. It waits for no lock, and after a race or a crash both jobs run.
+The job that replaces the others is their *successor*. They were committed before it starts, so its run sees what their
+callers wrote. Replacing is a separate transaction after the one that parks the successor. It waits for no lock, so after
+a race or a crash nothing is replaced and both jobs run.
 
 Only a job that has never started may replace or be replaced. The number of attempts cannot prove that, because a snooze
 or a shutdown gives its attempt back. So the job stores the last delivery number at which it is known not to have started.
-Any claim that does not end in `record_unstarted()` makes that number stale for good.
+Each claim increments the job's delivery number. Unless `record_unstarted()` then updates the stored number, the two differ
+from then on, and the job counts as started.
 """
 
 from __future__ import annotations
@@ -45,9 +47,11 @@ class _Waiter(NamedTuple):
     deadline: float  # when the job expires
 
     def replaces(self, other: _Waiter) -> bool:
-        is_older_twin = other.id < self.id and other.task == self.task and other.key.key == self.key.key
-        runs_as_soon = other.queue == self.queue and other.priority <= self.priority
-        return is_older_twin and runs_as_soon and other.deadline <= self.deadline
+        """Return whether this job can run in place of `other`."""
+        is_older_duplicate = other.id < self.id and other.task == self.task and other.key.key == self.key.key
+        runs_no_later = other.queue == self.queue and other.priority <= self.priority
+        expires_no_sooner = other.deadline <= self.deadline
+        return is_older_duplicate and runs_no_later and expires_no_sooner
 
 
 def record_unstarted(jobs: Iterable[Delivery]) -> None:
@@ -77,6 +81,7 @@ def replace_after_commit(parked: Iterable[Delivery]) -> None:
 
 
 def _replace_older(newly_parked: Counter[str]) -> None:
+    """Archive and report the jobs that newer ones replace. `newly_parked` counts the jobs just parked for each key."""
     rows = sql.NEWEST_WAITERS.rows(keys=sorted(newly_parked), limit=MAX_OLDER_JOBS + max(newly_parked.values()))
     successors = _choose_successors([waiter for row in rows if (waiter := _as_waiter(row))])
     if not successors:
@@ -88,11 +93,12 @@ def _replace_older(newly_parked: Counter[str]) -> None:
 
 
 def _as_waiter(row: Any) -> _Waiter | None:
+    """Convert the row of a parked job, or return None if the job may neither replace another nor be replaced."""
     key = constraints.readable(row.constraints).get(KeepLastKey)
     if key is None or key.unstarted_delivery != row.delivery:
         return None
     if row.batch_id is not None or document.has_chain(row.payload):
-        return None  # Its owner waits for its result, and may cancel it.
+        return None  # A batch, chain or workflow waits for this job's result, and may cancel the job.
     return _Waiter(
         id=row.id,
         delivery=row.delivery,

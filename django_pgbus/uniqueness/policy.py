@@ -16,7 +16,8 @@ Strategy = Literal["until_executed", "while_executing"]
 OnConflict = Literal["reject", "discard", "log", "keep_last"]
 
 STRATEGIES: Final[tuple[str, ...]] = get_args(Strategy)
-ON_CONFLICT: Final = ("reject", "discard", "log")  # as a job stores it, and as a batch accepts it
+# The values that a job stores and that a batch accepts. "keep_last" is missing because a job stores it as "reject".
+ON_CONFLICT: Final = ("reject", "discard", "log")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,7 +99,7 @@ class BoundKey(Bound):
     @classmethod
     def parse(cls, key: str, name: str, terms: dict[str, Any]) -> BoundKey | None:
         """Return the stored rule, or None if it is invalid."""
-        match terms:
+        match terms:  # "keep_last" is stored as "reject" with the extra field `unstarted_delivery`.
             case {"strategy": "while_executing", "on_conflict": "reject", "unstarted_delivery": int(number)}:
                 return KeepLastKey(key=key, name=name, unstarted_delivery=number)
         if terms.get("strategy") in STRATEGIES and terms.get("on_conflict") in ON_CONFLICT:
@@ -126,12 +127,13 @@ class KeepLastKey(BoundKey):
     """
     The key of a job with `on_conflict="keep_last"`. Such a job replaces its task's older jobs that wait for the key.
 
-    The rule is stored as "reject" with one more field, so that a worker of 0.5.0 lets the job wait.
+    The rule is stored as "reject" with one more field, so that django-pgbus 0.5.0, which lacks "keep_last", lets the
+    job wait.
     """
 
     strategy: str = "while_executing"
     on_conflict: str = "reject"
-    unstarted_delivery: int = 0  # The job has never started while its row has this delivery number.
+    unstarted_delivery: int = 0  # If this equals the job's delivery number, the job has never started.
 
 
 def until_executed(constraints: Constraints) -> BoundKey | None:

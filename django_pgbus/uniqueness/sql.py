@@ -23,9 +23,11 @@ def stopping_key(key: str) -> str:
     return f"'{STOPPING_PREFIX}' || left(encode(sha256(convert_to({key}, 'UTF8')), 'hex'), 32)"
 
 
-# Take keys for jobs that are about to run. DISTINCT ON keeps one request per key, because ON CONFLICT cannot change a
-# row twice in one statement. If the key's row already names the same job, the job gets the key. Such a row is left by an
-# earlier run of the job, or was inserted by RESERVE.
+# Take keys for jobs that are about to run. A job gets a key that is free, or whose row already names that job (`own`).
+# Such a row is left by an earlier run of the job, or was inserted by RESERVE.
+#
+# DISTINCT ON keeps one request per key, because ON CONFLICT cannot change a row twice in one statement. It prefers the job
+# that the row names, and then the first job in the arrays.
 TAKE = Statement(
     sql="""
     INSERT INTO pgbus_uniqueness_keys AS held (key, name, message_id, delivery, strategy, queue)
@@ -60,6 +62,7 @@ HOLD = Statement(
 # Whether the job that holds the key `held` was cancelled, but is still running. It may be NULL instead of false.
 HOLDER_IS_CANCELLED = "(SELECT discard_requested FROM pgbus_messages WHERE id = held.message_id)"
 
+# Read which job or batch holds each of these keys.
 HOLDERS = Statement(
     sql=f"""
     SELECT held.key, held.message_id, {HOLDER_IS_CANCELLED} AS is_cancelled
@@ -68,9 +71,11 @@ HOLDERS = Statement(
     """
 )
 
-# Give each cancelled job a second row, its stopping key, for which a new job with the same uniqueness key waits. The lock
-# keeps each job from ending before the commit, so the transaction that ends it sees the new row. The job's heartbeat does
-# not conflict with this lock.
+# Give each cancelled, running job a *stopping key*: a second key that it holds until it ends. A new job can then take over
+# the uniqueness key, and wait for the stopping key so that the two jobs do not overlap.
+#
+# FOR KEY SHARE keeps the cancelled job from ending before the commit, so the transaction that ends it sees the new key and
+# frees it. That lock does not block the job's heartbeat.
 MARK_STOPPING = Statement(
     sql=f"""
     WITH stopping AS MATERIALIZED (
@@ -130,7 +135,7 @@ RESERVE = Statement(
 
 # --- Replacing parked jobs (see `keep_last.py`) -------------------------------------------------------
 
-# Read the due jobs that are last in line for each key, without locking.
+# Read the due, parked jobs that would get each key last (lowest priority, then newest), without locking.
 NEWEST_WAITERS = Statement(
     sql="""
     SELECT newest.*
@@ -147,6 +152,7 @@ NEWEST_WAITERS = Statement(
     """
 )
 
+# Lock those of these jobs that are still parked for a uniqueness key, and read their delivery numbers.
 LOCK_WAITERS = Statement(
     sql="""
     SELECT blocked.id, blocked.delivery
@@ -159,7 +165,7 @@ LOCK_WAITERS = Statement(
     locks=("blocked_executions",),
 )
 
-# Archive parked jobs that LOCK_WAITERS has locked. Each one's note names its successor.
+# Archive parked jobs that LOCK_WAITERS has locked. Each one's note names the job that replaces it.
 ARCHIVE_REPLACED = Statement(
     sql=f"""
     WITH gone AS (
@@ -177,20 +183,24 @@ ARCHIVE_REPLACED = Statement(
 
 # --- keys whose holder has lost its lease -------------------------------------------------------------
 
+# Whether the key `held` is validly reserved for a queued job. A NULL `delivery` marks a reservation: no run has taken the
+# key yet. A reservation lasts for one lease period, provided that its job exists and its queue is not paused.
+_IS_RESERVED = f"""(
+          held.delivery IS NULL
+          AND held.created_at > statement_timestamp() - %(lease)s::interval
+          AND EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = held.message_id OFFSET 0)
+          AND NOT {queue_paused("held.queue")}
+      )"""
+
 # Find `while_executing` keys whose run has no valid lease: the job was deleted, requeued or claimed again, or its lease
-# expired. A reservation stays valid for one lease period, provided that its job exists and its queue is not paused.
+# expired. No lease counts as expired in the first lease period after PostgreSQL starts, so that workers can reconnect.
 FIND_EXPIRED = Statement(
     sql=f"""
     SELECT held.key, held.message_id, held.delivery
     FROM pgbus_uniqueness_keys AS held
     WHERE held.key = ANY (%(keys)s::text[])
       AND held.strategy = 'while_executing'
-      AND NOT (
-          held.delivery IS NULL
-          AND held.created_at > statement_timestamp() - %(lease)s::interval
-          AND EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = held.message_id OFFSET 0)
-          AND NOT {queue_paused("held.queue")}
-      )
+      AND NOT {_IS_RESERVED}
       AND NOT EXISTS (
           SELECT 1
           FROM pgbus_messages AS message
@@ -206,7 +216,8 @@ FIND_EXPIRED = Statement(
 )
 
 # Free the keys that FIND_EXPIRED found. The caller has already locked the jobs, so their leases cannot be renewed. As a
-# safeguard, this statement checks the leases again.
+# safeguard, this statement checks the leases again. `silent` has the holders as FIND_EXPIRED read them, and `mine` has
+# the keys that still have those holders and that this statement could lock.
 REVOKE = Statement(
     sql="""
     WITH mine AS (
@@ -239,7 +250,7 @@ REVOKE = Statement(
 # --- keys whose job no longer exists ------------------------------------------------------------------
 
 # Read a page of keys and flag those whose job no longer exists. The statement uses a single snapshot, so it cannot miss a
-# job that is moving between tables.
+# job that is moving between tables. An `until_finished` key is never flagged, because a batch holds it and not a job.
 UNOWNED = Statement(
     sql="""
     SELECT looked.key,
@@ -261,6 +272,7 @@ UNOWNED = Statement(
     """
 )
 
+# Lock the keys whose job seems to be missing, so that REAP can delete them.
 LOCK_UNOWNED = Statement(
     sql="""
     SELECT held.key
@@ -272,8 +284,8 @@ LOCK_UNOWNED = Statement(
     locks=("uniqueness_keys",),
 )
 
-# Run this after LOCK_UNOWNED, so that it checks the jobs again with a fresh snapshot. A retried dead letter or a new job
-# may have taken the key since it was first read.
+# Delete the keys whose job no longer exists. Run this after LOCK_UNOWNED, so that it checks the jobs again with a fresh
+# snapshot. A retried dead letter or a new job may have taken the key since it was first read.
 REAP = Statement(
     sql="""
     DELETE FROM pgbus_uniqueness_keys AS held
@@ -289,6 +301,7 @@ REAP = Statement(
 
 # --- admin action -------------------------------------------------------------------------------------
 
+# Free one key, provided that the job `id` still holds it.
 DISCARD_LOCK = Statement(
     sql="""
     DELETE FROM pgbus_uniqueness_keys AS held
@@ -303,6 +316,7 @@ DISCARD_LOCK = Statement(
 # --- The read-only statements behind `stats.py` -------------------------------------------------------------
 # Each reads a bounded number of rows.
 
+# Count the held keys. A result of `limit` + 1 means that there are more than `limit`.
 TOTAL = Statement(
     sql="""
     SELECT count(*) AS number
@@ -315,6 +329,7 @@ TOTAL = Statement(
     """
 )
 
+# Read the keys that have been held longest.
 OLDEST = Statement(
     sql="""
     SELECT held.key
@@ -325,7 +340,8 @@ OLDEST = Statement(
 )
 
 # Read keys together with the state of the job or unfinished batch that holds each key. The statement uses a single
-# snapshot, so it cannot miss a job that is moving between tables.
+# snapshot, so it cannot miss a job that is moving between tables. That state is the column `place`, in which 'line' means
+# that the job is ready in its queue, and '' that the holder no longer exists.
 KEYS = Statement(
     sql="""
     SELECT held.key, held.name, held.strategy, held.queue, held.message_id, held.created_at,

@@ -60,13 +60,14 @@ class Claims:
     idleness: Idleness
     notifications: Notifications
 
-    _is_turn_of_parked: bool = False  # alternates, so that neither parked nor ready jobs starve
+    _prefers_parked: bool = False  # flips with each claim, so that neither parked nor ready jobs starve
 
     def claim(self) -> bool:
         """Claim for the queue groups. Return True if more jobs may be ready and there is capacity for them."""
-        self._is_turn_of_parked = not self._is_turn_of_parked
+        self._prefers_parked = not self._prefers_parked
         has_more = False
         suspects_left = False
+        # Two *siblings* serve the same queues, one with threads and one with child processes. They share one statement.
         with_siblings: dict[QueueGroup, Wanted] = {}
         for group, levels in self.demand.start_claim().items():
             remaining = self._claim_before_ready(group, levels)
@@ -100,7 +101,7 @@ class Claims:
         has_suspects = bool(group.suspects)
         if capacity and has_suspects and self.demand.suspects.may_claim():
             if group.threads.buffered:
-                # Claim nothing until the buffer is empty, or one of its jobs could start unnoticed beside the suspect.
+                # A buffered job could start beside the suspect and cause a crash itself, so let the buffer empty first.
                 return _Remaining(ready=None, has_suspects=True, has_parked=False)
             claimed = self._claim_suspect(group)
             # More suspects may follow a claimed one. `is_cut` means that a suspect stayed queued for lack of a free child.
@@ -109,12 +110,13 @@ class Claims:
                 capacity -= 1
 
         limit = min(capacity, MAX_JOBS_PER_CLAIM)
-        if room := min(self.pacer.room(group), MAX_JOBS_PER_CLAIM):
-            limit = max(0, limit - self._claim_rate_limited(group, levels, room))
-            levels = group.levels(set(levels))  # The claim may have changed which queue is next.
+        if rate_limited_room := min(self.pacer.room(group), MAX_JOBS_PER_CLAIM):
+            rate_limited_count = self._claim_rate_limited(group, levels, rate_limited_room)
+            limit = max(0, limit - rate_limited_count)
+            levels = group.levels(set(levels))  # Sort again: the claim may have changed the order of the queues.
 
         has_parked = bool(limit and self.demand.parked_keys.get(group))
-        if has_parked and self._is_turn_of_parked:
+        if has_parked and self._prefers_parked:
             self._claim_parked_by_older_worker(group, limit)
             return _Remaining(ready=None, has_suspects=has_suspects, has_parked=True)
         return _Remaining(ready=Wanted(levels, limit), has_suspects=has_suspects, has_parked=has_parked)
@@ -141,7 +143,7 @@ class Claims:
         Promotion puts the jobs at the back of their queue. The claim starts there, and passes over the jobs ahead of them.
         If the promoted jobs waited in the queue, the older worker could reach them first and park them again.
         """
-        key = self.demand.parked_keys[group].pop(0)
+        key = self.demand.parked_keys[group].pop(0)  # names a queue, and what its parked jobs require of a worker
         queue, _ = requirements.parse_key(key)
         if queue in self.levels.paused_queues or not claim.is_supported(key):
             return
@@ -160,7 +162,7 @@ class Claims:
         # jobs again, and a later poll finds them.
         claimed = self._claim_from_queues(wanted, one_off_claimer)
         if sum(len(one.deliveries) for one in claimed.values()) == limit:
-            self.demand.parked_keys[group].append(key)
+            self.demand.parked_keys[group].append(key)  # More jobs may be parked under this key.
 
     def _claim_ready(self, wanted: dict[QueueGroup, Wanted]) -> bool:
         """Claim the ready jobs of one group or two siblings. Return whether any may be left for which there is room."""
@@ -201,9 +203,10 @@ class Claims:
         self, wanted: dict[QueueGroup, Wanted], start: Claimer | None = None
     ) -> dict[QueueGroup, Claimed]:
         """
-        Claim for one group or two siblings, and pass the jobs on. A group without levels or room is left out.
+        Claim in one statement for one group, or for the thread group and the child group of the same queues.
 
-        If `start` is given, the claim uses its floors instead of the usual ones.
+        The jobs go to the intake. A group without levels or room is left out. If `start` is given, the scan begins at that
+        claimer's floors instead of the usual ones.
         """
         groups = [group for group, (levels, limit) in wanted.items() if levels and limit]
         if not groups:
@@ -218,7 +221,7 @@ class Claims:
         return {group: claimed[group.pool] for group in groups}
 
     def _children_of(self, groups: list[QueueGroup]) -> Children:
-        """Describe the child processes of these groups. Of two siblings, only one has any."""
+        """Return how many child processes can take a job. At most one of these groups has children."""
         for group in groups:
             if children := group.offer_children(self.intake.reserved(group)):
                 return children
@@ -231,8 +234,8 @@ class Claims:
             if not deliveries:
                 continue
             self.idleness.found_nothing = False
-            siblings_jobs = [job for jobs in claimed.values() for job in jobs]
-            with self.requeuer.on_error(siblings_jobs):
+            other_groups_jobs = [job for jobs in claimed.values() for job in jobs]
+            with self.requeuer.on_error(other_groups_jobs):
                 admitted = self.intake.admit(group, deliveries)
                 self.demand.on_claimed(admitted)
         self.idleness.end_claim()

@@ -43,7 +43,8 @@ class Demand:
         self.notified.add_due_rechecks()
         has_rate_limited = any(map(self.pacer.room, self.groups))
         if has_rate_limited and not is_listening():
-            self.may_have_work = True  # No notification reports the ready jobs that precede the rate-limited ones.
+            # Ready jobs may have to start before the rate-limited ones. Without notifications, any level may have some.
+            self.may_have_work = True
         return self.may_have_work or self.fast_poll.is_open or bool(self.notified.pending) or has_rate_limited
 
     def start_claim(self) -> dict[QueueGroup, list[Level]]:
@@ -51,22 +52,24 @@ class Demand:
         self.fast_poll.start_claim()
         self.turns.before_claim()
         levels = self._levels_to_claim()
-        # Each group counts as behind until `on_emptied()`. If this claim fails, the next one reads all of its levels.
+        # Assume that each group leaves jobs behind, until `on_emptied()` says otherwise. If this claim fails, the next one
+        # then reads all levels of these groups.
         self.behind.update(levels.keys())
         return levels
 
     def _levels_to_claim(self) -> dict[QueueGroup, list[Level]]:
+        """Return the levels that each group must read: all if jobs may be anywhere, and otherwise the notified ones."""
         if self.may_have_work or self.suspects.waiting:
             self.may_have_work = False  # Reset first, so that a concurrent on_capacity() call is not overwritten.
             return {group: group.levels() for group in self.groups}
         notified = {*self.notified.pending, *self.fast_poll.levels}
-        notified_or_awaiting_turn = notified.union(self.turns.levels())
+        notified_or_deferred = notified.union(self.turns.levels())
         levels = {}
         for group in self.groups:
             if group in self.behind:
                 levels[group] = group.levels()
             elif any(group.serves(level.queue) for level in notified) or self.pacer.room(group):
-                levels[group] = group.levels(notified_or_awaiting_turn)
+                levels[group] = group.levels(notified_or_deferred)
         return levels
 
     def on_claimed(self, deliveries: list[Delivery]) -> None:
@@ -77,7 +80,7 @@ class Demand:
     def on_emptied(self, group: QueueGroup, levels: list[Level]) -> None:
         """Record that a claim for `group` has left no job in these levels."""
         self.behind.discard(group)
-        if group.sibling not in self.behind:
+        if group.sibling not in self.behind:  # The other pool's group for the same queues has left no job either.
             self.turns.on_emptied(levels, self.claimer.has_claimed)
 
     def on_limit_reached(self, group: QueueGroup) -> None:

@@ -12,50 +12,50 @@ class DueTimes:
     """The monotonic time at which each queue's next delayed job is due, as far as this process knows."""
 
     def __init__(self) -> None:
-        self._at: dict[str, float] = {}
+        self._due_at: dict[str, float] = {}
         self.soonest = float("inf")
-        self._unknown: set[str] = set()  # the queues whose due times must be read from the database
+        self._queues_to_read: set[str] = set()  # the queues whose due times must be read from the database
         self.read_at = float("inf")  # when to read them
-        self._own_until: dict[str, float] = {}  # until when a queue may have a due job unknown to other processes
+        self._unannounced_until: dict[str, float] = {}  # until when other processes may not know of a queue's due job
 
     def add(self, queue: str, seconds: float) -> None:
         """Record that a job is due in `seconds`."""
         at = time.monotonic() + seconds
-        self._at[queue] = min(at, self._at.get(queue, at))
+        self._due_at[queue] = min(at, self._due_at.get(queue, at))
         self.soonest = min(at, self.soonest)
 
     def replace(self, due_in: dict[str, float]) -> None:
-        """Store the result of a poll."""
+        """Replace all due times with the result of a poll: {queue: seconds until its next delayed job is due}."""
         now = time.monotonic()
-        self._at = {queue: now + seconds for queue, seconds in due_in.items()}
-        self.soonest = min(self._at.values(), default=float("inf"))
-        self._own_until = {queue: until for queue, until in self._own_until.items() if until > now}
+        self._due_at = {queue: now + seconds for queue, seconds in due_in.items()}
+        self.soonest = min(self._due_at.values(), default=float("inf"))
+        self._unannounced_until = {queue: until for queue, until in self._unannounced_until.items() if until > now}
 
     def own(self, queue: str, seconds: float) -> None:
         """Record that for `seconds`, a queue may have a due job of which no other process knows."""
-        self._own_until[queue] = max(time.monotonic() + seconds, self._own_until.get(queue, 0.0))
+        self._unannounced_until[queue] = max(time.monotonic() + seconds, self._unannounced_until.get(queue, 0.0))
 
     def is_own(self, queue: str) -> bool:
         """Return whether this process must move a queue's due jobs at once, because other processes may not know of them."""
-        return queue in self._own_until
+        return queue in self._unannounced_until
 
     def read_in(self, queues: Iterable[str], seconds: float) -> None:
         """Read the next due times of these queues in `seconds` at the latest."""
-        self._unknown.update(queues)
+        self._queues_to_read.update(queues)
         self.read_at = min(self.read_at, time.monotonic() + seconds)
 
     def take(self) -> dict[str, float]:
         """Remove and return the times that have passed. First make the read that `read_in()` has planned, if it is due."""
         if time.monotonic() >= self.read_at:
-            queues = sorted(self._unknown)
-            self._unknown = set()
+            queues = sorted(self._queues_to_read)
+            self._queues_to_read = set()
             self.read_at = float("inf")
             for queue, seconds in NEXT_DUE.tuples(queues=queues):
                 self.add(queue, seconds)
         if (now := time.monotonic()) < self.soonest:
             return {}
-        due = {queue: at for queue, at in self._at.items() if at <= now}
+        due = {queue: at for queue, at in self._due_at.items() if at <= now}
         for queue in due:
-            del self._at[queue]
-        self.soonest = min(self._at.values(), default=float("inf"))
+            del self._due_at[queue]
+        self.soonest = min(self._due_at.values(), default=float("inf"))
         return due

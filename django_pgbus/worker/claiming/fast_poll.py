@@ -1,8 +1,9 @@
 """
 Decide how often a worker claims after a notification.
 
-A calm notification gets one claim. A busy one opens the *fast-poll window*, a short period in which the worker keeps
-claiming, because the producer skips its next notifications. See `queues/wake.py`.
+A producer marks its notification as *calm* if it will announce its next job too. One claim is then enough. After any other
+(*busy*) notification, the producer skips its next ones. The worker therefore keeps claiming for a short period, the
+*fast-poll window*. `queues/wake.py` has the producer's side.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from django_pgbus.worker.pools.queue_group import QueueGroup
 
 # How long the worker keeps checking for jobs after a busy notification: a little longer than the producer stays silent.
 FAST_POLL_SECONDS: Final = COALESCE_SECONDS + 0.005
-FAST_POLL_PAUSE_SECONDS: Final = 0.002
+FAST_POLL_PAUSE_SECONDS: Final = 0.002  # the pause after a claim that found nothing
 # The pause after a claim that found jobs. A producer that enqueues in a loop has committed its next job by then.
 PAUSE_AFTER_CLAIM_SECONDS: Final = 0.0005
 # The longest pause between checks for new jobs while all queue groups are busy. Under steady traffic, notifications keep
@@ -35,8 +36,8 @@ class NotifiedJobs:
     def __init__(self) -> None:
         # The levels to claim from next, each with the position of the job to expect there, or 0.
         self.pending: dict[Level, int] = {}
-        self._expires_at: dict[Level, float] = {}
-        self._recheck_at: dict[Level, float] = {}
+        self._expires_at: dict[Level, float] = {}  # when to forget that a notification named the level
+        self._recheck_at: dict[Level, float] = {}  # when to claim again, because a claim missed the notified job
 
     def remember(self, level: Level) -> None:
         """Record that a notification named this level."""
@@ -68,7 +69,7 @@ class NotifiedJobs:
         self.pending[level] = position or self.pending.get(level, 0)
 
     def add_due_rechecks(self) -> None:
-        """Make the next claim read the levels for which a claim that `end_claim` scheduled is due."""
+        """Make the next claim read the levels in which a notified job was missed, if the second try is due."""
         now = time.monotonic()
         due = [level for level, at in self._recheck_at.items() if at <= now]
         for level in due:
@@ -80,11 +81,11 @@ class FastPoll:
     """Decides how long after a notification the worker keeps checking for new jobs, and how long it pauses in between."""
 
     def __init__(self) -> None:
-        self._until = 0.0
+        self._until = 0.0  # when the fast-poll window ends
         self.levels: dict[Level, float] = {}  # those to poll, each with the end of its own window
         self._claim_started_at = 0.0
-        self._latest: list[Delivery] = []  # the jobs of the last claim that was not empty
-        self._found = False  # whether a claim in this round returned jobs
+        self._last_claimed: list[Delivery] = []  # the jobs of the last claim that was not empty
+        self._found_jobs = False  # whether a claim in this round returned jobs
         self._idle_at = 0.0  # when a queue group was last seen idle, or all jobs of the last claim had ended
         self._busy_seconds = 0.0
 
@@ -101,25 +102,26 @@ class FastPoll:
 
     def start_round(self, groups: Sequence[QueueGroup]) -> None:
         """Measure how long the queue groups have been busy. Call this at the start of each round of claiming jobs."""
-        self._found = False
+        self._found_jobs = False
         now = time.monotonic()
         # Count as idle once the most recently claimed jobs have ended, even if an older job is still running. Otherwise one
         # long job would lengthen the pauses for the short jobs that run beside it.
         all_are_busy = all(group.running or (group.sibling and group.sibling.running) for group in groups)
-        if all(delivery.ended for delivery in self._latest) or not all_are_busy:
+        last_claimed_have_ended = all(delivery.ended for delivery in self._last_claimed)
+        if last_claimed_have_ended or not all_are_busy:
             self._idle_at = now
-            self._latest = []
+            self._last_claimed = []
         self._busy_seconds = now - self._idle_at
 
     def start_claim(self) -> None:
-        """Record that the worker is about to try to claim jobs."""
+        """Record the start of a claim, and drop the levels whose window had ended before the previous claim started."""
         self.levels = {level: until for level, until in self.levels.items() if self._claim_started_at < until}
         self._claim_started_at = time.monotonic()
 
     def on_claimed(self, deliveries: list[Delivery]) -> None:
         """Record that a claim was not empty. `deliveries` are the jobs that went to the queue group."""
-        self._found = True
-        self._latest = deliveries
+        self._found_jobs = True
+        self._last_claimed = deliveries
 
     @property
     def is_busy(self) -> bool:
@@ -137,4 +139,4 @@ class FastPoll:
             return min(place * PAUSE_WHILE_BUSY_SECONDS, FAST_POLL_SECONDS)
         if self.is_busy:
             return min(self._busy_seconds, PAUSE_WHILE_BUSY_SECONDS)
-        return PAUSE_AFTER_CLAIM_SECONDS if self._found else FAST_POLL_PAUSE_SECONDS
+        return PAUSE_AFTER_CLAIM_SECONDS if self._found_jobs else FAST_POLL_PAUSE_SECONDS

@@ -36,7 +36,7 @@ class Idleness:
             raise
 
     def end_claim(self) -> None:
-        """Record that the jobs of a claim are registered."""
+        """Record that the claim is over, and that its jobs now count as held by this process."""
         self._is_claiming = False
 
     def on_poll(self, began: float, *, found_nothing: bool) -> None:

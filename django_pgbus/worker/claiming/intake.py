@@ -3,7 +3,7 @@ Take claimed jobs to their queue group, and take them back if they will not star
 
 Until it starts, a claimed job waits in one of three places:
 
-- `ContendedJobs`, while another transaction has locked its concurrency slot, uniqueness key or idempotency record;
+- `ContendedJobs`, while another transaction has locked its concurrency slot, uniqueness key or event claim;
 - `PacedJobs`, until its rate token is due;
 - the buffer of its queue group, until a thread is free.
 """
@@ -68,24 +68,26 @@ class Intake:
     is_loss: Callable[[Exception], bool]  # whether an error means that the connection is lost
     is_draining: Callable[[], bool]
 
-    _contended: ContendedJobs = field(default_factory=ContendedJobs)
+    _contended: ContendedJobs = field(default_factory=ContendedJobs)  # the jobs that wait for a row lock
 
     def reserved(self, group: QueueGroup) -> int:
         """Return the number of jobs that were claimed for `group` and have not been passed to it yet."""
-        return self._contended.count(group) + self.pacer.paced.count(group)
+        waiting_for_lock = self._contended.count(group)
+        waiting_for_rate_token = self.pacer.paced.count(group)
+        return waiting_for_lock + waiting_for_rate_token
 
     def admit(self, group: QueueGroup, deliveries: list[Delivery]) -> list[Delivery]:
-        """Register claimed jobs, and pass those that may run to the queue group. Return those."""
+        """Register claimed jobs, pass the ones that may run to the queue group, and return the latter."""
         with self.requeuer.on_error(deliveries):
-            for older in self.held.add(deliveries):
-                self.stop_run(older)
+            for earlier_run in self.held.add(deliveries):
+                self.stop_run(earlier_run)
             self.reporter.claimed(deliveries)
             group.on_claimed(deliveries)
         # Check after adding the jobs to `held`, so that a shutdown which begins later finds them there.
         if self.is_draining():
             self.requeuer.requeue(deliveries)
             return []
-        if any(delivery.constraints is not None and _has_needs(delivery) for delivery in deliveries):
+        if any(delivery.constraints is not None and _must_acquire_or_wait(delivery) for delivery in deliveries):
             return self._put_constrained(group, deliveries)
         group.put(deliveries)
         return deliveries
@@ -95,22 +97,23 @@ class Intake:
         with self.requeuer.on_error(deliveries):  # Requeue all, as it is unknown which slots and keys they hold.
             allowed = self._acquire(group, deliveries)
         with self.requeuer.on_error(allowed):
-            unpaced = self.pacer.paced.hold(group, allowed)
-        group.put(unpaced)
+            without_rate_token = self.pacer.paced.hold(group, allowed)  # A timer passes on the others when due.
+        group.put(without_rate_token)
         return allowed
 
     def _acquire(self, group: QueueGroup, deliveries: list[Delivery]) -> list[Delivery]:
-        """Acquire the jobs' concurrency slots, uniqueness keys and idempotency records. Return the jobs that may run."""
+        """Acquire the jobs' concurrency slots, uniqueness keys and event claims. Return the jobs that may run."""
         picked = try_acquire([one for one in deliveries if one.constraints is not None], self.is_loss)
         if any(constraints.readable(one.constraints).get(BoundRate) for one in picked.parked):
             self.pacer.scanner.on_parked()
-        # This process no longer holds the jobs that are `gone`. The `contested` jobs need a row that another transaction
-        # has locked, so the process keeps them and tries again later.
-        self.pacer.paced.forgo((*picked.gone, *picked.contested))  # Neither kind needs its rate token.
-        self.reporter.ended(self.held.drop(picked.gone))
-        self._contended.add(group, picked.contested)
-        cannot_run = {id(delivery) for delivery in (*picked.gone, *picked.contested)}
-        return [delivery for delivery in deliveries if id(delivery) not in cannot_run]
+        no_longer_held = picked.gone  # for example, parked or discarded
+        blocked_by_lock = picked.contested  # This process keeps these jobs, and tries again later.
+        cannot_run = (*no_longer_held, *blocked_by_lock)
+        self.pacer.paced.forgo(cannot_run)  # Give up their rate tokens.
+        self.reporter.ended(self.held.drop(no_longer_held))
+        self._contended.add(group, blocked_by_lock)
+        excluded = {id(delivery) for delivery in cannot_run}
+        return [delivery for delivery in deliveries if id(delivery) not in excluded]
 
     def retry_contended(self) -> float:
         """Retry the jobs that a row lock kept from starting, if it is time. Return the seconds until the next try."""
@@ -153,15 +156,19 @@ class Intake:
         self.pacer.paced.give_back()
 
 
-def _has_needs(delivery: Delivery) -> bool:
-    """Return whether a job has anything to acquire or wait for. Most Celery jobs only name what a worker must support."""
+def _must_acquire_or_wait(delivery: Delivery) -> bool:
+    """
+    Return whether a job has a rule, an event claim or a rate token to attend to before it starts.
+
+    Having constraints does not imply that. Those of most Celery jobs only list the features that a worker must support.
+    """
     bound = constraints.readable(delivery.constraints)
     return bool(bound.rules) or bound.idempotent or delivery.rate_token is not None
 
 
 def try_acquire(deliveries: list[Delivery], is_loss: Callable[[Exception], bool]) -> PickedUp:
     """
-    Acquire the concurrency slots, uniqueness keys and idempotency records of all jobs at once, or one by one on error.
+    Acquire the concurrency slots, uniqueness keys and event claims of all jobs at once, or one by one on error.
 
     A job that causes an error is marked so that `Executor.prepare` does not run it. The other jobs are unaffected.
     """

@@ -46,6 +46,7 @@ class Notifications:
     def can_wait(self, notification: Any) -> bool:
         """Return whether the consumer already plans to claim from this notification's level. Any thread may call this."""
         match notification:
+            # False means that the job is no suspect. `Calm` means that the sender will announce its next job too.
             case ["ready", str(queue), int(priority), False, _] if isinstance(notification, Calm):
                 return self.demand.turns.holds(Level(queue, priority))
         return False
@@ -60,9 +61,9 @@ class Notifications:
             match notification:
                 case ["ready", str(queue), int(priority), bool(suspect), int(position)]:  # A job can be claimed.
                     self._on_ready(Level(queue, priority, suspect), position, is_calm=isinstance(notification, Calm))
-                case ["turn", str(worker), list(idle), list(late), int(done), bool(needs_all), *_]:
+                case ["turn", str(worker), list(idle), list(late), int(emptied_position), bool(needs_all), *_]:
                     # A process has become idle or busy.
-                    self.demand.turns.on_turn(worker, idle, late, done, needs_all=needs_all)
+                    self.demand.turns.on_turn(worker, idle, late, emptied_position, needs_all=needs_all)
                 case ["due", str(queue), float() | int() as seconds] if self.levels.serves(queue):  # A job is delayed.
                     self.due_times.add(queue, seconds)
                 case ["rescheduled", str(queue), float() | int() as seconds]:  # This process has delayed a job.
@@ -72,10 +73,10 @@ class Notifications:
                 case ["limit", str(waits_for), str(key)]:  # A limit was overridden.
                     changed_limits.add((waits_for, key))
                 case ["queue", str()]:  # A queue was paused or resumed.
-                    self._look_everywhere()
+                    self._rescan_soon()
                 case ["look"]:  # Notifications may have been missed.
                     self.demand.turns.forget()
-                    self._look_everywhere()
+                    self._rescan_soon()
         if changed_limits:
             self._on_limits_changed(changed_limits)
 
@@ -102,11 +103,13 @@ class Notifications:
             self.demand.fast_poll.open(level)
 
     def _on_rescheduled(self, queue: str, seconds: float) -> None:
+        """Record that this process has delayed a job by `seconds`."""
         self.due_times.add(queue, seconds)
         if seconds < self.plan.poll * 2:  # The job may be due before a poll tells the other processes about it.
             self.due_times.own(queue, seconds + self.plan.poll)
 
-    def _look_everywhere(self) -> None:
+    def _rescan_soon(self) -> None:
+        """Have the consumer search the database for both ready and rate-limited jobs."""
         self.poller.rescan_soon()
         self.pacer.scanner.scan_soon()
 

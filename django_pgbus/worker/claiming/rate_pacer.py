@@ -15,6 +15,7 @@ from django_pgbus.queues.message import Level
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
 RATE_CHECK_SECONDS: Final = 0.01  # between checks for free capacity while a rate-limited job could start
+CLAIMABLE_NOW: Final = 0  # what `Backlog.next_due()` returns in place of a time if a job can be claimed at once
 PACING_SECONDS: Final = 1.5  # a process prepares for a rate-limited job this long before it can claim it
 
 
@@ -24,11 +25,12 @@ class RatePacer:
     def __init__(
         self, groups: Sequence[QueueGroup], reserved: Callable[[QueueGroup], int], on_capacity: Callable[[], None]
     ) -> None:
-        """`reserved` counts the claimed jobs that a group has yet to get."""
+        """`reserved` counts the jobs that were claimed for a queue group and have not been passed to it yet."""
         self._reserved = reserved
+        # A group's *backlog* is what this process knows of the parked, rate-limited jobs in the group's queues.
         self._backlogs = {group: Backlog(group.spec.rank, group.lead, group.accepts) for group in groups}
         # For each group, the id of each level's first ready job when `choose()` last found no waiting job to put first.
-        self._passed_over: dict[QueueGroup, dict[Level, int]] = {}
+        self._last_first_ready_ids: dict[QueueGroup, dict[Level, int]] = {}
         self.scanner = Scanner(self._backlogs.values())  # fills the backlogs from the database
         # The claimed jobs whose tokens are not due yet. Its timer thread and the pools' threads write it too.
         self.paced = PacedJobs(on_capacity)
@@ -40,8 +42,10 @@ class RatePacer:
         self.scanner.read_if_due()
         for group, backlog in self._backlogs.items():
             group.is_pacing = backlog.next_due() < time.monotonic() + PACING_SECONDS
-        is_pacing = bool(self.paced.purses) or any(group.is_pacing for group in self._backlogs)
-        switch_interval.shorten(self, wanted=is_pacing)
+        # Make Python switch threads more often while rate-limited jobs are about to start, so that they start on time.
+        has_tokens = bool(self.paced.purses)
+        expects_start = has_tokens or any(group.is_pacing for group in self._backlogs)
+        switch_interval.shorten(self, wanted=expects_start)
 
     def stop(self) -> None:
         """Restore the interpreter's switch interval, because no more jobs will start."""
@@ -58,7 +62,7 @@ class RatePacer:
     def next_round_at(self, now: float) -> float:
         """Return the monotonic time at which the rate limits need the consumer again."""
         claim_at = self.next_claim_at()
-        if claim_at == 0:  # A job could start now, and only waits for capacity.
+        if claim_at == CLAIMABLE_NOW:  # A job could start now, and only waits for capacity.
             claim_at = now + RATE_CHECK_SECONDS
         return min(self.scanner.next_due(), claim_at)
 
@@ -69,7 +73,7 @@ class RatePacer:
     def room(self, group: QueueGroup) -> int:
         """Return how many parked, rate-limited jobs to claim now. They may overtake younger jobs in the group's buffer."""
         backlog = self._backlogs[group]
-        is_any_due = backlog.next_due() == 0
+        is_any_due = backlog.next_due() == CLAIMABLE_NOW
         if not is_any_due:
             return 0
         next_buffered, overtakable_jobs = group.threads.overtakable()
@@ -80,7 +84,7 @@ class RatePacer:
             room = max(room, overtakable_jobs)  # A rate-limited job may take the place of a job that it overtakes.
         already_overtaking = group.threads.buffered_first  # jobs that were put at the front of the buffer
         if already_overtaking > room:
-            return 0  # The threads have work until a larger claim is possible.
+            return 0  # Those jobs keep the threads busy, so wait and claim more jobs at once later.
         return max(0, room - self._reserved(group))
 
     def choose(
@@ -95,8 +99,8 @@ class RatePacer:
         first_ready_ids = pacing.first_queued(floors) if floors else {}
         if chosen := backlog.choose(limit, first_ready_ids, paused):
             return chosen
-        is_unchanged = first_ready_ids == self._passed_over.get(group)
-        self._passed_over[group] = first_ready_ids
+        is_unchanged = first_ready_ids == self._last_first_ready_ids.get(group)
+        self._last_first_ready_ids[group] = first_ready_ids
         if group.capacity() > self._reserved(group) and is_unchanged:
             # The same ready jobs were first last time, and are still unclaimed although the group has room. Another
             # transaction must have locked them, so choose as if no job were ready.

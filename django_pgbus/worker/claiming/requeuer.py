@@ -25,7 +25,7 @@ class Requeuer:
         self._held = held
         self._reporter = reporter
         self._pacer = pacer
-        self._sender = sender  # of the signal
+        self._sender = sender  # the `sender` of the signal `jobs_handed_back`
         self._jobs: list[Delivery] = []
         self._retry_at = 0.0
 
@@ -69,9 +69,9 @@ class Requeuer:
             self._pacer.scanner.on_parked()
         others = [one for one in self._jobs if one not in parked]
         requeued, locked = recover.requeue_uncontested(others) if others else ([], [])
-        gone = set(self._jobs).difference(locked)
+        no_longer_held = set(self._jobs).difference(locked)
         self._jobs = locked
         self._retry_at = time.monotonic() + CONTENDED_RETRY_SECONDS if locked else 0.0
-        if gone:
-            self._reporter.ended(self._held.drop(gone))
+        if no_longer_held:
+            self._reporter.ended(self._held.drop(no_longer_held))
             signals.jobs_handed_back.send_robust(sender=self._sender, count=len(requeued) + len(parked))

@@ -34,6 +34,7 @@ class SuspectGate:
         return True
 
     def _is_occupied(self) -> bool:
+        """Return whether the last claimed suspect has yet to start, or has been running for less than a lease period."""
         suspect = self._current
         if suspect is None or suspect.ended or not self._held.has(suspect):
             return False

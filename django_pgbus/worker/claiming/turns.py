@@ -2,11 +2,11 @@
 Decide which worker process acts on a notification, so that idle processes add little to the cost of a job.
 
 Processes that share queues tell each other which of their queue groups are idle, in `turn` notifications. PostgreSQL
-delivers those in the same order to everyone, so all agree on an order of the idle processes, the *line*. A process's *turn*
-is the time at which it acts on a notification. The process that became idle last is first in line, and acts at once. The
-others act later, in case the first has died. If no process is idle, all act at once.
+delivers those in the same order to everyone, so all agree on an order of the idle processes, the *idle order*. The
+process that became idle last is first in that order, and acts on a notification at once. The others act after a delay, in
+case the first has died. The time at which a process acts is its *turn*. If no process is idle, all act at once.
 
-The line is only a hint. A process that knows too little of it acts early, and the poll ignores it.
+The idle order is only a hint. A process that has missed announcements acts early, and polls ignore the order.
 """
 
 from __future__ import annotations
@@ -26,16 +26,17 @@ from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.worker.config import QueueGroupSpec, parse_queues
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
-# The seconds for which a process waits, by its place in the line. The last delay also applies to all later places. It is
-# longer than the default poll interval, so those processes normally poll before their turn comes.
+# The seconds for which a process defers a notification if 0, 1, 2 or 3+ idle processes are to act before it. The last
+# delay is longer than the default poll interval, so a poll normally comes first.
 DELAYS: Final = (0.0, 0.05, 0.3, 2.5)
 # The processes of one supervisor often die together, so the first process of another supervisor waits at most this long.
-OTHER_WORKER_SECONDS: Final = 0.075
-BUSY_SECONDS: Final = 0.03  # A group leaves the line after working for this long. Shorter jobs cost no notification.
-REJOIN_SECONDS: Final = 0.05  # the least time out of the line, which limits the rate of `turn` notifications
-REJOIN_IF_LATE_SECONDS: Final = 5.0  # the same, for a process that has missed its turn
-HEAD_START_SECONDS: Final = 0.01  # how long a busy process waits for processes that have announced nothing yet
+OTHER_SUPERVISOR_SECONDS: Final = 0.075
+BUSY_SECONDS: Final = 0.03  # A queue group is announced as busy after this long, so shorter jobs cost no notification.
+REJOIN_SECONDS: Final = 0.05  # the least time from announcing "busy" to announcing "idle", to limit notifications
+REJOIN_IF_LATE_SECONDS: Final = 5.0  # the same, for a process that has failed to claim a notified job in time
+UNANNOUNCED_PEER_SECONDS: Final = 0.01  # how long a busy process leaves a new job to peers that may or may not be idle
 MAX_PEERS: Final = 1000
+MAX_LATE_PEERS: Final = 100  # the most process ids to report as late, because a notification holds at most 8,000 bytes
 MAX_CACHED_QUEUES: Final = 10_000
 NEVER: Final = float("inf")
 LONG_AGO: Final = float("-inf")
@@ -53,7 +54,7 @@ class Rates(NamedTuple):
     queue: None = None
 
 
-Work = Level | Due | Rates
+Work = Level | Due | Rates  # What a notification is about. A `Level` stands for its ready jobs.
 
 
 class Peer(NamedTuple):
@@ -63,16 +64,17 @@ class Peer(NamedTuple):
     groups: tuple[QueueGroupSpec, ...]
 
 
-class _Waiting(NamedTuple):
-    """The notifications of one piece of work that waits for this process's turn."""
+class _Deferred(NamedTuple):
+    """The notifications of one piece of work on which this process has not acted yet."""
 
-    since: float  # the monotonic time of the first one
-    first_position: int
-    latest_position: int
+    since: float  # the monotonic time of the first notification
+    first_position: int  # the queue position of the job that the first notification named, or 0
+    latest_position: int  # the same for the latest notification
 
 
 @lru_cache(MAX_PEERS)
 def _groups_in(queues: str) -> tuple[QueueGroupSpec, ...]:
+    """Parse the `--queues` text of a process. Return no groups if the text is not valid here."""
     try:
         return parse_queues(queues, threads=1)
     except ValueError:  # The process only consumes streams, or a later release has written the text.
@@ -80,6 +82,7 @@ def _groups_in(queues: str) -> tuple[QueueGroupSpec, ...]:
 
 
 def _overlap(one: QueueGroupSpec, other: QueueGroupSpec) -> bool:
+    """Return whether two queue groups have a queue in common."""
     return any(one.serves(pattern) and other.serves(pattern) for pattern in (*one.queues, *other.queues))
 
 
@@ -90,7 +93,7 @@ def _is_covered(own: QueueGroupSpec, others: list[QueueGroupSpec]) -> bool:
 
 class Turns:
     """
-    Holds notified work until this process's *turn*, which comes later the more idle processes are ahead of it in line.
+    Defers notified work, so that one idle process acts on it first. The more processes are ahead, the longer the delay.
 
     Only the consumer's thread uses this class, except where noted.
     """
@@ -102,7 +105,12 @@ class Turns:
         reserved: Callable[[QueueGroup], int],
         find_peers: Callable[[], None],
     ) -> None:
-        """`reserved` counts the claimed jobs that a group has yet to get. `find_peers` asks for a call of `set_peers()`."""
+        """
+        Start without any known peers.
+
+        reserved: counts the jobs that were claimed for a queue group and have not been passed to it yet.
+        find_peers: requests the list of live processes, which later arrives through `set_peers()`.
+        """
         self._id = str(worker)
         # A group's *number* is its index in this list. A group with child processes is left out, because its *sibling*,
         # the group that serves the same queues with threads, stands for both.
@@ -110,23 +118,23 @@ class Turns:
         self._reserved = reserved
         self._find_peers = find_peers
         self._peers: dict[str, Peer] = {}
-        self._rivals: set[str] = set()  # the other processes that share a queue with this one
-        # The numbers of each process's idle groups, in reverse order: the last entry is first in line. A process that
-        # has left the line keeps an empty list, unlike one that has announced nothing yet.
-        self._line: dict[str, list[int]] = {}
-        self._offered: list[int] = []  # the groups that this process last announced as idle
-        self._is_active = False  # whether this process takes turns; if not, it acts at once
+        self._queue_peers: set[str] = set()  # the other processes that share a queue with this one
+        # {process id: the numbers of its idle groups}. The last entry acts first. A busy process has an empty list, and a
+        # process that has announced nothing yet has no entry.
+        self._idle_order: dict[str, list[int]] = {}
+        self._announced_idle: list[int] = []  # the groups that this process last announced as idle
+        self._waits_for_peers = False  # if False, this process acts on every notification at once
         self._must_announce = False  # send a `turn` notification even if nothing has changed
         self._busy_since: dict[int, float] = {}  # by group number
-        self._rejoin_at = 0.0  # when a group that has left the line may join it again
-        self._head_start_until = 0.0  # until then, processes that have announced nothing yet may act first
-        self._waiting: dict[Work, _Waiting] = {}
-        self._taken: dict[Work, _Waiting] = {}  # the work that the latest `take()` has returned
-        self._late: set[str] = set()  # the processes that have missed their turn, until that is announced
-        self._emptied_position = 0  # the position in the latest notification for which a claim has left no job
-        self._ahead = lru_cache(MAX_CACHED_QUEUES)(self._find_ahead)
+        self._rejoin_at = 0.0  # when a group that was announced as busy may be announced as idle again
+        self._defer_until = 0.0  # until then, processes that have announced nothing yet may act first
+        self._deferred: dict[Work, _Deferred] = {}
+        self._last_taken: dict[Work, _Deferred] = {}  # the work that the latest `take()` has returned
+        self._late_peers: set[str] = set()  # the processes that failed to claim a job in time, yet to be announced
+        self._emptied_position = 0  # of a notified job whose claim has emptied its level, yet to be announced
+        self._processes_ahead = lru_cache(MAX_CACHED_QUEUES)(self._find_processes_ahead)
 
-    # --- the line ---------------------------------------------------------------------------------------
+    # --- the order of idle processes --------------------------------------------------------------------
 
     def set_peers(self, rows: Iterable[Sequence[str]]) -> None:
         """Store the id, supervisor and queues of every live process."""
@@ -134,71 +142,72 @@ class Turns:
         if peers == self._peers:
             return
         for id in self._peers.keys() - peers.keys():
-            self._line.pop(id, None)
+            self._idle_order.pop(id, None)
         self._peers = peers
-        self._rivals = {id for id, peer in peers.items() if id != self._id and self._shares_queue_with(peer)}
-        self._ahead.cache_clear()
+        self._queue_peers = {id for id, peer in peers.items() if id != self._id and self._shares_queue_with(peer)}
+        self._processes_ahead.cache_clear()
 
     def _shares_queue_with(self, peer: Peer) -> bool:
+        """Return whether another process serves any queue of this one."""
         return any(_overlap(spec, own.spec) for spec in peer.groups for own in self._groups)
 
     def on_turn(self, id: str, idle: list[int], late: list[str], emptied_position: int, *, needs_all: bool) -> None:
         """
         Apply a notification that `announce()` has sent, in this process or another.
 
-        id: the sender, which moves to the front of the line.
+        id: the sender, which moves to the front of the idle processes.
         idle: the numbers of its idle groups.
-        late: the processes that have missed their turn, and so leave the line.
+        late: the processes that failed to claim a notified job in time. They no longer count as idle.
         emptied_position: the position of a notified job that the sender has claimed, leaving none behind it; or 0.
         needs_all: the sender has more jobs than it can take, so every process is to act at once.
         """
-        if id not in self._line and id not in self._peers:
+        if id not in self._idle_order and id not in self._peers:
             self._find_peers()
-        # The dict's last entry is first in line, so remove the sender's entry and append it again.
-        self._line.pop(id, None)
-        self._line[id] = idle
-        if len(self._line) > MAX_PEERS:
-            last_in_line = next(iter(self._line))
-            del self._line[last_in_line]
-        # A process without idle groups is out of the line.
-        self._line.update({other: [] for other in self._line if other in late})
+        # The dict's last entry acts first, so remove the sender's entry and append it again.
+        self._idle_order.pop(id, None)
+        self._idle_order[id] = idle
+        if len(self._idle_order) > MAX_PEERS:
+            oldest_id = next(iter(self._idle_order))
+            del self._idle_order[oldest_id]
+        # Treat the late processes as busy, so that no process waits for them.
+        self._idle_order.update({other: [] for other in self._idle_order if other in late})
         if self._id in late:
-            self._offered = []
+            self._announced_idle = []
             self._rejoin_at = time.monotonic() + REJOIN_IF_LATE_SECONDS
-            # An earlier announcement of this process may still arrive and put it back in line, so send a newer one.
+            # An earlier announcement of this process may still arrive and mark it as idle again, so send a newer one.
             self._must_announce = True
-        self._ahead.cache_clear()
-        if id not in self._rivals:
+        self._processes_ahead.cache_clear()
+        if id not in self._queue_peers:
             return
-        if emptied_position:  # The sender has done this work, so stop waiting for a turn at it.
-            self._waiting = {
-                work: one for work, one in self._waiting.items() if one.latest_position != emptied_position
+        if emptied_position:  # The sender has done this work, so this process need not.
+            self._deferred = {
+                work: one for work, one in self._deferred.items() if one.latest_position != emptied_position
             }
         if needs_all:
-            # Backdate all work, so that its turn is now. Without a first position, `on_claimed()` reports nobody as late.
-            self._waiting = {
-                work: one._replace(since=LONG_AGO, first_position=0) for work, one in self._waiting.items()
+            # Backdate all work, so that it is due now. Without a first position, `on_claimed()` reports nobody as late.
+            self._deferred = {
+                work: one._replace(since=LONG_AGO, first_position=0) for work, one in self._deferred.items()
             }
 
     def forget(self) -> None:
-        """Start again, because notifications may have been lost."""
-        self._line.clear()
-        self._ahead.cache_clear()
-        self._must_announce = bool(self._rivals)
+        """Forget which processes are idle, because notifications may have been lost."""
+        self._idle_order.clear()
+        self._processes_ahead.cache_clear()
+        self._must_announce = bool(self._queue_peers)
 
     def place(self, queue: str | None) -> int:
         """Return the number of idle processes that act on a queue's notifications before this one."""
-        return len(self._ahead(queue)) if self._is_active else 0
+        return len(self._processes_ahead(queue)) if self._waits_for_peers else 0
 
-    def _find_ahead(self, queue: str | None) -> list[str]:
-        """Return the processes before this one in the line that have an idle group for a queue."""
+    def _find_processes_ahead(self, queue: str | None) -> list[str]:
+        """Return the processes that have an idle group for a queue, and act on its notifications before this one."""
         ahead = []
-        for id, idle in reversed(self._line.items()):
+        for id, idle in reversed(self._idle_order.items()):
             if id == self._id:
-                specs = [self._groups[number].spec for number in self._offered if number in idle]
+                specs = [self._groups[number].spec for number in self._announced_idle if number in idle]
                 if self._covers(specs, queue):
                     break
-            elif id in self._rivals:
+            elif id in self._queue_peers:
                 specs = [spec for number, spec in enumerate(self._peers[id].groups) if number in idle]
                 if self._covers(specs, queue):
                     ahead.append(id)
@@ -210,39 +219,39 @@ class Turns:
             return any(spec.serves(queue) for spec in specs)
         return all(_is_covered(own.spec, specs) for own in self._groups)
 
-    def _turn_at(self, work: Work) -> float:
+    def _act_at(self, work: Work) -> float:
         """Return the monotonic time at which to act on a notification. Idle processes ahead of this one act first."""
-        place = self.place(work.queue)
-        if place == 0:
-            return self._head_start_until
-        delay = DELAYS[min(place, len(DELAYS) - 1)]
-        if self._is_behind_one_other_worker(work.queue):
-            delay = min(delay, OTHER_WORKER_SECONDS)
-        return self._waiting[work].since + delay
+        count_ahead = self.place(work.queue)
+        if count_ahead == 0:
+            return self._defer_until
+        delay = DELAYS[min(count_ahead, len(DELAYS) - 1)]
+        if self._is_behind_one_other_supervisor(work.queue):
+            delay = min(delay, OTHER_SUPERVISOR_SECONDS)
+        return self._deferred[work].since + delay
 
-    def _is_behind_one_other_worker(self, queue: str | None) -> bool:
+    def _is_behind_one_other_supervisor(self, queue: str | None) -> bool:
         """Return whether all processes ahead of this one belong to a single other supervisor."""
-        supervisors = {self._peers[id].supervisor for id in self._ahead(queue)}
+        supervisors = {self._peers[id].supervisor for id in self._processes_ahead(queue)}
         own = self._peers.get(self._id)
         return len(supervisors) == 1 and own is not None and own.supervisor not in supervisors
 
-    # --- the work ---------------------------------------------------------------------------------------
+    # --- deferred work ----------------------------------------------------------------------------------
 
     def add(self, work: Work, position: int = 0, *, since: float | None = None) -> None:
         """Defer notified work until `take()` returns it. A repeated notification keeps the due time of the first."""
-        if known := self._waiting.get(work):
-            self._waiting[work] = _Waiting(known.since, known.first_position, latest_position=position)
+        if known := self._deferred.get(work):
+            self._deferred[work] = _Deferred(known.since, known.first_position, latest_position=position)
         else:
             since = time.monotonic() if since is None else since
-            self._waiting[work] = _Waiting(since, first_position=position, latest_position=position)
+            self._deferred[work] = _Deferred(since, first_position=position, latest_position=position)
 
     def holds(self, work: Work) -> bool:
-        """Return whether a turn is already planned for this work. Any thread may call this."""
-        return work in self._waiting
+        """Return whether this work is already deferred. Any thread may call this."""
+        return work in self._deferred
 
     def discard(self, kind: type[Work]) -> None:
         """Drop all work of one kind, because a poll has looked for it."""
-        self._waiting = {work: one for work, one in self._waiting.items() if not isinstance(work, kind)}
+        self._deferred = {work: one for work, one in self._deferred.items() if not isinstance(work, kind)}
 
     def take(self, *, is_active: bool) -> dict[Work, int]:
         """
@@ -251,73 +260,81 @@ class Turns:
         Each item maps to the position of the notified job, or to 0 if another process may have claimed that job. If
         `is_active` is false, this process does not wait for the idle processes ahead of it.
         """
-        self._is_active = is_active and bool(self._rivals)
+        self._waits_for_peers = is_active and bool(self._queue_peers)
         now = time.monotonic()
-        if self._waiting:
-            self._pass_turn_if_busy(now)
-        due = [work for work in self._waiting if self._turn_at(work) <= now]
-        self._taken = {work: self._waiting.pop(work) for work in due}
-        expected = {}
-        for work, waiting in self._taken.items():
-            is_first_to_act = self.place(work.queue) == 0 and now - waiting.since <= BUSY_SECONDS
-            expected[work] = waiting.latest_position if is_first_to_act else 0
-        return expected
+        if self._deferred:
+            self._step_aside_if_busy(now)
+        due = [work for work in self._deferred if self._act_at(work) <= now]
+        self._last_taken = {work: self._deferred.pop(work) for work in due}
+        expected_positions = {}
+        for work, waiting in self._last_taken.items():
+            is_first_to_act = self.place(work.queue) == 0
+            is_recent = now - waiting.since <= BUSY_SECONDS
+            expected_positions[work] = waiting.latest_position if is_first_to_act and is_recent else 0
+        return expected_positions
 
-    def _pass_turn_if_busy(self, now: float) -> None:
+    def _step_aside_if_busy(self, now: float) -> None:
         """
-        Announce that a group is no longer idle if it is first in line for new work while it runs a job.
+        Announce that a group is no longer idle if it would be the first to act on new work while it runs a job.
 
         An idle process then takes the new job, which need not share a CPU with the running one.
         """
-        busy = [number for number in self._offered if not self._is_idle(number)]
+        busy = [number for number in self._announced_idle if not self._is_idle(number)]
         if not busy:
             return
-        first_in_line_for = {work.queue for work in self._waiting if self.place(work.queue) == 0}
-        passing = [number for number in busy if self._serves_any(number, first_in_line_for)]
-        if not passing:
+        first_for_queues = {work.queue for work in self._deferred if self.place(work.queue) == 0}
+        stepping_aside = [number for number in busy if self._serves_any(number, first_for_queues)]
+        if not stepping_aside:
             return
-        self._send(idle=[number for number in self._offered if number not in passing])
-        unannounced = self._rivals - self._line.keys()
-        if unannounced:  # These processes may be idle.
-            self._head_start_until = now + HEAD_START_SECONDS
+        self._send(idle=[number for number in self._announced_idle if number not in stepping_aside])
+        unannounced = self._queue_peers - self._idle_order.keys()
+        if unannounced:  # These processes may be idle, so give them time to claim the job.
+            self._defer_until = now + UNANNOUNCED_PEER_SECONDS
 
     def _serves_any(self, number: int, queues: Iterable[str | None]) -> bool:
         """Return whether a group serves one of these queues. None stands for any queue."""
         return any(queue is None or self._groups[number].spec.serves(queue) for queue in queues)
 
     def levels(self) -> list[Level]:
-        """Return the levels that wait for their turn. Every claim must include them, as they may have a higher priority."""
-        return [work for work in self._waiting if isinstance(work, Level)]
+        """Return the levels with deferred work. Every claim must include them, as they may have a higher priority."""
+        return [work for work in self._deferred if isinstance(work, Level)]
 
     def on_claimed(self, deliveries: list[Delivery]) -> None:
-        """Record a claim's jobs. If this process had left one to the processes ahead of it, note those processes as late."""
-        if not self._is_active or not self._taken:
+        """
+        Record the jobs that this process has claimed.
+
+        If one is a job that this process had deferred, the idle processes that should have claimed it first are *late*.
+        The next announcement names them, so that no process waits for them again.
+        """
+        if not self._waits_for_peers or not self._last_taken:
             return
         for job in deliveries:
-            taken = self._taken.get(job.level)
+            taken = self._last_taken.get(job.level)
             if taken and taken.first_position == job.position:
-                self._late.update(self._ahead(job.queue)[:100])  # A notification holds at most 8,000 bytes.
+                self._late_peers.update(self._processes_ahead(job.queue)[:MAX_LATE_PEERS])
                 return
 
     def on_emptied(self, levels: Iterable[Level], has_claimed: Callable[[Level, int], bool]) -> None:
-        """Record that a claim has left no job in these levels."""
-        if not self._is_active or not (self._waiting or self._taken):
+        """Record that a claim has emptied these levels, so that the next announcement can spare other processes a claim."""
+        if not self._waits_for_peers or not (self._deferred or self._last_taken):
             return
         for level in levels:
-            notified = self._waiting.pop(level, None) or self._taken.get(level)
+            notified = self._deferred.pop(level, None) or self._last_taken.get(level)
             if notified and has_claimed(level, notified.latest_position):
                 self._emptied_position = notified.latest_position
 
-    # --- this process's own place -----------------------------------------------------------------------
+    # --- announcing whether this process is idle --------------------------------------------------------
 
     @property
     def could_rejoin(self) -> bool:
-        """Return whether a group that has left the line is idle again. Any thread may read this."""
-        return self._is_active and any(n not in self._offered and self._is_idle(n) for n in range(len(self._groups)))
+        """Return whether a group that was announced as busy is idle again. Any thread may read this."""
+        return self._waits_for_peers and any(
+            n not in self._announced_idle and self._is_idle(n) for n in range(len(self._groups))
+        )
 
     def announce(self, behind: Container[QueueGroup]) -> float:
         """
-        Tell the other processes if a group has become idle or busy. Return the seconds until the next round is needed.
+        Tell the other processes if a group has become idle or busy. Return the seconds until the next call is due.
 
         `behind` has the groups that may have left jobs in their queues.
         """
@@ -325,42 +342,43 @@ class Turns:
         next_at = NEVER
         idle = []
         needs_all = False
-        groups = self._groups if self._is_active else []
+        groups = self._groups if self._waits_for_peers else []
         for number, group in enumerate(groups):
-            is_offered = number in self._offered
+            was_announced_idle = number in self._announced_idle
             if self._is_idle(number):
                 self._busy_since.pop(number, None)
-                if is_offered or now >= self._rejoin_at:
+                if was_announced_idle or now >= self._rejoin_at:
                     idle.append(number)
                 else:
                     next_at = min(next_at, self._rejoin_at)
-            elif not is_offered:
-                continue  # The group is busy, and has already left the line.
-            elif full := [one for one in (group, group.sibling) if one and one in behind]:
-                # The group had no room for all ready jobs, so it leaves the line of idle groups at once. If it holds
+            elif not was_announced_idle:
+                continue  # The group is busy, and the other processes know that.
+            elif full_groups := [one for one in (group, group.sibling) if one and one in behind]:
+                # The group had no room for all ready jobs, so it is announced as busy at once. If it holds
                 # several jobs, many more may be queued. `needs_all` then makes all processes claim at once, because one
                 # after another would be too slow.
-                needs_all |= any(one.running + one.threads.buffered > 1 for one in full)
-            else:  # The group keeps its place during a short job.
-                leaves_at = self._busy_since.setdefault(number, now) + BUSY_SECONDS
-                if now < leaves_at:
+                needs_all |= any(one.running + one.threads.buffered > 1 for one in full_groups)
+            else:  # The group still counts as idle during a short job.
+                counts_as_busy_at = self._busy_since.setdefault(number, now) + BUSY_SECONDS
+                if now < counts_as_busy_at:
                     idle.append(number)
-                    next_at = min(next_at, leaves_at)
-        if idle != self._offered or self._late or (self._must_announce and self._is_active):
+                    next_at = min(next_at, counts_as_busy_at)
+        has_news = idle != self._announced_idle or bool(self._late_peers)
+        if has_news or (self._must_announce and self._waits_for_peers):
             self._send(idle, needs_all=needs_all)
-        for work in self._waiting:
-            next_at = min(next_at, self._turn_at(work))
+        for work in self._deferred:
+            next_at = min(next_at, self._act_at(work))
         return max(0.0, next_at - now)
 
     def before_claim(self) -> None:
-        """Note the groups that are idle, so that a series of short jobs does not count as one long one."""
+        """Reset the busy time of idle groups, so that a series of short jobs does not count as one long one."""
         if self._busy_since:
             self._busy_since = {number: at for number, at in self._busy_since.items() if not self._is_idle(number)}
 
     def leave(self) -> None:
-        """Leave the line, because this process claims no more jobs."""
-        self._is_active = False
-        self._waiting.clear()
+        """Drop the deferred work and stop counting as idle, because this process claims no more jobs."""
+        self._waits_for_peers = False
+        self._deferred.clear()
 
     def _is_idle(self, number: int) -> bool:
         """Return whether a group has no jobs and could take one, both in its threads and in any children (`sibling`)."""
@@ -369,15 +387,15 @@ class Turns:
 
     def _send(self, idle: list[int], *, needs_all: bool = False) -> None:
         """Send a `turn` notification. `on_turn()` describes its fields."""
-        leaving = set(self._offered).difference(idle)
-        if leaving:
+        newly_busy = set(self._announced_idle).difference(idle)
+        if newly_busy:
             self._rejoin_at = time.monotonic() + REJOIN_SECONDS
-        notification = ["turn", self._id, idle, sorted(self._late), self._emptied_position, needs_all]
-        self._offered = idle
-        self._late = set()
+        notification = ["turn", self._id, idle, sorted(self._late_peers), self._emptied_position, needs_all]
+        self._announced_idle = idle
+        self._late_peers = set()
         self._emptied_position = 0
         self._must_announce = False
-        self._ahead.cache_clear()
+        self._processes_ahead.cache_clear()
         try:
             wake.notify([notification])
         except DatabaseError as error:  # A full notification queue must not keep this process from claiming.
