@@ -15,6 +15,7 @@ import pytest
 from celery import chain, group
 from django.db import connection, transaction
 from django.utils import timezone
+from kombu import Queue
 
 from django_pgbus.contrib.celery import control
 from django_pgbus.models import Archived, BlockedExecution, Delayed, Message
@@ -253,6 +254,25 @@ def test_other_commands_are_refused(command):
 
 
 # --- queues -------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("options", [{}, {"passive": True}, {"nowait": False}])
+def test_a_declaration_returns_the_queue_length(options):
+    tasks.add.apply_async((1, 1), queue="a:b")
+    with app.connection_for_write() as broker:
+        channel = broker.default_channel
+        assert channel.queue_declare("a:b", durable=True, **options).message_count == 1
+        assert Queue("a:b", channel=channel).queue_declare(**options).message_count == 1
+        assert channel.queue_declare().message_count == 0
+
+
+def test_a_send_does_not_count_the_queue_length(monkeypatch):
+    counted = []
+    monkeypatch.setattr(control, "size", counted.append)
+    with app.connection_for_write() as broker:  # A new connection has declared nothing yet.
+        tasks.add.apply_async((1, 1), connection=broker)
+    assert Message.objects.count() == 1
+    assert not counted
 
 
 def test_purge_cancels_only_the_waiting_celery_jobs_of_a_queue(monkeypatch):

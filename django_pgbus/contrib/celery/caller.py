@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 from celery import Celery, current_app
 from django.db import connections
+from kombu import Queue
 
 from django_pgbus.conf import database_alias, get_settings
 from django_pgbus.contrib.celery.compatibility import unsupported
@@ -51,6 +52,19 @@ def find() -> Caller:
     # With AUTOCOMMIT off, nothing would commit a message that `celery migrate` has taken from another broker.
     is_manual = not connections.settings.get(database_alias(), {}).get("AUTOCOMMIT", True)
     return Caller(current_app, None, {"send_at_once": True} if is_manual else {})
+
+
+def is_setting_up_queue() -> bool:
+    """
+    Return whether this thread is in `Queue.declare()`, which kombu calls for a send, and which returns no length.
+
+    The channel gets the same arguments as from `Queue.queue_declare()`, which returns the length.
+    """
+    frame = inspect.currentframe()
+    while frame := frame and frame.f_back:
+        if frame.f_code.co_name == "declare" and isinstance(frame.f_locals.get("self"), Queue):
+            return True
+    return False
 
 
 def _read_call(names: Mapping[str, Any]) -> Caller | None:

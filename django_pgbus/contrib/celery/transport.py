@@ -81,9 +81,11 @@ class Channel(receiving.Channel):
         """Keep the reply queue, because deleting a queue purges it."""
 
     def queue_declare(self, queue: Any = None, *, passive: bool = False, **kwargs: Any) -> Any:
-        """Count the jobs only for a passive declaration, because sending a task also declares its queue."""
+        """Declare a queue and count its waiting jobs. The declaration that precedes a send counts nothing."""
         declared = super().queue_declare(queue, passive, **kwargs)
-        count = connecting.call(control.size, sending.queue_name(queue)) if passive else 0
+        if not passive and caller.is_setting_up_queue():
+            return declared
+        count = connecting.call(control.size, sending.queue_name(declared.queue))
         return declared._replace(message_count=count)
 
     def _purge(self, queue: str) -> Any:
