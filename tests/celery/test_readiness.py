@@ -87,7 +87,7 @@ Celery(broker=OTHER).send_task("ship", queue="depot")
 
 def check(folder, files, *arguments):
     for name, text in files.items():
-        (folder / name).parent.mkdir(exist_ok=True)
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(text)
     variables = {name: text for name, text in os.environ.items() if not name.startswith("CELERY_")}
     variables |= {"DJANGO_SETTINGS_MODULE": "proj.settings"}
@@ -133,6 +133,44 @@ def test_each_difference_is_reported_with_its_place(tmp_path):
     rows = (ROOT / "docs/reference/json-output.md").read_text(encoding="utf-8").splitlines()
     [row] = (row for row in rows if row.startswith("| `celery-check`"))
     assert fields(document) <= set(re.findall(r"`(\w+)", row))
+
+
+def blocking_places(done):
+    assert done.stdout, done
+    return {one["id"]: one["names"] for one in json.loads(done.stdout)["findings"] if one["blocks"]}
+
+
+@pytest.mark.parametrize(
+    ("lines", "expected"),
+    [
+        ("CELERY_RESULT_BACKEND: str = CELERY_BROKER_URL", {"pgbus.E023": ["proj/settings.py:8"]}),
+        ("from proj.docker import *; CELERY_RESULT_BACKEND = 'cache+memory://'", {}),
+    ],
+    ids=["annotated", "overridden"],
+)
+def test_only_the_settings_in_use_are_judged(tmp_path, lines, expected):
+    files = {
+        "proj/settings.py": SETTINGS + lines,
+        "proj/docker.py": SETTINGS + "CELERY_RESULT_BACKEND = CELERY_BROKER_URL",
+    }
+    assert blocking_places(check(tmp_path, PLAIN | files, "--json")) == expected
+
+
+def test_the_package_of_the_app_is_read_in_site_packages(tmp_path):
+    files = {
+        "proj/settings.py": SETTINGS
+        + "import sys; sys.path.append(os.path.abspath('site-packages')); INSTALLED_APPS += ['library']",
+        "site-packages/entry.py": "from product.celery import app\ndef stop(): app.control.shutdown()",
+        "site-packages/product/__init__.py": "",
+        "site-packages/product/celery.py": PLAIN["proj/celery.py"],
+        "site-packages/product/status.py": "connection.default_channel.client",
+        "site-packages/library/__init__.py": "",
+        "site-packages/library/status.py": "connection.default_channel.client",
+    }
+    assert blocking_places(check(tmp_path, PLAIN | files, "--json", "--app=entry")) == {
+        "pgbus.W030": ["shutdown() in entry.py:2"],
+        "pgbus.W036": ["product/status.py:1"],
+    }
 
 
 def test_what_would_stop_the_worker_after_the_switch_is_found_before_it(tmp_path):

@@ -146,13 +146,15 @@ def _broker_url(project: Project) -> Iterator[Finding]:
 def _result_backend(project: Project) -> Iterator[Finding]:
     app = project.app
     given = app.backend_cls or app.conf.result_backend
+    # A later assignment may have replaced the copy that the source shows.
+    is_copy = project.sources.copied_brokers and given and given in (app.conf.broker_url, app.conf.broker_write_url)
     if re.match(r"rpc\b|.*\bRPCBackend$", str(given)):
         yield Finding(
             id="pgbus.E021",
             message="Celery's result backend is rpc://, which needs reply queues that pgbus lacks. Results would be lost.",
             hint="Install django-celery-results and set CELERY_RESULT_BACKEND = 'django-db', or remove the setting.",
         )
-    elif str(given).startswith("pgbus:") or (project.sources.copied_brokers and not project.has_switched):
+    elif str(given).startswith("pgbus:") or (is_copy and not project.has_switched):
         yield Finding(
             id="pgbus.E023",
             message="Celery's result backend copies the broker's URL, but pgbus:// stores no results. Every send fails.",

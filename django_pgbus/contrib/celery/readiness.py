@@ -35,14 +35,17 @@ FATAL: Final = frozenset({"pgbus.E002", "pgbus.E020", "pgbus.E025"})
 
 def report(path: str | None) -> dict[str, Any]:
     """Return the JSON document of the command. `path` names the workers' app. Raise LookupError if there is none."""
-    code = sources.scan()
-    path = path or get_settings().CELERY_APP or os.environ.get("CELERY_APP") or _guess_path(code)
+    settings_module = settings.SETTINGS_MODULE or ""  # `override_settings()` hides it.
+    path = path or get_settings().CELERY_APP or os.environ.get("CELERY_APP")
+    path = path or _guess_path(sources.scan(settings_module))
     steps = [] if apps.is_installed(APP) else [f'Add "{APP}" to INSTALLED_APPS, and run `manage.py migrate`.']
     if path != get_settings().CELERY_APP:
         steps.append(f'Set PGBUS["CELERY_APP"] = "{path}".')
     # The workers' own code then loads the app, so this process meets what they would.
     with override_settings(PGBUS={**(getattr(settings, "PGBUS", None) or {}), "CELERY_APP": path}):
         app, found = _load(path)
+        app_paths = (path, loaded_apps().get(app, path))  # `path` may only import the app from another package.
+        code = sources.scan(settings_module, [one.partition(":")[0] for one in app_paths])
         project = Project(app=app, tasks=app.tasks if app.finalized else {}, has_all_tasks=not found, sources=code)
         others = {other: name for other, name in loaded_apps().items() if other is not app}
         for other in others:

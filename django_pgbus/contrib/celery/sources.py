@@ -7,13 +7,12 @@ import os
 import re
 import sys
 import warnings
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from django.apps import apps
-from django.conf import settings
 
 SKIPPED: Final = re.compile(
     r"\..*|node_modules|(site|dist)-packages|django_pgbus|tests?|(tests|conftest)\.py|test_.*\.py"
@@ -72,10 +71,11 @@ class Sources:
     psycopg2_uses: list[str] = field(default_factory=list)
 
 
-def scan() -> Sources:
-    """Read the project's modules, except its tests."""
-    found = Sources(settings_module=settings.SETTINGS_MODULE or "")
-    for root, file in _files():
+def scan(settings_module: str, app_modules: Sequence[str] = ()) -> Sources:
+    """Read the project's modules, except its tests. `app_modules` are the imported modules that hold the Celery app."""
+    found = Sources(settings_module=settings_module)
+    imported = _imported_files()
+    for root, file in _files(settings_module, app_modules):
         try:
             if not RELEVANT.search(text := file.read_bytes()):
                 continue
@@ -85,22 +85,38 @@ def scan() -> Sources:
             continue
         for read in (_read, _read_settings_choices, _read_broker_clients, _read_psycopg2_uses):
             read(tree, file.relative_to(root), found)
+        if os.path.realpath(file) in imported:  # Other files may hold the settings of other deployments.
+            _read_copied_brokers(tree, file.relative_to(root), found)
     return found
 
 
-def _files() -> Iterator[tuple[Path, Path]]:
-    """Yield each file beside the settings or in an app that is not a library, with the folder it is imported from."""
+def _imported_files() -> set[str]:
+    files = (getattr(module, "__dict__", {}).get("__file__") for module in list(sys.modules.values()))
+    return {os.path.realpath(file) for file in files if isinstance(file, str)}
+
+
+def _files(settings_module: str, app_modules: Sequence[str]) -> Iterator[tuple[Path, Path]]:
+    """
+    Yield each file of the project, with the folder it is imported from.
+
+    The packages of the settings and of the Celery app count wherever they are installed. Django's apps, and the files
+    beside the settings, count only outside site-packages.
+    """
     folders: dict[Path, Path] = {}
-    for index, name in enumerate((str(settings.SETTINGS_MODULE), *(config.name for config in apps.get_app_configs()))):
+    own = (settings_module, *app_modules)
+    for name in (*own, *(config.name for config in apps.get_app_configs())):
         top = sys.modules.get(name.partition(".")[0])
-        if top is None or top.__name__ in {"django", "django_pgbus"}:
+        if top is None or top.__name__ in {"celery", "django", "django_pgbus"}:
             continue
         for path in map(Path, getattr(top, "__path__", None) or filter(None, [getattr(top, "__file__", None)])):
             is_library = bool({"site-packages", "dist-packages"} & set(path.parts))
-            if index == 0 or not is_library:
-                folders.setdefault(path.parent if index == 0 and not is_library else path, path.parent)
+            if name in own or not is_library:
+                folders.setdefault(path.parent if name == settings_module and not is_library else path, path.parent)
     seen = set()
     for start in sorted(folders, reverse=True):  # Inner folders first, since they may be on `sys.path` themselves.
+        if start.suffix == ".py":  # a module outside any package
+            seen.add(start)
+            yield folders[start], start
         for folder, inner, files in os.walk(start):
             inner[:] = sorted(one for one in inner if not SKIPPED.fullmatch(one) and not _is_venv(Path(folder, one)))
             for name in sorted(files):
@@ -145,9 +161,16 @@ def _read(tree: ast.Module, file: Path, found: Sources) -> None:
             owner in inspectors and UNSUPPORTED_INSPECT.fullmatch(name)
         ):
             found.commands.append(f"{name}() in {place}")
-    for one in assignments:
-        if _name(one.targets[0]).upper().endswith("RESULT_BACKEND") and _name(one.value).upper().endswith("BROKER_URL"):
-            found.copied_brokers.append(f"{file.as_posix()}:{one.lineno}")
+
+
+def _read_copied_brokers(tree: ast.Module, file: Path, found: Sources) -> None:
+    """Find the assignments that give the result backend the broker's URL."""
+    for node in ast.walk(tree):
+        if isinstance(node, (ast.Assign, ast.AnnAssign)) and node.value:
+            targets = node.targets if isinstance(node, ast.Assign) else [node.target]
+            sets_backend = any(_name(one).upper().endswith("RESULT_BACKEND") for one in targets)
+            if sets_backend and any(_name(one).upper().endswith("BROKER_URL") for one in (*targets, node.value)):
+                found.copied_brokers.append(f"{file.as_posix()}:{node.lineno}")
 
 
 def _read_settings_choices(tree: ast.Module, file: Path, found: Sources) -> None:
