@@ -37,9 +37,10 @@ DISPENSABLE_THREADS: Final = re.compile(r"^pgbus-|sentry|^QueueFeederThread$")
 LOCAL_QUEUES: Final = (queue.Queue, queue.SimpleQueue)
 SHARED_QUEUES: Final = (multiprocessing.queues.Queue, BaseProxy)  # The parent's listener also reads a fork's records.
 NETWORK_HANDLERS: Final = (SocketHandler, SysLogHandler)
+REDIS_MODULES: Final = ("redis.connection", "valkey.connection")  # Each has a `ConnectionPool`.
 
-# The listeners and network handlers by id. A preloaded process could not find them again, because they are frozen.
-_logging_objects: Final[WeakValueDictionary[int, Any]] = WeakValueDictionary()
+# What `_instances()` has found, by id. A preloaded process could not find these again, because they are frozen.
+_found: Final[WeakValueDictionary[int, Any]] = WeakValueDictionary()
 
 
 class OpenSocket(NamedTuple):
@@ -82,19 +83,18 @@ def prepare() -> Inherited:
     """Get this process ready to fork, and return what the fork will inherit."""
     close_django_connections()
     gc.collect()
-    # `logging` keeps no list of listeners. isinstance() would evaluate Django's lazy objects.
-    kinds = (QueueListener, *NETWORK_HANDLERS)
-    _logging_objects.update({id(one): one for one in gc.get_objects() if issubclass(type(one), kinds)})
+    _close_idle_redis_connections()
+    logging_objects = _instances(QueueListener, *NETWORK_HANDLERS)
     gc.freeze()  # Otherwise a fork's first collection would copy most of the shared pages.
     wait_for_queued_records()  # A listener that is writing holds locks, which nothing would release in the fork.
     write_whole_lines()  # This also flushes the output, which the fork would repeat.
-    listeners = [one for one in _logging_objects.values() if isinstance(one, QueueListener) and _threads_of(one)]
+    listeners = [one for one in logging_objects if isinstance(one, QueueListener) and _threads_of(one)]
     serving_forks = [thread for one in listeners if isinstance(one.queue, SHARED_QUEUES) for thread in _threads_of(one)]
     return Inherited(
         sockets=open_sockets(),
         threads=thread_names(without=serving_forks),
         listeners=[one for one in listeners if isinstance(one.queue, LOCAL_QUEUES)],
-        handlers=[one for one in _logging_objects.values() if isinstance(one, NETWORK_HANDLERS) and _uses_stream(one)],
+        handlers=[one for one in logging_objects if isinstance(one, NETWORK_HANDLERS) and _uses_stream(one)],
     )
 
 
@@ -102,6 +102,19 @@ def fork() -> int:
     """Do as `os.fork()`, without Python's warning about other threads. `Inherited.lost_threads()` is more exact."""
     with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
         return os.fork()
+
+
+def _instances(*kinds: type) -> list[Any]:
+    """Return the objects of these classes and their subclasses, for libraries that keep no list of them."""
+    # isinstance() would evaluate Django's lazy objects, and an abstract class's issubclass() would cache every class.
+    wanted = set()
+    pending = list(kinds)
+    while pending:
+        kind = pending.pop()
+        wanted.add(id(kind))
+        pending += kind.__subclasses__()
+    _found.update({id(one): one for one in gc.get_objects() if id(type(one)) in wanted})
+    return [one for one in _found.values() if id(type(one)) in wanted]
 
 
 # --- Connections --------------------------------------------------------------------------------------------
@@ -114,6 +127,18 @@ def close_django_connections() -> None:
         if hasattr(connection, "close_pool"):
             connection.close_pool()
     caches.close_all()
+
+
+def _close_idle_redis_connections() -> None:
+    """
+    Close what the Redis cache backends keep open after `close()`. A pool connects again on its next use.
+
+    A connection that is in use, as for a subscription, has state on the server. It stays open and is reported.
+    """
+    for module in filter(None, map(sys.modules.get, REDIS_MODULES)):
+        for pool in _instances(module.ConnectionPool):
+            with contextlib.suppress(Exception):  # Some pools lack the argument. Their sockets are reported too.
+                pool.disconnect(inuse_connections=False)
 
 
 def open_sockets() -> list[OpenSocket]:

@@ -12,6 +12,7 @@ import pytest
 from tests.processes import tasks
 from tests.processes.harness import alive, archived, finished, is_dead, runs, session_members, suspend, until, value
 from tests.settings import WORKER_APPS
+from tests.support.redis_server import redis_server
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
@@ -90,6 +91,21 @@ def test_a_project_that_cannot_be_forked_is_spawned(preloaded, what, logged):
     seen = described()
     assert seen["imported_by"] == seen["pid"]
     assert logged in worker.log
+
+
+def test_a_project_that_uses_the_redis_cache_on_import_is_shared(preloaded):
+    with redis_server() as url:
+        cache = {"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": url}
+        worker = preloaded(ON_IMPORT="cache", CACHES={"default": cache})
+        assert described("reads_cache") == worker.pid
+        assert described("reads_cache_in_child") == worker.pid
+
+
+def test_a_project_that_subscribes_to_redis_on_import_is_spawned(preloaded):
+    with redis_server() as url:
+        preloaded(ON_IMPORT="subscription", REDIS_URL=url)
+        seen = described()
+        assert seen["imported_by"] == seen["pid"]
 
 
 def test_a_job_in_a_child_has_the_sentry_tags_of_the_project_but_not_of_earlier_jobs(preloaded):

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import psycopg
 from django.conf import settings
+from django.core.cache import caches
 from django.db import connection
 
 from django_pgbus import task
@@ -29,6 +30,14 @@ match getattr(settings, "ON_IMPORT", None):
         start_thread()
     case "connection":
         kept = psycopg.connect(**connection.get_connection_params())
+    case "cache":
+        kept_cache = caches["default"]
+        kept_cache.set("imported_by", IMPORTED_BY)
+    case "subscription":
+        import redis
+
+        subscription = redis.Redis.from_url(settings.REDIS_URL).pubsub()
+        subscription.subscribe("news")
     case "sentry":
         import sentry_sdk
 
@@ -49,6 +58,16 @@ def describes():
 @task(pool="process")
 def describes_child():
     return describes.call()
+
+
+@task
+def reads_cache():
+    return kept_cache.get("imported_by")
+
+
+@task(pool="process")
+def reads_cache_in_child():
+    return reads_cache.call()
 
 
 @task(pool="process")
