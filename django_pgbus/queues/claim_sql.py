@@ -16,6 +16,7 @@ from django_pgbus.queues.fragments import (
     levels_of,
 )
 
+# The start of every claim: it leases the jobs, and increments their delivery numbers and attempt counts.
 _LEASE = """UPDATE pgbus_messages AS message
     SET leased_until = statement_timestamp() + %(lease)s::interval,
         delivery = message.delivery + 1,
@@ -23,6 +24,7 @@ _LEASE = """UPDATE pgbus_messages AS message
         started = message.suspect,
         claimed_at = statement_timestamp(),
         worker = %(worker)s::uuid"""
+# The columns of a claimed job. Times are in microseconds since 1970, and `waited` is the seconds since it became ready.
 _RETURN_CLAIMED = f"""\
     RETURNING position, id, queue, priority, suspect, delivery,
               attempts, task, backend, payload::text, errors::text,
@@ -67,9 +69,10 @@ CLAIM = Statement(
 
 def with_task_sets(statement: Statement, task_sets: Mapping[str, Iterable[str]]) -> Statement:
     """
-    Bind the named parameters now, each to a jsonb object whose keys are tasks. The SQL tests them with `?`.
+    Return the statement with each parameter in `task_sets` replaced by a literal set of task names.
 
-    PostgreSQL then reads the names once, when it prepares the statement, instead of on every claim.
+    A set is written as the keys of a jsonb object, so the SQL tests membership with the `?` operator. PostgreSQL reads
+    a literal once, when it prepares the statement, instead of on every claim.
     """
     literals = {name: _set_literal(tasks) for name, tasks in task_sets.items()}
 
@@ -133,10 +136,10 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     """
     Return the SQL of one claim for a queue group's children and threads, each with its own levels, floors and limit.
 
-    - `offered` locks ready jobs for the children. PostgreSQL reads it on demand, so it locks none after the job in `cut`.
-    - `cut` finds the first offered job that has no free child and may not wait for one. The claim for the children ends
-      before that job. Only jobs of the tasks in the parameter `ahead_tasks` may wait.
-    - `for_children` has the offered jobs before the cut, or all of them if there is no cut.
+    - `offered` locks the candidates for the child processes. It is evaluated lazily, so it locks only the rows read.
+    - `cut` finds the first candidate that must stay in the queue: no child is free for it, and its task is not among
+      those that may be prefetched (`ahead_tasks`).
+    - `for_children` has the candidates before that one, or all of them if `cut` is empty.
     - `for_threads` locks other jobs for the threads.
     - `claimed` leases the jobs of both pools.
 
@@ -144,12 +147,15 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
 
     - `is_cut`: whether `cut` has found a job.
     - `for_child`: whether the job was claimed for the children.
-    - `is_marked`: true if a feature has recorded the job's start, false if it has only checked the job, or else NULL.
-    - `threads_ends`, `children_ends`: the position of the last ready job in each of that pool's levels. The floors need
-      them even if nothing was claimed, so there is then one row whose job columns are NULL.
+    - `is_marked`: true if `more_tables` has recorded the job's start, false if it has only checked that the job may
+      start, or else NULL.
+    - `threads_ends`, `children_ends`: the position of the last ready job in each of that pool's levels. The caller always
+      needs these to advance its floors, so an empty claim still returns one row, whose job columns are NULL.
 
-    A feature that records starts (see `hooks.start_marks`) passes `more_tables`, which continues the WITH list and
-    begins with a comma, and the expression for `is_marked`. Both may read these tables.
+    The arguments let the Celery integration record job starts in the same statement. Both may read the CTEs above.
+
+    more_tables: further CTEs, beginning with a comma.
+    is_marked: the SQL expression for the column of that name.
     """
     return f"""
     WITH offered AS MATERIALIZED ({_ready_for("children")}),
@@ -173,6 +179,7 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     """
 
 
+# Leases ready jobs for the threads and the child processes of one queue group.
 CLAIM_FOR_POOLS = Statement(sql=claim_for_pools(), locks=("messages",))
 
 
@@ -180,12 +187,15 @@ def _poll(*, for_pool: bool) -> str:
     """
     Return the SQL of POLL or POLL_FOR_POOL.
 
-    The kinds of rows share the columns (kind, queue, priority, suspect, id, position, number), whose values `poll_rows.py`
-    names. Each level has two positions: claims scan above its *floor*, and no new job can appear at or below its *base*. A
+    Each branch of the UNION returns one kind of row. All must use the columns (kind, queue, priority, suspect, id,
+    position, number), so a column's meaning depends on `kind`. `poll_rows.py` gives the values their proper names.
+
+    Each level has two positions: claims scan above its *floor*, and no new job can appear at or below its *base*. A
     *rescan* is a poll that also searches above the base for jobs. The comment lines are not sent to the server.
     """
 
     def in_pool(table: str) -> str:
+        """Return the condition that leaves out the other pool's tasks, or nothing if there is only one pool."""
         return f" AND {table}.task NOT IN (SELECT unnest(%(skipped)s::text[]))" if for_pool else ""
 
     return f"""

@@ -37,15 +37,21 @@ FLOOR_DELAY_SECONDS: Final = 0.050
 # A poll also searches the positions that claims no longer scan, to find missed jobs and expired leases. It reads at
 # most this many rows per queue and priority. The value must match the LIMIT in claim_sql.POLL.
 MAX_RESCAN_ROWS: Final = 5000
+# The pause between two such searches (rescans) is about a second. After a slow rescan it is a multiple of that rescan's
+# duration, so that rescans take at most about 5% of the time.
+MIN_RESCAN_PAUSE_SECONDS: Final = 0.95
+RESCAN_PAUSE_FACTOR: Final = 20
+# The most checkpoints that may wait for older transactions to end. No more are saved until one has been used.
 MAX_CHECKPOINTS: Final = 8
 
 
 class Pool(StrEnum):
     """Where a claimed job will run. The value prefixes the pool's parameters in `claim_sql.claim_for_pools()`."""
 
-    THREADS = "threads"  # and coroutines
-    CHILDREN = "children"
-    EITHER = "either"  # for a serial queue group, which claims every task with the parameters of the children
+    THREADS = "threads"  # in the worker process itself, on a thread or as a coroutine
+    CHILDREN = "children"  # in a child process
+    # In either place. A serial queue group claims the jobs of all tasks together, using the "children" parameters.
+    EITHER = "either"
 
 
 class Wanted(NamedTuple):
@@ -60,7 +66,7 @@ class Children(NamedTuple):
 
     free: int  # how many more jobs could start without waiting for another job
     ready: int  # like `free`, but without the children that have yet to start
-    ahead_tasks: Sequence[str] = ()  # the only tasks whose jobs may be claimed beyond `free`
+    ahead_tasks: Sequence[str] = ()  # the tasks whose jobs may be prefetched, that is, claimed when no child is free
 
 
 class Claimed(NamedTuple):
@@ -112,13 +118,14 @@ class Floor:
         """
         while self.claimed:
             claimed_at, position = self.claimed[0]
-            if claimed_at > began - FLOOR_DELAY_SECONDS or position > seen:
+            is_too_recent = claimed_at > began - FLOOR_DELAY_SECONDS
+            if is_too_recent or position > seen:
                 return
             self.claimed.popleft()
             self.floor = max(self.floor, position)
 
     def lower(self, below: int) -> None:
-        """Make the next claim scan from position `below`, unless it would start lower anyway."""
+        """Make the next claim scan all positions greater than `below`, by lowering the floor if necessary."""
         self.floor = min(self.floor, below)
 
     def reach(self) -> int:
@@ -126,6 +133,7 @@ class Floor:
         return max(self.floor, self._last_claimed()) if self.claimed else self.floor
 
     def _last_claimed(self) -> int:
+        """Return the highest position among the recent claims."""
         _, position = self.claimed[-1]
         return position
 
@@ -157,7 +165,7 @@ class Claimer:
 
     def __init__(self, skipped: Callable[[], str] | None = None, server: LastServer | None = None) -> None:
         """`skipped` returns an array of the tasks that polls pass over, because they belong to another pool."""
-        self._skipped = skipped
+        self._skipped_tasks = skipped
         self._server = server or LastServer()
         self.forget()
 
@@ -187,9 +195,9 @@ class Claimer:
         floor = self.floors.get(level)
         if floor is None:
             return False
-        for _, claimed in reversed(floor.claimed):
-            if claimed <= position:
-                return claimed == position
+        for _, claimed_position in reversed(floor.claimed):  # from the highest position down
+            if claimed_position <= position:
+                return claimed_position == position
         return False
 
     def any_pool_has_claimed(self, level: Level, position: int) -> bool:
@@ -201,7 +209,11 @@ class Claimer:
         return self.floors
 
     def requeue_lost(self, requeue: Callable[[list[Token]], object]) -> None:
-        """Do nothing. These claims record no starts, so if a reply is lost, its jobs run once their leases expire."""
+        """
+        Do nothing. Only a `SplitClaimer` has to requeue jobs when the database's reply to a claim is lost.
+
+        The jobs of this class's lost claims simply run once their leases have expired.
+        """
 
     def claim_for_pools(
         self,
@@ -212,7 +224,9 @@ class Claimer:
         start: Claimer | None = None,
     ) -> dict[Pool, Claimed]:
         """
-        Claim for the threads. With `start`, scan from that claimer's floors instead.
+        Claim jobs for the thread pool, which is the only pool here, so `children` is ignored.
+
+        start: another claimer, whose floors (scan positions) this claim uses instead of this claimer's.
 
         Locks: messages (skipping).
         """
@@ -243,7 +257,7 @@ class Claimer:
         self, rows: Sequence[Any], levels: Sequence[Level], limit: int, began: float, lease: float
     ) -> list[Delivery]:
         """Return the jobs of a claim that started at the time `began`, and advance the floors."""
-        # A plain tuple finds its `Level` here, which saves building one for each job.
+        # A `Level` equals the plain tuple of its fields. Looking it up by that tuple saves building one for each job.
         by_level: dict[Level, tuple[Level, list[Delivery]]] = {level: (level, []) for level in levels}
         for row in rows:
             level, deliveries = by_level[(row.queue, row.priority, row.suspect)]  # type: ignore[index]
@@ -269,7 +283,7 @@ class Claimer:
                     row.topic,
                     row.server,
                     began - row.waited,  # ready_at
-                    row.suspect,  # started
+                    row.suspect,  # started: the claim marks a suspect as started
                 )
             )
         claimed = []
@@ -280,10 +294,10 @@ class Claimer:
                 claimed += deliveries
         # Move the start of later scans forward, but only as far as this claim has read. A claim that returned `limit`
         # jobs stopped at the last of them, and did not read the later entries of `levels`.
-        last = claimed[-1] if len(claimed) >= limit else None
+        stopped_at = claimed[-1] if len(claimed) >= limit else None
         for level in levels:
-            if last is not None and level == last.level:
-                self.floors[level].rise(began, last.position)
+            if stopped_at is not None and level == stopped_at.level:
+                self.floors[level].rise(began, stopped_at.position)
                 break
             self.floors[level].rise(began, float("inf"))
         return claimed
@@ -299,18 +313,18 @@ class Claimer:
         rescanned = list(levels) if is_rescan else []
         for level in rescanned:
             self.floors.setdefault(level, Floor())
+        # How far the claims have advanced in each level. The rescan looks for missed jobs up to these positions.
         reached = {level: self.floors[level].reach() for level in rescanned}
-        save_checkpoint = (
-            is_rescan and reached != self._checkpointed_floors and len(self._checkpoints) < MAX_CHECKPOINTS
-        )
+        floors_have_moved = is_rescan and reached != self._checkpointed_floors
+        save_checkpoint = floors_have_moved and len(self._checkpoints) < MAX_CHECKPOINTS
         statement = claim_sql.POLL
         pool_params = {}
-        if self._skipped:
+        if self._skipped_tasks:
             statement = claim_sql.POLL_FOR_POOL
-            pool_params["skipped"] = self._skipped() if is_rescan else "{}"
+            pool_params["skipped"] = self._skipped_tasks() if is_rescan else "{}"
         rows = statement.rows(
             **pool_params,
-            mark=save_checkpoint,
+            mark=save_checkpoint,  # asks for the transaction id that a checkpoint needs
             queues=list(queues),
             level_queues=[level.queue for level in rescanned],
             priorities=[level.priority for level in rescanned],
@@ -334,9 +348,9 @@ class Claimer:
         if is_rescan:
             polled.looked = True
             took = time.monotonic() - began
-            # Repeat the search for missed jobs and expired leases about once a second, but spend at most 5% of the time
-            # on it.
-            self.next_rescan = time.monotonic() + max(0.95, 20 * took) * random.uniform(0.95, 1.05)  # noqa: S311
+            pause = max(MIN_RESCAN_PAUSE_SECONDS, RESCAN_PAUSE_FACTOR * took)
+            jitter = random.uniform(0.95, 1.05)  # noqa: S311
+            self.next_rescan = time.monotonic() + pause * jitter
         return polled
 
     def rescan_soon(self) -> None:
@@ -357,21 +371,23 @@ class Claimer:
         before = self._server.identity
         self._server.identity = snapshot.server
         highest_seen = max([self._last_position, *(floor.reach() for floor in self.floors.values())])
-        return before not in {None, snapshot.server} or snapshot.last_position < highest_seen
+        identity_changed = before not in {None, snapshot.server}
+        sequence_went_back = snapshot.last_position < highest_seen
+        return identity_changed or sequence_went_back
 
     def _move_floors(self, found: PollRows, reached: dict[Level, int], free: set[Level]) -> None:
         """
         After a rescan, update each level's floor and its base, the position at or below which no new job can appear.
 
-        reached: for each rescanned level, the position at which `found.below_floor` ends.
+        reached: for each rescanned level, the position up to which the poll has searched for missed jobs.
         free: the levels that may have a ready job.
         """
-        proven = self._pop_proven_floors(found.snapshot.xmin)
+        safe_bases = self._pop_safe_bases(found.snapshot.xmin)
         for level, read_up_to in reached.items():
             floor = self.floors[level]
             jobs = found.below_floor[level]
-            base = min(proven.get(level, floor.base), read_up_to)
-            if len(jobs) >= MAX_RESCAN_ROWS:  # The rescan has stopped early.
+            base = min(safe_bases.get(level, floor.base), read_up_to)
+            if len(jobs) >= MAX_RESCAN_ROWS:  # The rescan hit its row limit, so the base must not pass the unread rows.
                 base = min(base, jobs[-1].position)
             floor.base = max(floor.base, base)
             for job in jobs:
@@ -391,25 +407,26 @@ class Claimer:
             # requeueing skips a locked row, so the job may still be there at the next poll.
             self._leased_below_base[job.id] = job.level
 
-    def _pop_proven_floors(self, xmin: int) -> dict[Level, int]:
+    def _pop_safe_bases(self, xmin: int) -> dict[Level, int]:
         """
         Return, for each queue and priority, a position at or below which no new job can appear.
 
         A checkpoint pairs scan positions with a transaction id taken after them. This removes the checkpoints whose
         older transactions have all ended, and returns the positions of the newest one.
         """
-        proven: dict[Level, int] = {}
+        safe_bases: dict[Level, int] = {}
         while self._checkpoints and self._checkpoints[0].xid <= xmin:
-            proven = self._checkpoints.popleft().floors
-        return proven
+            safe_bases = self._checkpoints.popleft().floors
+        return safe_bases
 
 
 def _result_of(found: PollRows) -> PollResult:
-    """Return what the consumer needs to know of a poll."""
+    """Summarize the rows of a poll: which levels may have ready jobs, and which leases have expired."""
     below_floor = [job for jobs in found.below_floor.values() for job in jobs]
     all_jobs = found.above_floor + found.below_base + below_floor
     free = {job.level for job in below_floor if job.state == READY}
-    # A job with a valid lease is listed above the floor only if the scan stopped there, so ready jobs may follow it.
+    # Above the floor, a job with a valid lease counts too. The poll returns such a job only if the scan hit its row limit
+    # at that job, so ready jobs may follow it.
     free |= {job.level for job in found.above_floor if job.state != LEASE_EXPIRED}
     return PollResult(
         levels=found.levels,

@@ -24,7 +24,7 @@ def _send_with(id: str) -> str:
     """
 
 
-# Like SEND, for a job that already has its id, and whose constraints need nothing at enqueue.
+# Like SEND, for a job that already has its id, and whose constraints only have to be stored with it.
 SEND_WITH_ID = Statement(sql=_send_with("%(id)s::bigint"))
 
 

@@ -13,9 +13,9 @@ from django_pgbus.queues.fragments import (
     same_claim,
 )
 
-# Whether a job of these queues has a lease whose end has passed. Unlike `lease_expired()`, this makes no exception for the
-# first lease period after PostgreSQL starts. A worker with `--burst` runs it only when these queues have no ready jobs, so
-# only leased rows are read.
+# Returns whether any job of these queues is past its `leased_until`. Other statements allow leases a grace period after
+# PostgreSQL starts, but this one does not. It reads few rows, because its caller, a worker with `--burst`, runs it only
+# when these queues have no ready jobs.
 ANY_LAPSED = Statement(
     sql="""
     SELECT EXISTS (
@@ -115,7 +115,7 @@ LOCK_UNLESS_LOCKED = Statement(
     locks=("messages",),
 )
 
-# Reads the state of each job's lease. `started` is whether the run uses an attempt if its lease expires.
+# Reads the state of each job's lease. `started` is true if the run would count as an attempt should its lease expire.
 LEASE_STATES = Statement(
     sql=f"""
     SELECT message.id, message.delivery, {USES_ATTEMPT} AS started, message.leased_until IS NOT NULL AS leased,
@@ -139,6 +139,7 @@ SET_CONSTRAINTS = Statement(
     locks=("messages",),
 )
 
+# The job's error history with a WorkerLost entry added. The parameter `lost` is the text to show as its traceback.
 _ERRORS_WITH_WORKER_LOST = errors_with(f"""
     jsonb_build_object(
         'exception', 'django_pgbus.exceptions.WorkerLost',
@@ -149,7 +150,7 @@ _ERRORS_WITH_WORKER_LOST = errors_with(f"""
         'failed_at', statement_timestamp())
 """)
 
-# Marks a job's last error, an attempt whose worker was lost, as reported, so that no later claim reports it again.
+# Sets `reported` on a job's last error (index -1), a WorkerLost entry, so that no later claim reports that crash again.
 MARK_REPORTED = Statement(
     sql="""
     UPDATE pgbus_messages
@@ -229,7 +230,8 @@ HELD_BY = Statement(
 # Requeues the jobs whose expired leases a poll has found, and marks them as suspects, to be rerun in isolation. The
 # delivery number is not incremented: the missing lease blocks writes from the old worker until the next claim increments
 # it. Normally each job that had started counts an attempt. But if one of a process's started jobs was already a suspect
-# from an earlier crash, only that job counts an attempt.
+# from an earlier crash, it is the likely cause, and only that job counts an attempt. The claim has already added an
+# attempt to every job, so that is subtracted again unless `counted` is true.
 REQUEUE_EXPIRED = Statement(
     sql=f"""
     WITH expired AS (
@@ -268,7 +270,8 @@ REQUEUE_EXPIRED = Statement(
 
 # Archives cancelled jobs as discarded when their worker has stopped or crashed, instead of requeueing them. A job whose
 # row is locked is skipped, and a later poll finds it once its lease has expired. A NULL in `deliveries` matches any
-# claim whose lease has expired, and a NULL in `claimed_at` matches any claim time. The jobs in `never_ran` get no start.
+# claim whose lease has expired, and a NULL in `claimed_at` matches any claim time.
+# The jobs in `never_ran` are archived with a NULL `started_at`.
 DISCARD_MARKED = Statement(
     sql=f"""
     WITH mine AS (

@@ -82,32 +82,34 @@ def renew(held: HeldDeliveries, lease: float) -> RenewalResult:
     deliveries = held.all()
     if not deliveries:
         return RenewalResult()
-    sent = time.monotonic()
+    sent_at = time.monotonic()
     # For the id of each renewed job: whether it has a discard request.
-    renewed = dict(
+    discard_requested = dict(
         lease_sql.RENEW.tuples(
             **token_arrays(deliveries),
             started=[d.started for d in deliveries],
             lease=f"{lease} seconds",
         )
     )
+    renewed_ids = discard_requested.keys()
     for delivery in deliveries:
-        if delivery.id in renewed:
+        if delivery.id in renewed_ids:
+            # Until the first renewal, `confirmed_at` is the time of the claim. Save that time before overwriting it.
             delivery.claim_sent_at = min(delivery.claim_sent_at, delivery.confirmed_at)
             # Record the renewal before the `on_renewed` hooks run, since they may fail. The job's lease alone
             # decides who may run the job.
-            delivery.confirmed_at = sent
-    constrained = [d for d in deliveries if d.constraints is not None and d.id in renewed]
+            delivery.confirmed_at = sent_at
+    constrained = [d for d in deliveries if d.constraints is not None and d.id in renewed_ids]
     # Run the `on_renewed` hooks before marking jobs as discarded or as having lost their lease. Each such job is
-    # returned to the caller only once, so the caller would never learn of it if a callback raised an exception
+    # returned to the caller only once, so the caller would never learn of it if a hook raised an exception
     # afterwards.
     if constrained:
-        for renew_more in features.attributes("hooks", "on_renewed"):
-            renew_more(constrained)
-    discarded = [d for d in deliveries if renewed.get(d.id) and not d.discard]
+        for on_renewed in features.attributes("hooks", "on_renewed"):
+            on_renewed(constrained)
+    discarded = [d for d in deliveries if discard_requested.get(d.id) and not d.discard]
     for delivery in discarded:
         delivery.discard = True
-    not_renewed = [d for d in deliveries if d.id not in renewed]
+    not_renewed = [d for d in deliveries if d.id not in renewed_ids]
     return RenewalResult(superseded=_mark_superseded(held, not_renewed), discarded=discarded)
 
 
@@ -132,6 +134,7 @@ def _mark_superseded(held: HeldDeliveries, not_renewed: list[Delivery]) -> list[
 
 
 def _no_renewals() -> tuple[float, float]:
+    """Return the times of an empty series of renewals, for a process without a supervisor."""
     return math.inf, -math.inf
 
 
@@ -150,5 +153,6 @@ def last_confirmed(confirmed_at: float, lease: float) -> float:
 
     The supervisor's renewals count only if the first of them was committed before the lease expired.
     """
-    first, last = series()
-    return max(confirmed_at, last) if first <= confirmed_at + lease else confirmed_at
+    first_committed_at, last_sent_at = series()
+    renewed_in_time = first_committed_at <= confirmed_at + lease
+    return max(confirmed_at, last_sent_at) if renewed_in_time else confirmed_at

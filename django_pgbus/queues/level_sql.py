@@ -46,6 +46,7 @@ FIND_LEVELS = Statement(
     """
 )
 
+# Lists each queue that has delayed jobs.
 FIND_DELAYED_QUEUES = Statement(
     sql="""
     WITH RECURSIVE used AS (
@@ -119,7 +120,8 @@ NOTIFY_ONE = Statement(
     """
 )
 
-# NOTIFY_ONE for the ready job that this session has just committed. See `wake.insert_and_notify()`.
+# NOTIFY_ONE for the ready job that this session has just committed. The caller does not know the job's position yet, so
+# it passes the notification's text before and after the position (`note_start`, `note_end`).
 NOTIFY_NEW = Statement(
     sql=f"""
     SELECT set_config('synchronous_commit', 'off', true),

@@ -137,19 +137,19 @@ class Delivery:
     # The error raised while acquiring the job's concurrency slot or uniqueness key. The job then fails without running.
     not_picked_up: Exception | None = field(default=None, metadata=LOCAL)
     started_at: float = field(default=0.0, metadata=WITH_OUTCOME)
-    # The token that was taken with a rate-limited job, until `start` takes it over.
+    # The rate limit token that was claimed together with the job. It is kept here until the `StartGate` below has it.
     rate_token: Any = field(default=None, metadata=LOCAL)
-    # Set for a rate-limited job that a worker is about to run.
+    # Decides when a rate-limited job may start. Set when a worker is about to run the job.
     start: StartGate | None = field(default=None, metadata=OWN_MESSAGE)
     # The job would expire before its limits let it start, so it must not run.
     too_late: bool = field(default=False, metadata=WITH_JOB)
-    # The original `confirmed_at`, which the first lease renewal saves here.
+    # Monotonic time at which the claim was sent. The first lease renewal copies it here from `confirmed_at`.
     claim_sent_at: float = field(default=float("inf"), metadata=TO_CHILD)
     # What this run last passed to report_progress().
     progress: ProgressReport | None = field(default=None, metadata=OWN_MESSAGE)
     # The process is stopping, so a workflow is to be requeued before its next step.
     draining: bool = field(default=False, metadata=FLAG_TO_CHILD)
-    # The job is running and would not be run again, so neither a stop nor a lost lease ends it.
+    # The job is running and must not run twice, so neither a shutdown nor a lost lease ends this run.
     at_most_once: bool = field(default=False, metadata=FLAG_TO_WORKER)
     # The run has reported its own end to another system, so `on_end` hooks need not.
     reported: bool = field(default=False, metadata=TO_WORKER)
@@ -187,7 +187,8 @@ class Delivery:
     @property
     def held_since(self) -> float:
         """Return the monotonic time at which the job's claim was sent."""
-        # The heartbeat writes `claim_sent_at` before `confirmed_at`, so read them in the opposite order.
+        # The first heartbeat copies `confirmed_at` to `claim_sent_at` and then overwrites it. Reading `confirmed_at`
+        # first ensures that one of the two values is the time of the claim.
         return min(self.confirmed_at, self.claim_sent_at)
 
     @property
@@ -200,8 +201,10 @@ class Delivery:
         """
         Return the strongest reason to stop this run, or None.
 
-        A run without a lease can store nothing, not even a cancellation, and a cancelled job must not be requeued. The
-        reasons are separate flags because threads set them without a lock.
+        A lost lease comes first, because the run can then store nothing, not even a cancellation. A cancellation comes
+        before a shutdown, which would requeue the job.
+
+        The reasons are separate flags because threads set them without a lock.
         """
         if self.superseded:
             return Stop.LEASE_LOST

@@ -206,6 +206,7 @@ class Archived(Work):
             models.Index(fields=["finished_at"], name="pgbus_archive_finished"),
             members_index("pgbus_archive_batch"),
             events_index("pgbus_archive_event"),
+            # Finds the cancelled (empty note) and expired jobs whose `on_failure` task has not been enqueued yet.
             models.Index(
                 fields=["id"],
                 name="pgbus_archive_on_failure",
@@ -284,7 +285,7 @@ class BlockedExecution(Work):
                 condition=Q(waits_for__in=["semaphore", "key"], due_at__isnull=True)
                 & Q(GreaterThan(Length("queue"), 0)),
             ),
-            # Lists the jobs that wait for any other rule by queue, in the order in which they were parked.
+            # Lists the jobs that wait for anything else, such as a circuit breaker, by queue and in parking order.
             models.Index(
                 fields=["waits_for", "key", "queue", "parked_at", "id"],
                 name="pgbus_blocked_turns",

@@ -3,6 +3,7 @@
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import HAS_COMPENSATIONS, HAS_FAILURE_TASK, IS_PARENT, JOB, job
 
+# Archives ready jobs as discarded.
 # `is_parent`, here and below, is true for a workflow that has enqueued child jobs, which must be cancelled too.
 DISCARD_READY = Statement(
     sql=f"""
@@ -28,6 +29,7 @@ DISCARD_READY = Statement(
     locks=("messages",),
 )
 
+# Archives delayed jobs as discarded.
 DISCARD_DELAYED = Statement(
     sql=f"""
     WITH mine AS (
@@ -81,6 +83,7 @@ MARK_INTERRUPT = Statement(
     locks=("messages",),
 )
 
+# Finds which of these jobs have a discard request, and whether each is also to be interrupted.
 DISCARD_REQUESTS = Statement(
     sql="""
     SELECT message.id, message.delivery, (extract(epoch FROM message.claimed_at) * 1000000)::bigint AS claimed_at,
@@ -105,6 +108,7 @@ RUNNING_AS_SEEN = Statement(
     """
 )
 
+# Finds which of these jobs are ready, running, delayed or parked.
 WAITING_OR_RUNNING = Statement(
     sql="""
     SELECT id FROM pgbus_messages WHERE id = ANY (%(ids)s::bigint[])
@@ -144,6 +148,7 @@ REDRIVE = Statement(
     again=("dead_letters",),
 )
 
+# Locks dead letters, and returns what is needed to enqueue them again.
 LOCK_DEAD = Statement(
     sql="""
     SELECT letter.id, letter.queue, letter.priority, letter.task, letter.backend, letter.payload::text AS payload,
@@ -169,6 +174,7 @@ REWRITE_DEAD = Statement(
     again=("dead_letters",),
 )
 
+# Deletes locked dead letters whose jobs the caller has enqueued again.
 DELETE_DEAD = Statement(
     sql="""
     DELETE FROM pgbus_dead_letters
@@ -178,6 +184,7 @@ DELETE_DEAD = Statement(
     again=("dead_letters",),
 )
 
+# Archives dead letters as discarded. `holds_slot` is true for one that still has a concurrency slot.
 DISCARD_DEAD = Statement(
     sql=f"""
     WITH mine AS (
@@ -202,7 +209,8 @@ DISCARD_DEAD = Statement(
     locks=("dead_letters",),
 )
 
-# Locks a queue's row, and creates it if necessary so that two first pauses also wait for each other.
+# Locks a queue's row, through an update that changes nothing. A queue that was never paused has no row to lock, so the
+# statement creates one.
 LOCK_QUEUE_STATE = Statement(
     sql="""
     INSERT INTO pgbus_queue_states AS state (queue, paused_by)
@@ -227,7 +235,7 @@ PAUSE = Statement(
 )
 
 # Pauses a queue until a given time, and returns that time. Returns no row, and changes nothing, if the time has passed,
-# or if the queue has a manual pause or a timed one that lasts longer. Nothing is written when the pause ends: every
+# or if the queue has an indefinite pause or a timed one that lasts longer. Nothing is written when the pause ends: every
 # reader compares `paused_until` with the clock.
 PAUSE_UNTIL = Statement(
     sql="""
@@ -251,6 +259,7 @@ PAUSE_UNTIL = Statement(
     locks=("queue_states",),
 )
 
+# Ends a queue's pause, timed or not. Updates no row if the queue is not paused.
 RESUME = Statement(
     sql="""
     UPDATE pgbus_queue_states

@@ -49,16 +49,16 @@ class PollRows:
     snapshot: Snapshot
     levels: dict[Level, bool] = field(default_factory=dict)  # whether each level is paused
     paused: set[str] = field(default_factory=set)
-    due_in: dict[str, float] = field(default_factory=dict)  # seconds, by queue
-    rates_awaited: bool = False
-    features_awaited: bool = False
+    due_in: dict[str, float] = field(default_factory=dict)  # seconds until each queue's next job is due
+    rates_awaited: bool = False  # some parked job waits for a rate limit
+    features_awaited: bool = False  # some parked job waits for a worker with newer code
     below_floor: defaultdict[Level, list[SeenJob]] = field(default_factory=lambda: defaultdict(list))  # in queue order
     above_floor: list[SeenJob] = field(default_factory=list)
     below_base: list[SeenJob] = field(default_factory=list)  # the jobs that were looked up by id
 
 
 def parse(rows: Sequence[Any]) -> PollRows:
-    """Sort the rows by kind, and name their values."""
+    """Sort the rows by kind, and name their values. The meaning of the column `number` depends on the kind."""
     found = PollRows(next(_snapshot(row) for row in rows if row.kind == "snapshot"))
     for row in rows:
         match row.kind:
@@ -85,9 +85,11 @@ def parse(rows: Sequence[Any]) -> PollRows:
 
 
 def _snapshot(row: Any) -> Snapshot:
+    """Read the "snapshot" row. It borrows the columns of the job rows, so their names do not describe its values."""
     return Snapshot(server=row.queue, xmin=row.id, xid=row.position, last_position=int(row.number))
 
 
 def _job(row: Any) -> SeenJob:
+    """Read a row that describes a job."""
     state = int(row.number)
     return SeenJob(row.id, Level(row.queue, row.priority, row.suspect), row.position, state)

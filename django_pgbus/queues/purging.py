@@ -27,7 +27,7 @@ class Place(NamedTuple):
 
 @dataclass
 class Bookmark:
-    """Where the statements of one sweep continue. The dispatcher keeps one for each sweep that `resumes`."""
+    """Where the statements of one sweep continue. The dispatcher keeps it between the runs of the sweep."""
 
     places: dict[Statement, Place] = field(default_factory=dict)
 
@@ -45,7 +45,7 @@ def next_batch(statement: Statement, bookmark: Bookmark | None, *, limit: int, *
     rows = statement.rows(after=after, limit=limit, **params)
     if len(rows) < limit:
         times_caught_up += 1
-    if times_caught_up < RUNS_PER_RESTART:
+    if times_caught_up < RUNS_PER_RESTART:  # Otherwise save no place, so that the next batch starts at the oldest row.
         reached = max((row.reached for row in rows), default=after)
         places[statement] = Place(reached, times_caught_up)
     return rows

@@ -14,6 +14,7 @@ from django_pgbus.queues import insert_sql, lease_sql, operation_sql
 from django_pgbus.queues.message import Token
 
 MAX_NAME_LENGTH: Final = 200
+MAX_PAUSED_BY_LENGTH: Final = 200  # the size of the column that says who paused a queue
 MAX_HELD_SCAN_ROWS: Final = 5_000  # the most rows that `held_by` reads for each queue and priority
 MAX_JOBS_PER_MOVE: Final = 1000  # the most due jobs that one statement moves to the messages table
 MAX_TIMED_PAUSE: Final = timedelta(days=366)
@@ -37,6 +38,7 @@ def check_name(name: object) -> str:
 
 @lru_cache(maxsize=256)
 def _name_problem(name: str) -> str | None:
+    """Return what is wrong with a queue name, as the end of a sentence, or None if the name is valid."""
     if not name:
         return "must not be empty"
     if len(name) > MAX_NAME_LENGTH:
@@ -62,7 +64,7 @@ def held_by(worker: UUID) -> list[Token]:
 
 def pause(queue: str, by: str = "") -> None:
     """Pause a queue. Workers stop claiming from it within a second, and running jobs finish. Locks: queue_states."""
-    operation_sql.PAUSE.count(queue=check_name(queue), by=by[:200])
+    operation_sql.PAUSE.count(queue=check_name(queue), by=by[:MAX_PAUSED_BY_LENGTH])
 
 
 def pause_until(queue: str, until: datetime | timedelta, by: str = "") -> datetime | None:
@@ -70,7 +72,7 @@ def pause_until(queue: str, until: datetime | timedelta, by: str = "") -> dateti
     _check_until(until)
     row = operation_sql.PAUSE_UNTIL.row(
         queue=check_name(queue),
-        by=by[:200],
+        by=by[:MAX_PAUSED_BY_LENGTH],
         until=until if isinstance(until, datetime) else None,
         seconds=max(0.0, until.total_seconds()) if isinstance(until, timedelta) else None,
     )
@@ -78,6 +80,7 @@ def pause_until(queue: str, until: datetime | timedelta, by: str = "") -> dateti
 
 
 def _check_until(until: object) -> None:
+    """Raise TypeError or ValueError unless `until` is a valid end for a timed pause."""
     if not isinstance(until, (datetime, timedelta)):
         raise TypeError(f"until must be an aware datetime or a timedelta, got {type(until).__name__}.")
     if isinstance(until, datetime) and until.utcoffset() is None:

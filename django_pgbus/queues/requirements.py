@@ -25,7 +25,8 @@ from django_pgbus import features
 # Required by a job whose task could not be imported when it was enqueued. The worker that claims the job must first work
 # out its constraints from the task's rules, such as a concurrency limit.
 UNBOUND_RULES: Final = "unbound-rules"
-# No job lists this feature. A trigger requires it for the jobs of paused concurrency and rate keys (migration 0030).
+# Required by a job whose concurrency or rate key is paused. The job does not list it: a trigger checks for the pause
+# (migration 0030).
 OVERRIDES: Final = "overrides"
 # Required by a job whose concurrency key keeps a strict order.
 ORDERED: Final = "ordered"
@@ -33,7 +34,7 @@ ORDERED: Final = "ordered"
 ON_FAILURE: Final = "on-failure"
 # Add a name here when a version of django-pgbus stores jobs that earlier versions must not run. Never remove one.
 SUPPORTED: frozenset[str] = frozenset({ORDERED, UNBOUND_RULES, OVERRIDES, ON_FAILURE})
-WAITS_FOR: Final = "feature"
+WAITS_FOR: Final = "feature"  # the `waits_for` value of a job that was parked because a worker lacked a feature
 # The trigger lets this worker id claim any job. The test helpers use it, because they have no row in `pgbus_workers`.
 UNREGISTERED_WORKER: Final = UUID(int=0)
 

@@ -2,9 +2,11 @@
 
 from django_pgbus.postgres import Statement
 
-# The children of a workflow are kept until it has stored their results. A redriven child has left its batch, so the second
-# case looks for it in the step's list of ids. That list is read at most once, and only for a job that may have been
-# redriven: one with errors, and with more deliveries than attempts.
+# True unless the job is a child of a workflow that has yet to store the job's result.
+# - A child normally shares a `batch_id` with the workflow step that waits for it.
+# - A child that was retried as a dead letter has lost its `batch_id`, so it is looked up in the steps' lists of child ids.
+#   The lists are read at most once, and only for a job that may have been retried in that way: one with errors, and with
+#   more deliveries than attempts.
 _NO_PARENT_NEEDS_RESULT = """CASE
     WHEN job.batch_id IS NOT NULL THEN NOT EXISTS (
         SELECT FROM pgbus_steps AS step WHERE step.batch_id = job.batch_id AND step.state <> 'done' OFFSET 0
@@ -35,7 +37,7 @@ _HAS_NO_DEAD_CHILD = """NOT EXISTS (
     OFFSET 0
 )"""
 
-# The first link of a chain, whose id is the chain's, is kept for as long as another link is (see `workflows/links.py`).
+# A chain is looked up by the id of its first job, so that job is kept for as long as any other job of the chain is.
 # Its payload contains `"chain":{"ids":[1,2,3]`, starting with its own id. The regular expression extracts those ids.
 _STARTS_NO_KEPT_CHAIN = """
 CASE WHEN strpos(job.payload::text, '"chain":{"ids":[' || job.id || ',') = 0 THEN true ELSE NOT EXISTS (
@@ -54,6 +56,7 @@ CASE WHEN strpos(job.payload::text, '"chain":{"ids":[' || job.id || ',') = 0 THE
     )
 ) END"""
 
+# Deletes the archived jobs that are older than `age` and that no workflow or chain still needs.
 # Both purges skip the rows before the time `after`, and return each deleted row's time as `reached`, in seconds since
 # 1970. `purging.next_batch()` passes the latest of these times as the next `after`.
 PURGE_ARCHIVE = Statement(
@@ -77,7 +80,8 @@ PURGE_ARCHIVE = Statement(
     locks=("archive",),
 )
 
-# Keeps a dead letter that has pending compensations, or that holds a slot and so halts its concurrency key.
+# Deletes the dead letters that are older than `age`. Keeps one that has pending compensations (`on_cancel()` tasks), or
+# that still holds a concurrency slot to block the later jobs of its key.
 PURGE_DEAD_LETTERS = Statement(
     sql="""
     DELETE FROM pgbus_dead_letters

@@ -26,7 +26,7 @@ from typing import Any, Final, NamedTuple, Protocol, Self, dataclass_transform
 WITH_JOB: Final = {"with_job": True}
 # The worker process changes the field during the run, and soon sends the new value. Replace the value; do not mutate it.
 TO_CHILD: Final = {"to_child": True}
-# The run changes the field. The child sends it in the same way, so the worker process has it after a crash too.
+# The run changes the field. The child soon sends the new value, so the worker process has it even if the child crashes.
 TO_WORKER: Final = {"to_worker": True}
 # TO_CHILD and TO_WORKER for a flag. Only True is sent, so neither process clears what the other has set. Combine the two
 # with `|` if both processes set the flag.
@@ -34,7 +34,7 @@ FLAG_TO_CHILD: Final = {"flag_to_child": True}
 FLAG_TO_WORKER: Final = {"flag_to_worker": True}
 # The child sends the field once, with the outcome.
 WITH_OUTCOME: Final = {"with_outcome": True}
-# The same for a large value, which is sent only if the run has replaced it.
+# Like WITH_OUTCOME, for a large value. The value is sent only if the run has replaced it.
 WITH_OUTCOME_IF_REPLACED: Final = {"with_outcome_if_replaced": True}
 # The field cannot just be copied, so `worker/pools/child.py` has code for it.
 OWN_MESSAGE: Final = {"own_message": True}
@@ -56,7 +56,7 @@ class Directions(NamedTuple):
     local: tuple[str, ...]
 
 
-# For `Delivery` and each subclass of `RunState`.
+# Which fields are sent to or from a child process, for `Delivery` and each subclass of `RunState`.
 directions: Final[dict[type, Directions]] = {}
 
 
@@ -85,8 +85,8 @@ class RunState:
     """
     The base of dataclasses that have at most one instance for each `Delivery`. A field that is sent needs a default.
 
-    The `Delivery` holds the instances. A weak dictionary would not do: its callbacks can run in a later job's thread, where
-    Python would discard a timeout that is raised inside one.
+    The `Delivery` holds the instances. A weak dictionary keyed by job would be unsafe: its cleanup callbacks can run in a
+    later job's thread, and Python ignores exceptions in them. That job's timeout exception could be lost there.
     """
 
     def __init_subclass__(cls) -> None:

@@ -5,8 +5,9 @@ One statement claims for both pools. Each passes over the tasks that are known t
 floors and rescan (see `claimer.py`). Either may claim a task that is not known yet. Learning where a task belongs
 therefore only narrows a pool's choice, and its floors stay valid.
 
-A serial queue group passes over nothing, so it has a third set of floors and claims alone. It uses the children's half
-of the statement. `as_children` names the pool that has this half: `Pool.CHILDREN`, or `Pool.EITHER` for a serial group.
+The statement has one set of parameters for the threads and one for the children. A serial queue group (`Pool.EITHER`)
+claims the jobs of all tasks together, so it has a third set of floors and uses only the children's parameters. In this
+module, `child_pool` is the pool that uses those parameters: `Pool.CHILDREN`, or `Pool.EITHER` for a serial group.
 """
 
 from __future__ import annotations
@@ -27,26 +28,29 @@ from django_pgbus.queues.message import Delivery, Level, Token
 
 class StartMarks(NamedTuple):
     """
-    How a feature records starts in the claim. Both statements get the claim's parameters and `task_sets`.
+    The statements with which a claim also records that its jobs have started, which saves each run a statement.
 
-    claim: extends `claim_sql.claim_for_pools()` to also mark the claimed jobs as started. It marks none if it claims
-        more jobs than there are ready child processes (`ready_children`).
-    find: returns the fencing token of each job that this worker has leased and that `claim` may have marked as started.
+    The Celery integration supplies them. Both statements take the claim's parameters.
+
+    claim: extends `claim_sql.claim_for_pools()` to record the starts. It records none if it claims more jobs than there
+        are ready child processes.
+    find: returns the fencing token of each job that this worker has leased and whose start `claim` may have recorded.
+    task_sets: further parameters of both statements, each a fixed set of task names.
     """
 
     claim: Statement
     find: Statement
-    task_sets: Mapping[str, Collection[str]]  # see `claim_sql.with_task_sets()`
+    task_sets: Mapping[str, Collection[str]]
 
 
 class _LostClaim(NamedTuple):
-    """A claim with `StartMarks` that raised an error, but may have committed."""
+    """A claim that raised an error, but may still have committed and recorded its jobs as started."""
 
     leased_until: float  # monotonic time
     params: dict[str, Any]
 
 
-def _of_other_pool(pool: Pool, needs_child: Mapping[str, bool]) -> list[str]:
+def _tasks_of_other_pool(pool: Pool, needs_child: Mapping[str, bool]) -> list[str]:
     """Return the tasks that this pool skips because they run in the other pool."""
     if pool is Pool.EITHER:
         return []
@@ -55,14 +59,16 @@ def _of_other_pool(pool: Pool, needs_child: Mapping[str, bool]) -> list[str]:
     return [task for task in needs_child if not needs_child[task]]
 
 
-def _last_ready(row: Any, pool: Pool, levels: list[Level]) -> dict[Level, int]:
+def _last_ready_positions(row: Any, pool: Pool, levels: list[Level]) -> dict[Level, int]:
     """Return {level: position of its last ready job, of any task}, omitting empty levels. `row` is any row of the claim."""
+    # Each `*_ends` column is an array with one such position, or NULL, for each of the pool's levels.
     positions = row.threads_ends if pool is Pool.THREADS else row.children_ends
     return {level: position for level, position in zip(levels, positions, strict=True) if position is not None}
 
 
-def _includes_all(deliveries: list[Delivery], positions: Collection[int]) -> bool:
-    return {job.position for job in deliveries}.issuperset(positions)
+def _took_last_jobs(deliveries: list[Delivery], last_ready: Mapping[Level, int]) -> bool:
+    """Return whether the claimed jobs include the last ready job of every level."""
+    return {job.position for job in deliveries}.issuperset(last_ready.values())
 
 
 class SplitClaimer:
@@ -79,47 +85,49 @@ class SplitClaimer:
         Create a claimer for each of the `pools`.
 
         needs_child: for each known task, whether it runs in a child. Any thread may add tasks, but no entry may change.
+        marks: the statements for claims that also record their jobs as started, or None if no task needs that.
         serves: returns whether a pool serves a queue.
         """
         self._needs_child = needs_child
-        self._marks = marks
+        self._start_statements = marks
         self._serves = serves
         server = LastServer()
         self._claimers = {pool: Claimer(partial(self._skipped_by, pool), server) for pool in Pool if pool in pools}
         self._known_at_start = needs_child.copy()
-        self._statements: dict[tuple[Statement, Pool], Statement] = {}  # the cache of `_bound()`
+        self._statements: dict[tuple[Statement, Pool], Statement] = {}  # the cache of `_with_task_names()`
         self._skipped: dict[Pool, str] = {}  # an SQL array of the tasks that each pool passes over
-        self._learned: dict[Pool, str] = {}  # the part of `_skipped` that was not known at the start
-        self._known_tasks = -1  # the size of `needs_child` when `_skipped` was built
-        self._lost: list[_LostClaim] = []
-        # The `claimed_at` of the claims whose replies have arrived. They tell the jobs of a lost claim from the others.
-        self._answered_before_loss = 0  # the latest one before the lost claims
+        self._skipped_since_start: dict[Pool, str] = {}  # like `_skipped`, without the tasks in `_known_at_start`
+        self._known_task_count = -1  # the size of `needs_child` when `_skipped` was built; -1 until then
+        self._lost_claims: list[_LostClaim] = []
+        # A claim is *lost* if its reply never arrived. The jobs of a claim share one `claimed_at`, so remembering that
+        # time for the answered claims shows which leased jobs came from a lost claim.
+        self._answered_before_loss = 0  # the time of the last answered claim before the lost claims
         self._answered_since_loss: list[int] = []
 
     def _skipped_by(self, pool: Pool) -> str:
         """Return an array of the tasks that are known to belong to the other pool."""
-        self._update_arrays()
+        self._refresh_skipped_tasks()
         return self._skipped[pool]
 
-    def _update_arrays(self) -> None:
-        """Rebuild `_skipped` and `_learned` if more tasks have become known."""
-        if self._known_tasks != len(self._needs_child):
+    def _refresh_skipped_tasks(self) -> None:
+        """Rebuild `_skipped` and `_skipped_since_start` if more tasks have become known."""
+        if self._known_task_count != len(self._needs_child):
             known = self._needs_child.copy()
             learned = {task: known[task] for task in known if task not in self._known_at_start}
-            self._skipped = {pool: texts(_of_other_pool(pool, known)) for pool in Pool}
-            self._learned = {pool: texts(_of_other_pool(pool, learned)) for pool in Pool}
-            self._known_tasks = len(known)
+            self._skipped = {pool: texts(_tasks_of_other_pool(pool, known)) for pool in Pool}
+            self._skipped_since_start = {pool: texts(_tasks_of_other_pool(pool, learned)) for pool in Pool}
+            self._known_task_count = len(known)
 
-    def _bound(self, statement: Statement, as_children: Pool) -> Statement:
-        """Return the statement with the tasks that were known at the start, so that no claim has to send them."""
-        if (statement, as_children) not in self._statements:
+    def _with_task_names(self, statement: Statement, child_pool: Pool) -> Statement:
+        """Return the statement with the initially known task names written into its SQL, to save sending them."""
+        if (statement, child_pool) not in self._statements:
             task_sets = {
-                "threads_skipped": _of_other_pool(Pool.THREADS, self._known_at_start),
-                "children_skipped": _of_other_pool(as_children, self._known_at_start),
-                **(self._marks.task_sets if self._marks else {}),
+                "threads_skipped": _tasks_of_other_pool(Pool.THREADS, self._known_at_start),
+                "children_skipped": _tasks_of_other_pool(child_pool, self._known_at_start),
+                **(self._start_statements.task_sets if self._start_statements else {}),
             }
-            self._statements[statement, as_children] = claim_sql.with_task_sets(statement, task_sets)
-        return self._statements[statement, as_children]
+            self._statements[statement, child_pool] = claim_sql.with_task_sets(statement, task_sets)
+        return self._statements[statement, child_pool]
 
     def forget(self) -> None:
         """Make both pools scan from the head of each queue again."""
@@ -153,14 +161,16 @@ class SplitClaimer:
         start: Claimer | None = None,
     ) -> dict[Pool, Claimed]:
         """
-        Claim for each pool in `wanted`. With `start`, both scan from that claimer's floors instead of their own.
+        Claim jobs for each pool in `wanted`, in one statement.
+
+        start: another claimer, whose floors (scan positions) all pools use for this claim instead of their own.
 
         Locks: messages (skipping), and the rows that the `StartMarks` lock (skipping).
         """
         began = time.monotonic()
         is_serial = Pool.EITHER in wanted
         pools = [Pool.EITHER] if is_serial else [Pool.THREADS, Pool.CHILDREN]
-        as_children = Pool.EITHER if is_serial else Pool.CHILDREN
+        child_pool = Pool.EITHER if is_serial else Pool.CHILDREN
         claimers = {pool: start or self._claimers[pool] for pool in pools}
         params: dict[str, Any] = {
             "worker": worker,
@@ -169,14 +179,15 @@ class SplitClaimer:
             "ready_children": children.ready,
             "ahead_tasks": texts(children.ahead_tasks),
         }
-        self._update_arrays()
+        self._refresh_skipped_tasks()
         params |= self._pool_params("threads", Pool.THREADS, wanted, claimers)
-        params |= self._pool_params("children", as_children, wanted, claimers)
-        may_mark = as_children in wanted and (children.ready > 0 or bool(children.ahead_tasks))
-        rows = self._send(params, lease, as_children, may_mark=may_mark)
-        claimed = self._read_claim(rows, wanted, claimers, as_children, began, lease)
+        params |= self._pool_params("children", child_pool, wanted, claimers)
+        has_ready_child_or_prefetches = children.ready > 0 or bool(children.ahead_tasks)
+        may_record_starts = child_pool in wanted and has_ready_child_or_prefetches
+        rows = self._send(params, lease, child_pool, may_record_starts=may_record_starts)
+        claimed = self._read_claim(rows, wanted, claimers, child_pool, began, lease)
         if rows[0].id is not None:  # An empty claim returns one row without a job.
-            self._record_answer(rows[0].claimed_at)
+            self._record_reply(rows[0].claimed_at)
         return claimed
 
     def _pool_params(
@@ -185,7 +196,7 @@ class SplitClaimer:
         """Return a pool's parameters, prefixed "threads" or "children". A pool that is not in `wanted` gets no levels."""
         levels, limit = wanted.get(pool) or Wanted(levels=[], limit=0)
         claimer = claimers.get(pool) or Claimer()
-        params = claimer.level_arrays(levels) | {"limit": limit, "learned": self._learned[pool]}
+        params = claimer.level_arrays(levels) | {"limit": limit, "learned": self._skipped_since_start[pool]}
         return {f"{prefix}_{name}": value for name, value in params.items()}
 
     def _read_claim(
@@ -193,69 +204,71 @@ class SplitClaimer:
         rows: list[Any],
         wanted: Mapping[Pool, Wanted],
         claimers: dict[Pool, Claimer],
-        as_children: Pool,
+        child_pool: Pool,
         began: float,
         lease: float,
     ) -> dict[Pool, Claimed]:
         """
         Divide the rows of a claim among the pools, and advance each pool's floors.
 
-        `as_children` is the pool that gets the `for_child` rows: `Pool.CHILDREN`, or `Pool.EITHER` for a serial group.
+        `child_pool` is the pool that gets the `for_child` rows: `Pool.CHILDREN`, or `Pool.EITHER` for a serial group.
         """
         summary = rows[0]  # Every row repeats the columns that describe the whole claim.
-        jobs = {row.id: row for row in rows if row.id is not None}
-        found = {
-            Pool.THREADS: [row for row in jobs.values() if not row.for_child],
-            as_children: [row for row in jobs.values() if row.for_child],
+        rows_by_id = {row.id: row for row in rows if row.id is not None}
+        rows_by_pool = {
+            Pool.THREADS: [row for row in rows_by_id.values() if not row.for_child],
+            child_pool: [row for row in rows_by_id.values() if row.for_child],
         }
         limits = {pool: wanted[pool].limit for pool in wanted}
         if summary.is_cut:  # The scan stopped at a job that needs a free child. Treat that like reaching the limit.
-            limits[as_children] = len(found[as_children])
-        all_had_room = all(len(found[pool]) < limits.get(pool, 0) for pool in claimers)
+            limits[child_pool] = len(rows_by_pool[child_pool])
+        all_below_limit = all(len(rows_by_pool[pool]) < limits.get(pool, 0) for pool in claimers)
         claimed_positions = {row.position for row in rows}
 
         result = {}
         for pool, limit in limits.items():
-            is_cut = pool is as_children and summary.is_cut
-            if is_cut and not found[pool]:
+            is_cut = pool is child_pool and summary.is_cut
+            if is_cut and not rows_by_pool[pool]:
                 result[pool] = Claimed([], has_more=True, is_cut=True)
                 continue
             levels = wanted[pool].levels
-            deliveries = claimers[pool].read_claim(found[pool], levels, limit, began, lease)
+            deliveries = claimers[pool].read_claim(rows_by_pool[pool], levels, limit, began, lease)
             for job in deliveries:
-                start_marks.note(job, is_marked=jobs[job.id].is_marked)
-            last_ready = _last_ready(summary, pool, levels)
-            has_more = len(deliveries) >= limit and not _includes_all(deliveries, last_ready.values())
+                start_marks.note(job, is_marked=rows_by_id[job.id].is_marked)
+            last_ready = _last_ready_positions(summary, pool, levels)
+            has_more = len(deliveries) >= limit and not _took_last_jobs(deliveries, last_ready)
             result[pool] = Claimed(deliveries, has_more, is_cut)
 
-            # In the levels that the claim has read to their end, let the floor rise past the other pool's jobs.
+            # Where the claim has read a whole level, count the level's last ready job as claimed, even if it belongs to the
+            # other pool. This pool's floor can then pass the other pool's jobs, so that later claims do not reread them.
             for level in levels:
                 if has_more and level == deliveries[-1].level:
-                    break
+                    break  # The claim reached its limit in this level.
                 if level not in last_ready:
                     continue
-                # A job that no pool took, although all had room, was locked. The next claim must find it.
-                was_locked = all_had_room and last_ready[level] not in claimed_positions
+                # If no pool reached its limit and yet none took the job, its row was locked. Keep the floor below it.
+                was_locked = all_below_limit and last_ready[level] not in claimed_positions
                 if not was_locked:
                     claimers[pool].floors[level].record_claim(began, last_ready[level])
         return result
 
-    def _send(self, params: dict[str, Any], lease: float, as_children: Pool, *, may_mark: bool) -> list[Any]:
-        """Run the claim's statement. If it marks starts and fails, remember it for `requeue_lost()`."""
-        if self._marks is None or not may_mark:
-            return self._send_unmarked(params, as_children)
+    def _send(self, params: dict[str, Any], lease: float, child_pool: Pool, *, may_record_starts: bool) -> list[Any]:
+        """Run the claim's statement. If a claim that records job starts fails, remember it for `requeue_lost()`."""
+        if self._start_statements is None or not may_record_starts:
+            return self._send_plain_claim(params, child_pool)
         try:
-            return self._bound(self._marks.claim, as_children).rows(**params)
+            return self._with_task_names(self._start_statements.claim, child_pool).rows(**params)
         except BaseException:
-            self._lost.append(_LostClaim(time.monotonic() + lease, params))
+            self._lost_claims.append(_LostClaim(time.monotonic() + lease, params))
             raise
 
-    def _send_unmarked(self, params: dict[str, Any], as_children: Pool) -> list[Any]:
+    def _send_plain_claim(self, params: dict[str, Any], child_pool: Pool) -> list[Any]:
+        """Run the claim that only leases jobs, without recording their starts."""
         if statements_are_prepared():
-            return self._bound(claim_sql.CLAIM_FOR_POOLS, as_children).rows(**params)
+            return self._with_task_names(claim_sql.CLAIM_FOR_POOLS, child_pool).rows(**params)
         # Without prepared statements, as behind a pooler, every claim sends the task names anyway. Passing them as
         # parameters keeps the SQL short enough for psycopg to cache the parsed text.
-        tasks = {"threads_learned": self._skipped[Pool.THREADS], "children_learned": self._skipped[as_children]}
+        tasks = {"threads_learned": self._skipped[Pool.THREADS], "children_learned": self._skipped[child_pool]}
         return claim_sql.CLAIM_FOR_POOLS.rows(**params | tasks, threads_skipped="{}", children_skipped="{}")
 
     def requeue_lost(self, requeue: Callable[[list[Token]], object]) -> None:
@@ -265,21 +278,24 @@ class SplitClaimer:
         Such a claim can still commit later, so each call looks again until the claim's leases would have expired.
         """
         now = time.monotonic()
-        for lost in self._lost:
-            assert self._marks is not None
-            leased = self._bound(self._marks.find, Pool.CHILDREN).rows(**lost.params)
-            requeue([(job.id, job.delivery, job.claimed_at) for job in leased if self._is_unanswered(job.claimed_at)])
-        self._lost = [lost for lost in self._lost if lost.leased_until > now]
+        for lost in self._lost_claims:
+            assert self._start_statements is not None
+            leased = self._with_task_names(self._start_statements.find, Pool.CHILDREN).rows(**lost.params)
+            requeue(
+                [(job.id, job.delivery, job.claimed_at) for job in leased if self._is_reply_missing(job.claimed_at)]
+            )
+        self._lost_claims = [lost for lost in self._lost_claims if lost.leased_until > now]
 
-    def _record_answer(self, claimed_at: int) -> None:
+    def _record_reply(self, claimed_at: int) -> None:
         """Record that a claim's reply has arrived, so that `requeue_lost()` leaves its jobs alone."""
-        if self._lost:
+        if self._lost_claims:
             self._answered_since_loss.append(claimed_at)
         else:
             self._answered_before_loss = max(self._answered_before_loss, claimed_at, *self._answered_since_loss)
             self._answered_since_loss.clear()
 
-    def _is_unanswered(self, claimed_at: int) -> bool:
+    def _is_reply_missing(self, claimed_at: int) -> bool:
+        """Return whether the claim made at this time is one whose reply never arrived."""
         return claimed_at > self._answered_before_loss and claimed_at not in self._answered_since_loss
 
     def rescan_soon(self) -> None:
@@ -287,25 +303,25 @@ class SplitClaimer:
         next(iter(self._claimers.values())).rescan_soon()
 
     def poll(self, levels: Sequence[Level], queues: Sequence[str], lease: float) -> PollResult:
-        """Poll as `Claimer` does. A rescan takes one statement for each pool."""
+        """Poll as `Claimer` does. When the search for missed jobs (the rescan) is due, run it for each pool."""
 
         def poll_for(pool: Pool) -> PollResult:
-            own = [level for level in levels if self._serves(pool, level.queue)]
-            result = self._claimers[pool].poll(own, queues, lease)
+            served_levels = [level for level in levels if self._serves(pool, level.queue)]
+            result = self._claimers[pool].poll(served_levels, queues, lease)
             if result.new_server:
                 self.forget()
             return result
 
         first, *others = self._claimers
         polled = poll_for(first)
-        if not polled.looked:  # Only a rescan differs between the pools.
+        if not polled.looked:  # This poll has not searched for jobs, and its other results hold for all pools.
             return polled
         for pool in others:
             self._claimers[pool].rescan_soon()
-            more = poll_for(pool)
-            if more.new_server:
-                return more
+            other_result = poll_for(pool)
+            if other_result.new_server:
+                return other_result
             self._claimers[first].postpone_rescan(self._claimers[pool].next_rescan)
-            polled.free |= more.free
-            polled.expired_leases += more.expired_leases
+            polled.free |= other_result.free
+            polled.expired_leases += other_result.expired_leases
         return polled

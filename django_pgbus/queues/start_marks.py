@@ -1,8 +1,9 @@
 """
 Remember what a claim has done ahead of a job's start, to save the run a statement.
 
-A feature may have to check the database before a job starts, and record the start there. It can add both to the claim's
-statement (see `jobs.hooks.start_marks`). The job is then *checked*, and also *marked* if its start was recorded.
+Before a Celery task runs, the Celery integration checks in the database that the job may start, and records the start.
+Through the hook `jobs.hooks.start_marks`, the claim's statement can do this in advance. The job is then *checked*, and
+also *marked* if its start was recorded.
 """
 
 from __future__ import annotations
@@ -19,28 +20,28 @@ FRESH_SECONDS: Final = 0.2
 
 
 class StartMark(RunState):
-    """Exists for a job whose claim has made a feature's check."""
+    """Attached to a job whose claim has checked that the job may start."""
 
     is_stored: bool = field(default=False, metadata=WITH_JOB)  # whether the claim has also recorded the start
 
 
 def note(job: Delivery, *, is_marked: bool | None) -> None:
-    """Record what the claim has returned for this job. None means that it has made no check."""
+    """Remember whether the claim has marked this job (True), only checked it (False), or done neither (None)."""
     if is_marked is not None:
         StartMark(is_stored=is_marked).attach_to(job)
 
 
 def is_checked(job: Delivery) -> bool:
-    """Return whether the claim has made a feature's check before the start."""
+    """Return whether the claim has checked that the job may start."""
     return StartMark.find(job) is not None
 
 
 def is_freshly_checked(job: Delivery) -> bool:
-    """Return whether the claim's check is recent enough to rely on. A later change may be announced late, or never."""
+    """Return whether the claim's check is recent enough to use. It expires because the worker may miss later changes."""
     return is_checked(job) and time.monotonic() - job.held_since < FRESH_SECONDS
 
 
 def is_marked(job: Delivery) -> bool:
-    """Return whether the claim has also recorded the start, which a requeue undoes unless the job has started."""
+    """Return whether the claim has recorded the start in advance. Requeueing a job that never ran undoes that record."""
     mark = StartMark.find(job)
     return mark is not None and mark.is_stored

@@ -139,6 +139,7 @@ def totals(of: Iterable[QueueStats]) -> QueueTotals:
 
 def delays() -> dict[str, Delays]:
     """Return the due and retrying counts for each queue that has delayed jobs."""
+    # In each row, `number` is how many jobs were read, and `of_queue` is the cap at which counting stops.
     rows = stats_sql.DELAYS.rows(limit=MAX_COUNT, budget=DELAYS_ROW_BUDGET, most=MAX_QUEUES)
     return {
         row.queue: Delays(
@@ -198,7 +199,12 @@ def ids_by_due_time(offset: int, limit: int, *, queue: str | None = None) -> lis
 
 
 def _queue_stats(row: Any) -> QueueStats:
-    """Convert a row of `stats_sql.QUEUES`. `total` counts ready and running jobs. `of_level` and `of_queue` are caps."""
+    """
+    Convert a row of `stats_sql.QUEUES`.
+
+    `total` counts the ready and the running jobs. Counting stops at `of_level` rows per level for those jobs, and at
+    `of_queue` rows per queue for the others.
+    """
     return QueueStats(
         name=row.queue,
         ready=Count.capped(row.total - row.running, most=row.of_level, more=row.more),

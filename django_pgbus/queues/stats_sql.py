@@ -3,6 +3,7 @@ The read-only statements behind `stats.py`. Each reads a bounded number of rows.
 
 Queues are found with loose index scans, which cost one probe per queue (or per queue and priority) however many jobs
 there are. The row budget (`budget`) is divided among the queues, so that a hundred long queues take no longer than one.
+The parameter `most` is the largest number of queues or levels to read.
 """
 
 from django_pgbus.postgres import Statement
@@ -160,6 +161,7 @@ QUEUES = Statement(
     """
 )
 
+# Lists the names of all known queues, up to `most` of them.
 NAMES = Statement(
     sql=f"""
     WITH RECURSIVE {distinct_queues("queued", "pgbus_messages")}, {_KNOWN}
@@ -218,6 +220,7 @@ AHEAD = Statement(
 
 # Finds the ids of leased jobs. The lease column is not indexed (see `Message.Meta`), so this searches only the first
 # jobs of each queue and priority, which are the ones that workers claim.
+# `queued` lists the levels that have jobs. Each level gets an equal part of `budget`, the total of rows to read.
 RUNNING = Statement(
     sql="""
     WITH RECURSIVE queued AS (
@@ -262,6 +265,7 @@ RUNNING = Statement(
     """
 )
 
+# Counts the dead letters of the last `seconds` seconds. A result of `limit` + 1 means that there are more than `limit`.
 RECENT_DEAD_LETTERS = Statement(
     sql="""
     SELECT count(*) AS number
@@ -312,12 +316,10 @@ SOONEST = Statement(
 # page. The statement therefore first finds a due time by which the page must end:
 #
 # 1. `in_delayed` lists the queues.
-# 2. `bound` reads up to `share` jobs from each queue. `share` starts just above n divided by the number of queues. The n-th
-#    earliest of these jobs, if there is one, becomes the *bound*: the page cannot end after it.
-# 3. `bound` multiplies `share` by 8 and, while it is below n, repeats step 2 on the jobs up to the bound. Of the jobs that
-#    the previous round read, at most n lie within the bound. A queue can have more there only if it supplied a full `share`
-#    of those n, and it now supplies at most 8 times as many. A round thus reads at most 8 * n rows from such queues, and n
-#    from the others.
+# 2. `bound` samples the first jobs of each queue. `share` is the sample size per queue, at first just above n divided by
+#    the number of queues. The n-th earliest sampled job, if there is one, is the *bound*: the page cannot end after it.
+# 3. `bound` tightens the bound by repeating step 2 with 8 times the sample size, while that size is below n. These rounds
+#    read only jobs up to the current bound, so each reads a small multiple of n rows, however many queues there are.
 # 4. The main query merges the jobs up to the last bound.
 #
 # Jobs with the same due time are sorted by queue. A queue that sorts after the bound's queue must leave out the jobs that
@@ -376,6 +378,7 @@ DUE_FIRST = Statement(
 
 # Counts the overdue and the retrying jobs of each queue. Reads only the delayed jobs that are due first. Overdue jobs,
 # and retries due within minutes, are among those.
+# `of_queue` is the most jobs to count in one queue: an equal part of `budget`, the total of rows to read.
 DELAYS = Statement(
     sql=f"""
     WITH RECURSIVE {distinct_queues("in_delayed", "pgbus_delayed")}, known AS (

@@ -22,9 +22,9 @@ class Sweep(NamedTuple):
     interval: float  # seconds
     function: Callable[..., int]
     batch: int = 0  # if a run processes this many rows, the sweep runs again at once; 0 disables that
-    # The sweep is skipped while this condition is false. It is a key of `IN_USE` in the feature's `sql` module.
+    # The name of an SQL condition, listed in `IN_USE` in the feature's `sql` module. The sweep is skipped while it is false.
     needs: str | None = None
-    resumes: bool = False  # whether `function` takes a `Bookmark`
+    resumes: bool = False  # whether `function` takes a `Bookmark`, to continue where its last run stopped
 
 
 def find_levels() -> int:
@@ -77,7 +77,7 @@ def purge_dead_letters(bookmark: Bookmark | None = None) -> int:
 
 
 def _purge(statement: Statement, bookmark: Bookmark | None, age: float) -> int:
-    """Delete jobs that are older than `age` seconds, then what the features keep for them. Return the count."""
+    """Delete jobs older than `age` seconds, then their related rows, such as workflow steps. Return the job count."""
     ids = [row.id for row in next_batch(statement, bookmark, age=f"{age} seconds", limit=MAX_ROWS_PER_SWEEP)]
     for on_purged in features.attributes("sweeps", "on_purged"):
         on_purged(ids)

@@ -41,18 +41,20 @@ COALESCE_SECONDS: Final = 0.050
 # enqueues jobs gets there after about a dozen.
 CALM_JOBS_PER_SECOND: Final = 200
 BURST_JOBS: Final = 10
+# The bucket holds no more than this, so that it drains quickly when a burst has ended.
+BUCKET_CAPACITY: Final = 1.5 * BURST_JOBS
 # A producer whose commits are further apart than this sends calm notifications, however busy other producers are. A busy
 # notification would let it skip almost none.
 MAX_BUSY_PAUSE_SECONDS: Final = 2 * COALESCE_SECONDS
-MAX_KEYS: Final = 10_000
+MAX_KEYS: Final = 10_000  # `Coalescer` starts afresh when it tracks this many levels and streams
 
 
 class Send(enum.Enum):
     """The notification to send for a commit."""
 
     NOTHING = enum.auto()
-    CALM = enum.auto()
-    BUSY = enum.auto()
+    CALM = enum.auto()  # Workers claim once.
+    BUSY = enum.auto()  # Workers poll for a short while, during which the producer skips notifications.
 
 
 @dataclass(slots=True)
@@ -60,9 +62,9 @@ class _Traffic:
     """The recent commits of this process for one key. Times are monotonic."""
 
     committed_at: float
-    position: int
-    bucket: float = 0.0
-    silent_until: float = 0.0
+    position: int  # the lowest position of the latest commit
+    bucket: float = 0.0  # a leaky bucket that counts the recent jobs of all producers
+    skip_until: float = 0.0  # commits before this time send no notification
 
 
 class Coalescer:
@@ -84,25 +86,26 @@ class Coalescer:
             pause = max(0.0, now - traffic.committed_at)
             jobs = max(1, position - traffic.position)  # Positions can go back: threads commit in any order.
             bucket = max(0.0, traffic.bucket + jobs - pause * CALM_JOBS_PER_SECOND)
-            traffic.bucket = min(bucket, 1.5 * BURST_JOBS)  # The cap lets it drain quickly when a burst has ended.
+            traffic.bucket = min(bucket, BUCKET_CAPACITY)
             traffic.committed_at = now
             traffic.position = position
-            if now < traffic.silent_until:
+            if now < traffic.skip_until:
                 return Send.NOTHING
-            return Send.BUSY if traffic.bucket > BURST_JOBS and pause < MAX_BUSY_PAUSE_SECONDS else Send.CALM
+            is_busy = traffic.bucket > BURST_JOBS and pause < MAX_BUSY_PAUSE_SECONDS
+            return Send.BUSY if is_busy else Send.CALM
 
     def is_calm(self, key: Hashable, now: float) -> bool:
         """Return whether the next commit is expected to need a calm notification. Sending one is never wrong."""
         traffic = self.traffic.get(key)
         if traffic is None or now - traffic.committed_at >= MAX_BUSY_PAUSE_SECONDS:
             return True
-        # The bucket is not drained here, because other producers may have refilled it.
-        return traffic.bucket + 1 <= BURST_JOBS and now >= traffic.silent_until
+        # Add the next job to the bucket. Subtract nothing for the elapsed time, as other producers may have added jobs.
+        return traffic.bucket + 1 <= BURST_JOBS and now >= traffic.skip_until
 
     def record_busy(self, key: Hashable, began: float) -> None:
         """Start skipping notifications. Call this once a busy one has been sent, with a time from before it was sent."""
         if traffic := self.traffic.get(key):
-            traffic.silent_until = began + COALESCE_SECONDS
+            traffic.skip_until = began + COALESCE_SECONDS
 
 
 # --- Notify workers of new jobs, always after the commit ----------------------------------------------------
@@ -110,6 +113,7 @@ class Coalescer:
 # A row in `pgbus_levels` tells workers that a queue and priority are in use. A process writes each such row at most
 # once in this interval.
 LEVEL_CACHE_SECONDS: Final = 60.0
+MAX_CACHED_LEVELS: Final = 10_000
 # The notification that tells workers to check whether any of their jobs was cancelled.
 CANCELLED: Final = ["cancel"]
 
@@ -123,6 +127,7 @@ class _RecentlySent:
         self.server: str | None = None  # identifies the database server that ran the last NOTIFY
 
     def not_registered(self, levels: Iterable[Level], now: float) -> list[Level]:
+        """Return the levels that this process has not written to `pgbus_levels` in the last `LEVEL_CACHE_SECONDS`."""
         return [
             level
             for level in levels
@@ -130,7 +135,8 @@ class _RecentlySent:
         ]
 
     def record_registered(self, levels: Iterable[Level], now: float) -> None:
-        if len(self.registered_at) > 10_000:
+        """Remember that this process has just written these levels to `pgbus_levels`."""
+        if len(self.registered_at) > MAX_CACHED_LEVELS:
             self.registered_at.clear()
         self.registered_at.update((level, now) for level in levels)
 
@@ -161,15 +167,21 @@ class _NotifyWorkersHook(CommitHook):
         """Record the queues and priorities in `pgbus_levels`, and notify workers."""
         now = time.monotonic()
         due_in = {queue: max(0.0, at - now) for queue, at in self.soonest.items()}
-        _register_and_notify(self.levels, due_in, coalesced=now - self.began < COALESCE_SECONDS)
+        is_short_transaction = now - self.began < COALESCE_SECONDS
+        _register_and_notify(self.levels, due_in, coalesced=is_short_transaction)
 
 
 def _register_and_notify(levels: dict[Level, int], due_in: dict[str, float], *, coalesced: bool = True) -> None:
+    """
+    Record the levels of a commit in `pgbus_levels`, and notify workers of the jobs that are ready or due soon.
+
+    `levels` has the lowest position of each level's new ready jobs, or 0 if there are none.
+    """
     register_levels(levels)
     ready = [(level, position, ["ready", *level, position]) for level, position in levels.items() if position]
     due = [["due", queue, seconds] for queue, seconds in due_in.items() if wakes_for_delay(seconds)]
     is_new_server = notify_of_commit(ready, due, coalesced=coalesced)
-    if is_new_server:  # It may lack the levels that were skipped above as already registered.
+    if is_new_server:  # A failover may have lost levels that this process had cached as registered.
         register_levels(levels)
 
 
@@ -177,24 +189,27 @@ def notify_of_commit(
     added: Iterable[tuple[Hashable, int, list[Any]]], others: Iterable[list[Any]] = (), *, coalesced: bool
 ) -> bool:
     """
-    Send the notifications for one commit, except those that polling workers do not need. Return what `notify` returns.
+    Send the notifications for one commit, except those that polling workers do not need.
+
+    Return True if sending them has revealed that the database has restarted or failed over.
 
     added: (key, position, notification) for each queue and priority, or stream, to which the commit added rows.
     others: notifications that are always sent.
-    coalesced: whether notifications may be skipped. False for a long transaction, since workers may have passed its rows.
+    coalesced: whether notifications may be skipped. False for a long transaction: workers may already scan above the
+        positions of its rows, and the notification makes them look back.
     """
     now = time.monotonic()
     notifications: list[list[Any]] = []
-    busy = []
+    busy_keys = []
     for key, position, notification in added:
         send = _sent.coalescer.decide(key, position, now) if coalesced else Send.CALM
         if send is Send.CALM:
             notifications.append(Calm(notification))
         elif send is Send.BUSY:
             notifications.append(notification)
-            busy.append(key)
+            busy_keys.append(key)
     is_new_server = notify([*notifications, *others])
-    for key in busy:
+    for key in busy_keys:
         _sent.coalescer.record_busy(key, now)
     return is_new_server
 
@@ -218,8 +233,8 @@ def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) 
         return
     hook = shared_hook(connection, _NotifyWorkersHook)
     for level, position in levels.items():
-        known = hook.levels.get(level, 0)
-        if not known or 0 < position < known:  # Keep the lowest position. 0 stands for none.
+        lowest = hook.levels.get(level, 0)
+        if not lowest or 0 < position < lowest:  # Keep the lowest position. 0 stands for none.
             hook.levels[level] = position
     for queue, seconds in (due or {}).items():
         at = time.monotonic() + seconds
@@ -236,29 +251,32 @@ def insert_and_notify(
     that of the follow-up or None.
 
     insert: takes `queue` and `priority`, and returns the `position` of a ready job.
-    notifying: a follow-up like NOTIFY_NEW, whose last column identifies the server.
-    silent: the follow-up, if any, for when the notification is left to `after_commit()`.
+    notifying: the follow-up that notifies workers, such as NOTIFY_NEW. Its last column identifies the server.
+    silent: an optional follow-up that does not notify. It replaces `notifying` when jobs arrive fast or the level must
+        be registered first. `after_commit()` then takes care of the notification.
     """
     level = Level(params["queue"], params["priority"])
     now = time.monotonic()
     notified_server = None
-    if _sent.coalescer.is_calm(level, now) and not _sent.not_registered([level], now):
-        # The position is not known yet. Split the text at a placeholder, 0, where the statement will insert it.
+    can_notify_at_once = _sent.coalescer.is_calm(level, now) and not _sent.not_registered([level], now)
+    if can_notify_at_once:
+        # The job's position is not known yet. Encode the notification with position 0 and split the text there.
+        # The follow-up puts the real position between the two parts.
         start, _, end = encode(Calm(["ready", *level, 0])).rpartition("0")
-        row, answer = row_then(insert, notifying, **params, note_start=start, note_end=end)
-        if answer:
-            notified_server = answer[-1]
+        row, follow_up_row = row_then(insert, notifying, **params, note_start=start, note_end=end)
+        if follow_up_row:
+            notified_server = follow_up_row[-1]
     elif silent:
-        row, answer = row_then(insert, silent, **params)
+        row, follow_up_row = row_then(insert, silent, **params)
     else:
         row = insert.row(**params)
-        answer = None
+        follow_up_row = None
     if row is not None and row.position is not None:
         if notified_server is None or _is_new_server(notified_server):
             after_commit({level: row.position})
-        else:  # The notification is sent, so only count the commit.
+        else:  # The follow-up has notified the workers. Call decide() only to update the measured job rate.
             _sent.coalescer.decide(level, row.position, time.monotonic())
-    return row, answer
+    return row, follow_up_row
 
 
 def register_levels(levels: Iterable[Level]) -> None:
@@ -304,7 +322,8 @@ def notify(notifications: list[list[Any]]) -> bool:
 
 def _is_new_server(server: str) -> bool:
     """Record which server has run a NOTIFY. If it has changed, clear the cache of levels and return True."""
-    before, _sent.server = _sent.server, server
+    before = _sent.server
+    _sent.server = server
     if is_new := before not in {None, server}:
         clear_level_cache()
     return is_new
@@ -318,7 +337,7 @@ def wake_for(rows: Iterable[tuple[str, int, bool, int]]) -> None:
         lowest[level] = min(position, lowest.get(level, position))
     register_levels(lowest)
     is_new_server = notify([Calm(["ready", *level, position]) for level, position in lowest.items()])
-    if is_new_server:  # It may lack the levels that were skipped above as already registered.
+    if is_new_server:  # A failover may have lost levels that this process had cached as registered.
         register_levels(lowest)
 
 

@@ -30,8 +30,12 @@ class Walk(Generic[Key]):
     """
     The position of a sweep in rows that are sorted by a key.
 
-    `start` sorts before every key. `tables` names, without their prefix, the tables whose changes can call for a repair.
-    So can a change in the result of `watch`. A walk whose rows fit on one page never rests.
+    A *pass* reads all pages once. After a whole pass without a change, the walk *rests*: most runs then read no page.
+    A walk whose rows fit on one page never rests.
+
+    start: a value that sorts before every key.
+    tables: the tables, without the prefix `pgbus_`, in which a write counts as a change.
+    watch: returns any other value that the sweep depends on. A new value also counts as a change.
     """
 
     def __init__(self, start: Key, tables: Sequence[str], watch: Callable[[], object] = lambda: None) -> None:
@@ -40,21 +44,25 @@ class Walk(Generic[Key]):
         self._tables = tables
         self._watch = watch
         self._has_several_pages = False
-        self._seen: object = None  # the count of writes and the result of `watch`, as last read
+        self._change_indicator: object = None  # the count of writes and the result of `watch`, as last read
         self._passes_left = 0  # how often the walk must reach the last row before it may rest
         self._resting_runs = 0
 
     def pages(self, most: int) -> Iterator[Key]:
-        """Yield the key after which each page of this run begins. The caller then calls `passed()` or sets `after`."""
+        """
+        Yield, for up to `most` pages, the key after which the page begins.
+
+        After reading each page, the caller must advance the walk by calling `passed()` or setting `after`.
+        """
         if self._has_several_pages and self._may_rest():
             self._resting_runs += 1
             is_page_due = self._resting_runs % RESTING_RUNS_PER_PAGE == 0
             most = 1 if is_page_due else 0
         for _ in range(most):
-            began = self.after
-            yield began
-            was_first_page = began == self._start
-            was_last_page = self.after == self._start
+            page_start = self.after
+            yield page_start
+            was_first_page = page_start == self._start
+            was_last_page = self.after == self._start  # The walk wraps around after the last page.
             self._has_several_pages = not (was_first_page and was_last_page)
             if was_last_page:
                 self._passes_left -= 1
@@ -67,9 +75,9 @@ class Walk(Generic[Key]):
     def _may_rest(self) -> bool:
         """Return whether every row has been checked since the last change."""
         writes = rows_written(self._tables)
-        before = self._seen
-        self._seen = (writes, self._watch())
-        if writes is None or self._seen != before:
+        before = self._change_indicator
+        self._change_indicator = (writes, self._watch())
+        if writes is None or self._change_indicator != before:
             # A pass that is under way may have gone by the changed row, so a whole pass must follow it.
             self._passes_left = 1 if self.after == self._start else 2
         return self._passes_left <= 0
