@@ -41,8 +41,8 @@ COALESCE_SECONDS: Final = 0.050
 # enqueues jobs gets there after about a dozen.
 CALM_JOBS_PER_SECOND: Final = 200
 BURST_JOBS: Final = 10
-# The bucket holds no more than this, so that it drains quickly when a burst has ended.
-BUCKET_CAPACITY: Final = 1.5 * BURST_JOBS
+# The bucket holds at most this multiple of BURST_JOBS, so that it drains quickly when a burst has ended.
+MAX_BURSTS_IN_BUCKET: Final = 1.5
 # A producer whose commits are further apart than this sends calm notifications, however busy other producers are. A busy
 # notification would let it skip almost none.
 MAX_BUSY_PAUSE_SECONDS: Final = 2 * COALESCE_SECONDS
@@ -86,7 +86,7 @@ class Coalescer:
             pause = max(0.0, now - traffic.committed_at)
             jobs = max(1, position - traffic.position)  # Positions can go back: threads commit in any order.
             bucket = max(0.0, traffic.bucket + jobs - pause * CALM_JOBS_PER_SECOND)
-            traffic.bucket = min(bucket, BUCKET_CAPACITY)
+            traffic.bucket = min(bucket, MAX_BURSTS_IN_BUCKET * BURST_JOBS)
             traffic.committed_at = now
             traffic.position = position
             if now < traffic.skip_until:
