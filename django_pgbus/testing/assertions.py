@@ -12,7 +12,7 @@ from django_pgbus.tasks import results
 from django_pgbus.tasks.masking import masked
 from django_pgbus.testing import brokers, sql
 from django_pgbus.testing.events import assert_not_published, assert_published, deliver_published, published
-from django_pgbus.testing.formatting import check_count, described, listed, path_of
+from django_pgbus.testing.formatting import MAX_LISTED, check_count, described, listed, path_of
 from django_pgbus.testing.inline import run_enqueued
 from django_pgbus.testing.matching import ExpectedCall
 from django_pgbus.testing.schedules import fire_schedules
@@ -46,11 +46,15 @@ def assert_enqueued(
     `args` and `kwargs` are compared as the task receives them, so tuples equal lists. It does not matter whether an
     argument was passed by position or by name, and `mock.ANY` matches any value. A filter that is None matches every
     job. `count` is the exact number of matches to expect. By default, at least one job must match.
+
+    A match issues a UserWarning if `args` omits an argument that was passed by position, or `kwargs` one passed by name.
     """
     call = ExpectedCall.of(args, kwargs)
     in_queue = [job for job in enqueued(task) if queue in (None, job.task.queue_name)]
     found = [job for job in in_queue if call.matches(job.task, job.args, job.kwargs)]
     check_count(f"{described(task, args=args, kwargs=kwargs, queue=queue)} is enqueued", len(found), count, _waiting)
+    for job in found:
+        call.warn_if_partial(job.task, job.args, job.kwargs)
     return found
 
 
@@ -101,8 +105,12 @@ aassert_not_enqueued = sync_to_async(assert_not_enqueued, thread_sensitive=True)
 
 
 def _waiting() -> str:
-    """List the waiting jobs for a failure message, with sensitive arguments masked."""
-    return listed("Waiting:", [_format_job(result) for result in enqueued()], "No jobs are waiting.")
+    """List the waiting jobs and handlers for a failure message, with sensitive arguments masked."""
+    handlers = [
+        f"the handler {row.task} on {row.topic}, which deliver_published() runs"
+        for row in sql.WAITING_HANDLERS.rows(limit=MAX_LISTED)
+    ]
+    return listed("Waiting:", [_format_job(result) for result in enqueued()], "No jobs are waiting.", handlers)
 
 
 def _format_job(result: AnyTaskResult) -> str:

@@ -89,6 +89,8 @@ def assert_enqueued_remotely(
     found = [job for job in addressed if call.matches(task_at(job.task), job.args, job.kwargs)]
     what = f"{described(task, args=args, kwargs=kwargs, database=database)} is enqueued remotely"
     check_count(what, len(found), count, _waiting)
+    for job in found:
+        call.warn_if_partial(task_at(job.task), job.args, job.kwargs)
     return found
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -10,7 +11,7 @@ from unittest.mock import ANY
 from django_pgbus.compat import AnyTask
 from django_pgbus.formats.normalize import MAX_DEPTH
 from django_pgbus.formats.payload import prepare
-from django_pgbus.tasks.masking import has_injected_arguments, parameters_of
+from django_pgbus.tasks.masking import has_injected_arguments, masked, parameters_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +42,23 @@ class ExpectedCall:
             or (self.args is None and (key in names or key not in kwargs))
             for key in found.keys() - by_position.keys() - by_name.keys()
         )
+
+    def warn_if_partial(self, task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
+        """Warn the assertion's caller if `args` omits a positional argument of a matching job, or `kwargs` a keyword."""
+        if task is None:  # Without a signature, such a job does not match.
+            return
+        names = _parameter_names(task, args, kwargs)
+        compared = {*_by_parameter(names, self.args or ()), *(self.kwargs or ())}
+        positional = [] if self.args is None else list(_by_parameter(names, args))
+        keywords = [] if self.kwargs is None else list(kwargs)
+        if ignored := [repr(key) for key in (*positional, *keywords) if key not in compared]:
+            shown_args, shown_kwargs = masked(task, args, kwargs)
+            warnings.warn(
+                f"This assertion matches a job of {task.module_path} only by ignoring {', '.join(ignored)}. "
+                f"To compare the whole call, pass args={list(shown_args)!r}, kwargs={shown_kwargs!r}. "
+                "Use mock.ANY for a value that does not matter.",
+                stacklevel=3,
+            )
 
 
 def _parameter_names(task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[str]:

@@ -53,6 +53,42 @@ def collect(first, /, *rest, **options):
     pass
 
 
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize(
+    ("args", "kwargs", "partial"),
+    [
+        ([1, 500], {}, {"args": [1]}),
+        ([1], {"cents": 2}, {"kwargs": {}}),
+        ([], {"cents": 2, "order": 1}, {"kwargs": {"order": 1}}),
+    ],
+)
+def test_a_match_that_ignores_an_argument_warns_with_the_exact_form(args, kwargs, partial):
+    charge.enqueue(*args, **kwargs)
+    assert_enqueued(charge, args=args)
+    assert_enqueued(charge, kwargs=kwargs)
+    assert_enqueued(charge, args=[1, ANY], kwargs={})
+    with pytest.warns(UserWarning, match="'cents'") as warned:
+        assert_enqueued(charge, **partial)
+    assert f"args={args}, kwargs={kwargs}" in str(warned[0].message)
+    assert warned[0].filename == __file__
+
+
+def test_the_warning_masks_secrets():
+    tasks.login.enqueue("ann", "s3cr3t-token")
+    with pytest.warns(UserWarning, match="'token'") as warned:
+        assert_enqueued(tasks.login, args=["ann"])
+    assert "s3cr3t" not in str(warned[0].message)
+
+
+def test_a_failed_assertion_lists_the_waiting_handlers():
+    with subscribed("matched"):
+        publish("matched", 1)
+    with pytest.raises(AssertionError, match=r"nobody on matched.*deliver_published") as caught:
+        assert_enqueued(tasks.note)
+    assert "No jobs" not in str(caught.value)
+
+
+@pytest.mark.filterwarnings("ignore:This assertion matches")
 def test_an_argument_matches_by_position_or_by_name():
     calls = [([1, 2], {}), ([1], {"cents": 2}), ([], {"cents": 2, "order": 1})]
     for args, kwargs in calls:

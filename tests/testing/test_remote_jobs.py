@@ -56,6 +56,8 @@ def test_remote_jobs_are_listed_until_they_are_sent(pgbus_enqueued_remotely):
     (job,) = testing.assert_enqueued_remotely(ship, args=[order], kwargs={"card": "4111"}, database="east", count=1)
     assert job.shard == sent.shard
     testing.assert_enqueued_remotely(ship, args=[order, "4111"])
+    with pytest.warns(UserWarning, match="ignoring"):
+        testing.assert_enqueued_remotely(ship, args=[])
     testing.assert_enqueued_remotely("elsewhere.tasks.pack", args=[(1, 2)])
     assert pgbus_enqueued_remotely(ship) == [job]
     testing.assert_not_enqueued(ship)
