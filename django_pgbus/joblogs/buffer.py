@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import threading
 import time
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable
 from itertools import groupby
 from typing import Final, NamedTuple
@@ -57,6 +57,7 @@ class Buffer:
         self.head: list[_Record] = []
         self.tail: deque[_Record] = deque()
         self.cut = 0
+        self.withheld: Counter[str] = Counter()  # the records that only an unobserved handler got, by its class name
         self._total = self._tail_size = 0
         self.relayed: Excerpt | None = None  # replaces the records if a child of the process pool runs the job
         self.has_news = False

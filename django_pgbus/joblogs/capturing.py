@@ -29,6 +29,7 @@ from django_pgbus.jobs.outcomes import Rescheduled, Success
 from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.run_state import OWN_MESSAGE, RunState
+from django_pgbus.reprs import first_few
 
 # These report a job's start and end, which its page already shows.
 _IGNORED_LOGGERS: Final = frozenset({"django_pgbus", "django.tasks", "django_tasks", "celery.app.trace"})
@@ -37,6 +38,10 @@ _INTERRUPTING: Final = ("django_pgbus.exceptions", "billiard.exceptions")
 # Masking is slow, so a running job's next excerpt waits for this many times as long as the last one took.
 _PAUSE_FACTOR: Final = 50
 _MAX_CALLS: Final = 20  # remembered per thread, because a filter or handler may log while it handles a record
+_WITHHELD: Final = (
+    "[Some lines were not stored, because they went only to a log handler that may redact them ({handlers}). "
+    "Look for them in the project's own log.]"
+)
 
 
 @dataclass(eq=False, slots=True)
@@ -46,6 +51,7 @@ class _Call:
     identity: tuple[float, int]  # the time and line number, which a filter's copy of the record shares
     original: int  # the id() of the record
     owners: Sequence[logging.Filterer]
+    unobserved: str  # the handler under which the record counts as withheld until it is accepted, or ""
     # Whether the stored text is a formatter's redaction, and whether it is from a filter's copy. None until it is accepted.
     precedence: tuple[bool, bool] | None = None
 
@@ -92,12 +98,22 @@ def install() -> None:
         if is_wanted and (job := threads.running_task_or_handler()) and (log := buffer_of(job)).keep != "never":
             if (owners := redaction.observe(record, _accepted)) is None:
                 _append(log, object(), _formatted(record))
-            elif owners:
-                _thread.calls.appendleft(_Call((record.created, record.lineno), id(record), owners))
+            else:
+                _expect(log, record, owners)
         return record
 
     _Process.factory = factory
     logging.setLogRecordFactory(factory)
+
+
+def _expect(log: Buffer, record: logging.LogRecord, owners: Sequence[logging.Filterer]) -> None:
+    """Remember a log call until one of `owners` accepts its record."""
+    if unobserved := redaction.unobserved(record, owners):
+        with _Process.lock:
+            log.has_news |= not log.withheld[unobserved]
+            log.withheld[unobserved] += 1
+    if owners:
+        _thread.calls.appendleft(_Call((record.created, record.lineno), id(record), owners, unobserved))
 
 
 def _append(log: Buffer, key: object, pending: Pending) -> None:
@@ -120,6 +136,8 @@ def _accepted(owner: logging.Filterer, record: logging.LogRecord) -> None:
     with _Process.lock:
         if call.precedence is None:
             call.precedence = precedence
+            if call.unobserved:
+                log.withheld[call.unobserved] -= 1
             _append(log, call, pending)
         elif call in log.pending and precedence >= call.precedence:  # A filter may also change the record in place.
             call.precedence = precedence
@@ -177,7 +195,7 @@ def final(outcome: Outcome) -> Excerpt | None:
     """Return the log of a run that has ended, or None if there is nothing to keep."""
     job = outcome.delivery
     log = log_of(job)
-    if log is None or not (log.head or log.pending or log.relayed):
+    if log is None or not (log.head or log.pending or log.relayed or log.withheld):
         return None
     went_well = isinstance(outcome, (Success, Committed)) or (isinstance(outcome, Rescheduled) and not outcome.error)
     return None if went_well and not _is_kept(job, log) else _excerpt(job, log, has_ended=True)
@@ -200,12 +218,15 @@ def _excerpt(job: Delivery, log: Buffer, *, has_ended: bool = False) -> Excerpt:
     with _Process.lock:
         log.settle(has_ended=has_ended)
         head, cut, tail, log.has_news = list(log.head), log.cut, list(log.tail), bool(log.pending)
+        handlers = sorted(name for name, count in log.withheld.items() if count > 0)
     if log.relayed:
         return log.relayed
 
     def scrub(text: str) -> str:
         return without_secrets(job, text)
 
+    notes = [_WITHHELD.format(handlers=first_few(handlers))] if handlers else []
     if not cut:
-        return Excerpt(text_of(head + tail, scrub, MAX_HEAD + MAX_TAIL), 0, "", _is_kept(job, log))
-    return Excerpt(text_of(head, scrub, MAX_HEAD), cut, text_of(tail, scrub, MAX_TAIL), _is_kept(job, log))
+        return Excerpt(text_of(head + tail, scrub, MAX_HEAD + MAX_TAIL), 0, "".join(notes), _is_kept(job, log))
+    end = "\n".join([text_of(tail, scrub, MAX_TAIL), *notes])
+    return Excerpt(text_of(head, scrub, MAX_HEAD), cut, end, _is_kept(job, log))

@@ -14,6 +14,7 @@ from django.core.management import BaseCommand, CommandError, call_command
 from django_pgbus.execution import threads
 from django_pgbus.execution.runnable import without_secrets
 from django_pgbus.locking import InterruptSafeLock
+from django_pgbus.reprs import for_log
 
 MAX_LINE_LENGTH: Final = 20_000  # `dumpdata` writes a whole database as one line.
 
@@ -26,8 +27,8 @@ def run_command(command: str | BaseCommand, /, *args: Any, **options: Any) -> An
     Run a management command inside a sync task. The arguments and the result are those of Django's `call_command()`.
 
     The logger `django_pgbus.commands` gets each line of the command's `self.stdout` at INFO, and of `self.stderr` at
-    WARNING, so the lines appear in the job's log. A line is cut at 20,000 characters. The output of `print()` and of
-    other programs goes to the worker's own output.
+    WARNING, so the lines appear in the job's log. A line is cut at 20,000 characters, and its control characters are
+    escaped. The output of `print()` and of other programs goes to the worker's own output.
 
     If the command exits with code 0, this returns None. Any other exit code raises CommandError.
     """
@@ -80,7 +81,7 @@ class _LoggedOutput(io.TextIOBase):
         token = _is_logging.set(True)
         try:
             for line in filter(str.strip, lines):
-                logging.getLogger("django_pgbus.commands").log(self._level, "%s", line[:MAX_LINE_LENGTH])
+                logging.getLogger("django_pgbus.commands").log(self._level, "%s", for_log(line[:MAX_LINE_LENGTH]))
         finally:
             _is_logging.reset(token)
         return len(text)

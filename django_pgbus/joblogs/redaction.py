@@ -44,8 +44,7 @@ def observe(record: logging.LogRecord, callback: Callback) -> Sequence[logging.F
 
     Return None if the logger has neither handlers nor filters.
     """
-    logger = logging.root if record.name == "root" else logging.root.manager.loggerDict.get(record.name)
-    if not isinstance(logger, logging.Logger):  # It was not created by getLogger(), so its handlers are unknown.
+    if (logger := _logger_of(record)) is None:
         return ()
     owners: Sequence[logging.Filterer]
     if handlers := handlers_of(logger):
@@ -55,12 +54,40 @@ def observe(record: logging.LogRecord, callback: Callback) -> Sequence[logging.F
     else:
         return None
     for owner in owners:
-        if not owner.filters or not isinstance(owner.filters[-1], _Observer):
+        if not _is_observed(owner):
             # Build a new list, because another thread may be iterating over the old one.
             others = [each for each in owner.filters if not isinstance(each, _Observer)]
             with suppress(AttributeError):  # If `filters` is read-only, this owner passes no record to `callback`.
                 owner.filters = [*others, _Observer(owner, callback)]
     return owners
+
+
+def unobserved(record: logging.LogRecord, owners: Sequence[logging.Filterer]) -> str:
+    """Return the class name of a handler that may write the record out unobserved, or "". `owners` is from `observe()`."""
+    logger = _logger_of(record)
+    for handler in handlers_of(logger) if logger else ():
+        if not (handler in owners and _is_observed(handler)) and _may_write(handler, record.levelno):
+            return type(handler).__name__
+    return ""
+
+
+def _logger_of(record: logging.LogRecord) -> logging.Logger | None:
+    """Return the record's logger, or None if getLogger() did not create it."""
+    logger = logging.root if record.name == "root" else logging.root.manager.loggerDict.get(record.name)
+    return logger if isinstance(logger, logging.Logger) else None
+
+
+def _is_observed(owner: logging.Filterer) -> bool:
+    return bool(owner.filters) and isinstance(owner.filters[-1], _Observer)
+
+
+def _may_write(handler: logging.Handler, level: int) -> bool:
+    if isinstance(handler, logging.NullHandler) or level < handler.level:
+        return False
+    listener = getattr(handler, "listener", None)
+    if isinstance(listener, QueueListener) and listener.respect_handler_level:
+        return any(_may_write(one, level) for one in listener.handlers)
+    return True
 
 
 def redacted(owner: logging.Filterer, record: logging.LogRecord, values: Iterable[object]) -> str | None:

@@ -85,7 +85,8 @@ def refresh():
 """
 SEND = """
 import proj, app.tasks
-proj.app.send_task("app.tasks.speak"), proj.app.send_task("app.views.refresh"), app.tasks.native.enqueue()
+proj.app.send_task("app.tasks.speak"), proj.app.send_task("app.views.refresh", shadow="refresh" + chr(27))
+app.tasks.native.enqueue()
 """
 START = [
     *("django.setup", "views", "tasks", "import_modules", "included", "finalized", "celeryd_init", "worker_init"),
@@ -163,6 +164,7 @@ def test_a_worker_runs_with_celerys_options(site):
     log = work(site, "-l", "info", "-n", "mail@box", "-P", "solo", "--without-gossip", "--max-tasks-per-child=1")
     assert [log.count(text) for text in ("<module line>", "<task line>", "--without-gossip")] == [1, 1, 1]
     assert "mail@box" in log
+    assert re.search(r"refresh\\x1b\[.*] received", log)  # The sender chose this name.
 
 
 @pytest.mark.release

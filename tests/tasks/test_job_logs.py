@@ -19,6 +19,7 @@ from unittest import mock
 import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
+from django.urls import reverse
 from django.utils.log import RequireDebugTrue
 
 from django_pgbus import conf, signals, task
@@ -246,6 +247,15 @@ def test_a_handler_that_may_redact_unseen_needs_another_handler(handler):
     assert logged(*unknown, handler) == ["card VISA", '"done"']
 
 
+@pytest.mark.parametrize(("level", "notes"), [(logging.INFO, 0), (logging.ERROR, 1), (logging.CRITICAL, 1)])
+def test_the_jobs_page_names_a_handler_that_kept_lines_from_being_stored(handler, admin_client, level, notes):
+    handler.setLevel(level)
+    logged(RedactingHandler(io.StringIO()), handler)
+    page = admin_client.get(reverse("admin:pgbus_archived_change", args=[StoredLog.objects.get().job_id]), follow=True)
+    assert page.content.count(b"RedactingHandler") == notes
+    assert (b"VISA" in page.content) == (not notes)
+
+
 def test_the_handlers_behind_a_queue_or_buffer_decide(handler):
     queued, buffered = QueueHandler(Queue()), MemoryHandler(10, target=handler)
     queued.listener = QueueListener(queued.queue, handler, respect_handler_level=True)
@@ -255,11 +265,12 @@ def test_the_handlers_behind_a_queue_or_buffer_decide(handler):
     assert logged(queued, buffered) == []
 
 
-def test_a_handler_whose_filters_are_read_only_still_logs_and_nothing_is_stored(handler):
+def test_a_handler_whose_filters_are_read_only_still_logs_and_only_a_note_is_stored(handler):
     handler.__class__ = type("Frozen", (logging.StreamHandler,), {"filters": property(lambda self: (drops_cards,))})
     with mock.patch.object(logger, "handlers", [handler]):
         job = run(lambda: (logger.info("card VISA"), logger.info("done")))
-    assert (messages(job), handler.stream.getvalue()) == ([], "done\n")
+    assert (messages(job), handler.stream.getvalue()) == ([[]], "done\n")
+    assert [(log.head, "(Frozen)" in log.tail) for log in StoredLog.objects.all()] == [("", True)]
 
 
 def test_a_record_whose_formatter_raises_is_not_stored_unredacted(handler):

@@ -86,6 +86,11 @@ def test_the_caller_can_take_the_output(caplog):
     assert (output.getvalue(), caplog.messages) == ("mine", ["careful"])
 
 
+def test_control_characters_are_escaped(caplog):
+    run_command(Speaks(), "a\x1b[2J\u202eb\tc\n")
+    assert caplog.messages[0] == "a\\x1b[2J\\u202eb\tc"
+
+
 def test_a_long_line_is_cut(caplog):
     run_command(Speaks(), "x" * MAX_LINE_LENGTH, "y", "z\n")
     assert caplog.messages == ["x" * MAX_LINE_LENGTH, "careful"]

@@ -22,6 +22,8 @@ from django_pgbus.log.isolation import handlers_of
 from django_pgbus.worker.console import log_to_stderr
 
 HIJACKED: Final = ("", "celery", "celery.task", "celery.redirected")  # the loggers whose handlers Celery would remove
+# The loggers that quote a job's id, arguments or error.
+QUOTING_JOBS: Final = (trace.logger.name, "celery.worker.strategy", "celery.worker.request", "celery.backends.base")
 
 
 def celery_level(level: int) -> int:
@@ -43,7 +45,6 @@ def set_up(app: Any, level: int, hostname: str, given_level: int | None = None) 
     had_handlers, task_level = bool(logging.root.handlers), tasks.level
     enabled = [logger for logger in _loggers() if not logger.disabled]
     lowest = given_level or celery_level(level)
-    trace.logger.addFilter(escape_record)
     if hijack and not signals.setup_logging.has_listeners():
         _add_consoles(app.log)
     app.conf.worker_hijack_root_logger = False
@@ -59,6 +60,8 @@ def set_up(app: Any, level: int, hostname: str, given_level: int | None = None) 
             if not _is_below(logger.name, "django_pgbus", "django.tasks", "django_tasks", "django.dispatch"):
                 logger.addFilter(lambda record: not current_task)
     logging.getLogger("celery.worker.strategy").disabled = False  # Celery creates it only after this point.
+    for name in QUOTING_JOBS:
+        logging.getLogger(name).addFilter(escape_record)
     if own.handlers and logging.root.handlers and not had_handlers:
         own.propagate = False  # Otherwise the new root handler would repeat each line.
     log_to_stderr(level)  # A receiver may have removed the handlers that the worker's own lines went to.
