@@ -10,6 +10,7 @@ from django.db import connections, transaction
 from psycopg.pq import TransactionStatus
 
 from django_pgbus.postgres.session_state import discard, driver_options, mark_changed, state_of
+from django_pgbus.postgres.sql_text import SAVEPOINT_COMMANDS, command_of
 
 
 def is_left_open(connection: Any) -> bool:
@@ -111,7 +112,7 @@ def savepoint_per_query(alias: str) -> Iterator[None]:
 
     def guard(execute: Any, sql: Any, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001
         nonlocal busy
-        if busy or not connection.in_atomic_block or str(sql).startswith(("SAVEPOINT", "RELEASE", "ROLLBACK TO")):
+        if busy or not connection.in_atomic_block or command_of(sql) in SAVEPOINT_COMMANDS:
             return execute(sql, params, many, context)
         busy = True
         try:

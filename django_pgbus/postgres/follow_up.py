@@ -21,6 +21,7 @@ from psycopg.adapt import Transformer
 from psycopg.pq import ExecStatus, TransactionStatus
 
 from django_pgbus.conf import database
+from django_pgbus.postgres.sql_text import without_comments
 from django_pgbus.postgres.statement import Statement
 
 # psycopg does not document these functions. If a version lacks or changes them, an enqueue takes a second round trip.
@@ -118,7 +119,7 @@ class _Cursor(ClientCursor[Any]):
         """Return whether this is the wanted statement, and nothing has put statements or a transaction around it."""
         pgconn = self.connection.pgconn
         is_idle = pgconn.transaction_status == TransactionStatus.IDLE and not pgconn.pipeline_status
-        is_wanted = isinstance(query, str) and wanted.strip() in query and query.count(";") == wanted.count(";")
+        is_wanted = isinstance(query, str) and _is_only(query, wanted)
         return is_wanted and is_idle and self.connection.autocommit
 
     def _check_driver(self) -> bool:
@@ -163,6 +164,13 @@ class _Cursor(ClientCursor[Any]):
         transformer = Transformer(self)
         transformer.set_pgresult(result)
         return transformer.load_rows(0, result.ntuples, tuple)
+
+
+def _is_only(query: str, wanted: str) -> bool:
+    """Return whether `query` is the wanted statement, apart from comments. A rewritten one gets no follow-up."""
+    if wanted.strip() in query and query.count(";") == wanted.count(";"):  # The usual case needs no parsing.
+        return True
+    return without_comments(query) == without_comments(wanted)
 
 
 def _results(pgconn: Any) -> Generator[Any, Any, list[Any]]:

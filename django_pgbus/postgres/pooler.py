@@ -6,6 +6,7 @@ from typing import Any
 
 from django.db.backends.postgresql.base import Cursor
 
+from django_pgbus.postgres.sql_text import command_of
 from django_pgbus.postgres.statement import Statement
 
 BACKEND_PID = Statement(sql="SELECT pg_backend_pid() AS backend")
@@ -48,7 +49,7 @@ class LocalSettingsWrapper:
 
     def __call__(self, execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001
         """Execute the settings and the statement, and advance the cursor to the statement's result."""
-        if many or not sql.lstrip().startswith(PREFIXED_COMMANDS):
+        if many or command_of(sql) not in PREFIXED_COMMANDS:
             return execute(sql, params, many, context)
         result = execute(self._text + sql, params, many, context)
         cursor = context["cursor"].cursor

@@ -22,6 +22,7 @@ from psycopg.errors import LockNotAvailable, QueryCanceled
 
 from django_pgbus.postgres.pooler import BACKEND_PID
 from django_pgbus.postgres.retrying import is_conflict, sqlstate
+from django_pgbus.postgres.sql_text import SAVEPOINT_COMMANDS, command_of, without_comments
 
 T = TypeVar("T")
 
@@ -135,20 +136,23 @@ def _describe(names: list[str], blockers: list[Any]) -> str:
 def _short_transaction(connection: Any, maintained: set[str]) -> Iterator[None]:
     """Run the block in a transaction whose statements share one lock timeout. First stop any autovacuum of `maintained`."""
     deadline: float | None = None
+    is_setting_timeout = False
 
     def limit(execute: Any, sql: str, *arguments: Any) -> Any:
-        nonlocal deadline
-        if sql != SET_TIMEOUT and "SAVEPOINT" not in sql:
+        nonlocal deadline, is_setting_timeout
+        command = command_of(sql)
+        if not is_setting_timeout and command not in SAVEPOINT_COMMANDS:
             now = time.monotonic()
             ends = deadline or now + LOCK_MILLISECONDS / 1000
-            if not sql.lstrip().startswith(
-                ("SELECT", "UPDATE")
-            ):  # A slow check before the first table lock blocks nobody.
+            if command not in {"SELECT", "UPDATE"}:  # A slow check before the first table lock blocks nobody.
                 deadline = ends
             # The floor lets the last statements of a long migration wait for a lock that is about to be released.
-            _set(
-                connection, {"lock_timeout": str(max(round((ends - now) * 1000), LOCK_MILLISECONDS // 10))}, local=True
-            )
+            milliseconds = max(round((ends - now) * 1000), LOCK_MILLISECONDS // 10)
+            is_setting_timeout = True
+            try:
+                _set(connection, {"lock_timeout": str(milliseconds)}, local=True)
+            finally:
+                is_setting_timeout = False
         return execute(sql, *arguments)
 
     with transaction.atomic(using=connection.alias):
@@ -171,7 +175,7 @@ def _checking_first(connection: Any, lock_milliseconds: int) -> Iterator[None]:
     """Stand in for `lock_timeout` behind a pooler, where a session setting would reach other clients."""
 
     def check(execute: Any, sql: str, *arguments: Any) -> Any:
-        if "CONCURRENTLY" in sql.upper():
+        if "CONCURRENTLY" in without_comments(sql).upper():
             blockers = _query(connection, BLOCKERS, {"names": _names_in(sql), "snapshots": True})
             if any(milliseconds > lock_milliseconds for _, _, milliseconds, _ in blockers):
                 raise OperationalError("An old transaction is open.") from LockNotAvailable()
@@ -217,7 +221,7 @@ def _tracking_names(connection: Any, names: list[str]) -> Iterator[None]:
 
 
 def _names_in(sql: str) -> list[str]:
-    return list(dict.fromkeys(re.findall(r"\bpgbus_\w+", sql)))
+    return list(dict.fromkeys(re.findall(r"\bpgbus_\w+", without_comments(sql))))
 
 
 def _set(connection: Any, settings: dict[str, str], *, local: bool) -> None:

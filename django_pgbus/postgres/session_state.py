@@ -16,13 +16,13 @@ from operator import attrgetter
 from typing import Any, Final
 
 from django_pgbus.postgres.cancelling import is_direct, is_running
+from django_pgbus.postgres.sql_text import LITERAL_OR_COMMENT, command_of, without_comments
 
 # The result of analysing a statement is cached only if its SQL is at most this long.
 MAX_CACHED_CHARACTERS: Final = 8192
 
 _FLAGS: Final = re.IGNORECASE | re.DOTALL
 _ORM: Final = re.compile(r'SELECT "[^"]*"\."|(?:INSERT INTO|UPDATE|DELETE FROM|SAVEPOINT|RELEASE SAVEPOINT) "')
-_LITERAL_OR_COMMENT: Final = re.compile(r"""\bE'(?:[^'\\]|\\.)*+'|'[^']*+'|"[^"]*+"|--[^\n]*+|/\*.*?\*/""", _FLAGS)
 _COMMAND: Final = re.compile(
     r"""(?:^|;)\s*+(?:
         SET\s++(?!LOCAL\s|TRANSACTION\s|CONSTRAINTS\s)
@@ -74,9 +74,9 @@ class SessionState:
 
     def is_change(self, sql: str) -> bool:
         """Return whether a statement changes the session in a way that only a new session undoes."""
-        if self.has_tenants and _ONLY_SEARCH_PATH.fullmatch(sql):
-            self.search_path_changed |= self.search_path not in {None, sql}
-            self.search_path = sql
+        if self.has_tenants and command_of(sql) == "SET" and _ONLY_SEARCH_PATH.fullmatch(code := without_comments(sql)):
+            self.search_path_changed |= self.search_path not in {None, code}
+            self.search_path = code
             return False
         return changes_session(sql)
 
@@ -135,7 +135,7 @@ def changes_session(sql: str) -> bool:
 
 
 def _changes_session(sql: str) -> bool:
-    code = _LITERAL_OR_COMMENT.sub(_blank, sql)
+    code = LITERAL_OR_COMMENT.sub(_blank, sql)
     return bool(
         _COMMAND.search(code)
         or any(not _IS_LOCAL.search(_arguments(code, call.end())) for call in _SET_CONFIG.finditer(code))

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import inspect
-import re
 import threading
 import uuid
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
@@ -29,6 +28,7 @@ from django_pgbus.execution.reporting import masked
 from django_pgbus.execution.timeouts import INTERRUPTS
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_temporary, sqlstate
+from django_pgbus.postgres.sql_text import command_of
 from django_pgbus.signals import report_error
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
@@ -44,7 +44,7 @@ T = TypeVar("T")
 
 _KEY_NAMESPACE: Final = uuid.UUID("5b0f6f0e-6a1c-4d0b-9c57-0f3f6d1b7a42")  # Changing it changes keys of running jobs.
 _RESULTS: Final = (TaskResult, ChainResult)
-_WRITE: Final = re.compile(r"\s*(INSERT|UPDATE|DELETE|MERGE)\b", re.IGNORECASE)
+_WRITES: Final = frozenset({"INSERT", "UPDATE", "DELETE", "MERGE"})
 
 
 @in_order
@@ -343,7 +343,7 @@ def refusing_uncovered_writes(name: str, alias: str) -> Iterator[None]:
         return
 
     def refuse(execute: Callable[..., Any], sql: Any, *rest: Any) -> Any:
-        if _WRITE.match(str(sql)):
+        if command_of(sql) in _WRITES:
             raise WorkflowError(
                 f"The atomic step {name!r} runs in a transaction on the database {database()!r}, but writes to "
                 f"{alias!r}. Remove atomic=True, or use the same database for pgbus and the models."

@@ -27,6 +27,7 @@ from django_pgbus.postgres.unpooled import unpooled
 from django_pgbus.queues import wake
 from tests.celery.conftest import celery_app  # noqa: F401
 from tests.celery.send_tasks import record
+from tests.support.commenting import comment
 from tests.support.constrained import alone, one, one_or_error, unique, unique_and_one
 from tests.support.factories import RateLimitFactory
 from tests.support.mutations import fails_if, without, without_code
@@ -147,6 +148,11 @@ def test_an_enqueue_takes_one_round_trip():
     with notifying_once_per_job():
         assert trips_of_each() == ONE_EACH
         assert trips(one_or_error.enqueue, "a") == trips(rated.enqueue, "a") == trips(rated.enqueue, "a") == 1
+
+
+def test_a_commented_enqueue_takes_one_round_trip():
+    with notifying_once_per_job(), connection.execute_wrapper(comment):
+        assert trips_of_each() == ONE_EACH
 
 
 def test_round_trips_in_a_transaction():

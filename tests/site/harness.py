@@ -25,7 +25,7 @@ from tests.site.expected import EFFECTS
 from tests.support.waiting import until
 
 ROOT = Path(__file__).resolve().parents[2]
-NEIGHBOURS = ("sentry", "opentelemetry", "newrelic", "elastic", "structlog", "replica")
+NEIGHBOURS = ("sentry", "opentelemetry", "newrelic", "elastic", "structlog", "replica", "comments")
 PATIENCE = float(os.environ.get("PGBUS_SITE_PATIENCE", 60))  # seconds without progress
 # Any other variable could point an agent at a real account or a proxy.
 INHERITED = ("PATH", "HOME", "LANG", "LC_ALL", "TMPDIR", "LD_LIBRARY_PATH")
@@ -162,7 +162,7 @@ class Site:
 @contextlib.contextmanager
 def migrated_database(folder: Path) -> Iterator[str]:
     with new_database() as name, collecting(folder) as collector:
-        with Site(folder, name, collector, ()).manage("migrate", "--run-syncdb") as process:
+        with Site(folder, name, collector, ["comments"]).manage("migrate", "--run-syncdb") as process:
             assert process.wait() == 0
         yield name
 

@@ -78,3 +78,10 @@ if "replica" in NEIGHBOURS:
     DATABASES["replica"] = {**DATABASES["default"], "OPTIONS": {"options": "-c default_transaction_read_only=on"}}
     DATABASES["default"]["ATOMIC_REQUESTS"] = True
     DATABASE_ROUTERS = ["tests.site.project.routers.PrimaryReplicaRouter"]
+
+if "comments" in NEIGHBOURS:
+    from django.db.backends.signals import connection_created
+
+    from tests.support.commenting import comment_every_query
+
+    connection_created.connect(comment_every_query)

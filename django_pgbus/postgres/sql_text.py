@@ -1,0 +1,25 @@
+"""Read a statement that has passed through the project's execute wrappers, which may add comments anywhere."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+LITERAL_OR_COMMENT: Final = re.compile(
+    r"""\bE'(?:[^'\\]|\\.)*+'|'[^']*+'|"[^"]*+"|--[^\n]*+|/\*.*?\*/""", re.IGNORECASE | re.DOTALL
+)
+SAVEPOINT_COMMANDS: Final = frozenset({"SAVEPOINT", "RELEASE", "ROLLBACK"})
+
+_FIRST_WORD: Final = re.compile(r"(?:\s++|--[^\n]*+|/\*.*?\*/)*+(\w+)", re.DOTALL)
+
+
+def command_of(sql: object) -> str:
+    """Return the first keyword of a statement in upper case, or "" if it starts with none."""
+    found = _FIRST_WORD.match(str(sql))
+    return found[1].upper() if found else ""
+
+
+def without_comments(sql: str) -> str:
+    """Return a statement without its comments, and with single spaces. The result is for comparing, not for running."""
+    code = LITERAL_OR_COMMENT.sub(lambda found: " " if found[0].startswith(("--", "/*")) else found[0], sql)
+    return " ".join(code.split())
