@@ -19,6 +19,7 @@ class BrokenModules:
         self._plan = plan
         self._unchecked = import_errors  # They count as broken until the stored releases show otherwise.
         self.names: set[str] = set()
+        self.unrun_jobs = 0  # how often this process has left a job waiting for the repair of its module
         self._broken_at_start: set[str] = set()  # Only a restart declares their schedules and rules.
 
     def check(self) -> None:
@@ -37,6 +38,7 @@ class BrokenModules:
     def note(self, need: Need | None) -> None:
         """Learn from a job that waits. Its module may be imported only on first use, or its caller chose the queue."""
         if need is not None and need.broken_module:
+            self.unrun_jobs += 1
             self._add(need.broken_module, need.import_error)
 
     def note_success(self, task: str) -> None:

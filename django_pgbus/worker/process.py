@@ -386,7 +386,8 @@ class WorkerProcess:
             loop.stop()
         for thread in self._threads.values():
             thread.join(FLUSH_TIMEOUT_SECONDS)
-        return SOME_FAILED if code == DONE and self._plan.burst and self._failures() else code
+        has_failed = self._failures() or self._broken_modules.unrun_jobs
+        return SOME_FAILED if code == DONE and self._plan.burst and has_failed else code
 
     def _wait_for_jobs(self, *, is_recycled: bool) -> Leased | None:
         """

@@ -112,3 +112,10 @@ def test_a_release_that_stored_no_queues_concerns_the_workers_of_all_queues():
     Release.objects.all().delete()
     stored.migrate("0.4.0", task=stored.declared(f"{MODULE}.send"))
     assert (len(troubles("*")), troubles("default")) == (1, [])
+
+
+def test_each_burst_fails_while_a_broken_module_leaves_its_jobs_unrun(deploy):
+    MessageFactory(task=f"{MODULE}.send", payload='{"args": [], "kwargs": {}}', enqueued_at=timezone.now())
+    for source, code in [("raise OSError", 1), ("raise OSError", 1), (GOOD, 0)]:
+        deploy(source)
+        assert run_burst() == code
