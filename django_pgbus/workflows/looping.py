@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from types import SimpleNamespace
 from typing import Any, Final, TypedDict, TypeVar
 
-from django.db.models import Model, QuerySet
+from django.db.models import F, Model, QuerySet
 from django.utils.encoding import is_protected_type
 
 from django_pgbus.exceptions import WorkflowError
@@ -37,7 +37,7 @@ def each(
     `func` happen exactly once. `func` may change or delete its rows. The loop reports the job's progress, and ends at
     the highest key that matched when it began.
 
-    Raises WorkflowError for a sliced or ordered queryset, or if the chunks would exceed `MAX_WORKFLOW_STEPS`.
+    Raises WorkflowError for a slice or another ordering, or if the chunks would exceed `MAX_WORKFLOW_STEPS`.
     """
     _require_arguments(name, queryset, func, size, atomic=atomic)
     if inspect.iscoroutinefunction(func):
@@ -161,6 +161,26 @@ async def _after(work: Awaitable[object], span: _Span) -> _Span:
     return span
 
 
+def _has_other_ordering(queryset: QuerySet[Any]) -> bool:
+    """Return whether the queryset asks for an order other than that of its ascending primary key."""
+    query = queryset.query
+    if query.extra_order_by:
+        return True
+    meta = queryset.model._meta
+    # The key is unique, so terms after its last field change nothing.
+    for term, field in zip(query.order_by, meta.pk_fields, strict=False):
+        names = ["pk", field.attname]
+        if not (field.is_relation and field.related_model._meta.ordering):  # Its name would select that ordering.
+            names.append(field.name)
+        inherited = field
+        while inherited.is_relation and inherited.remote_field.parent_link:
+            inherited = inherited.target_field
+            names.append(inherited.attname)
+        if not any(term in (name, F(name), F(name).asc()) for name in names):
+            return True
+    return False
+
+
 def _require_arguments(name: str, queryset: object, func: object, size: object, *, atomic: bool) -> None:
     require_name(name, "A loop's name", MAX_NAME_LENGTH)
     if not isinstance(queryset, QuerySet):
@@ -179,7 +199,7 @@ def _require_arguments(name: str, queryset: object, func: object, size: object, 
         (query.combinator, f"{query.combinator}()", subquery),
         (query.distinct_fields, "distinct() on fields", subquery),
         (has_window, "a window function", subquery),
-        (query.order_by or query.extra_order_by, "an ordering", "Clear it by calling order_by() without arguments."),
+        (_has_other_ordering(queryset), "another ordering", "Clear it by calling order_by() without arguments."),
         (not query.standard_ordering, "reverse()", "Remove that call."),
         (not query.default_cols, "values() or values_list()", "Use only() to load fewer columns."),
         (query.select_for_update and not atomic, "select_for_update() outside a transaction", "Pass atomic=True."),

@@ -194,6 +194,8 @@ def test_an_asyncio_timeout_ends_the_loop_after_the_running_chunk(users):
     [
         (lambda rows: workflows.each("a", rows[:3], mark), WorkflowError),
         (lambda rows: workflows.each("a", rows.order_by("email"), mark), WorkflowError),
+        (lambda rows: workflows.each("a", rows.order_by("-pk"), mark), WorkflowError),
+        (lambda rows: workflows.each("a", rows.order_by(models.F("id").desc()), mark), WorkflowError),
         (lambda rows: workflows.each("a", rows.reverse(), mark), WorkflowError),
         (lambda rows: workflows.each("a", rows.values(), mark), WorkflowError),
         (lambda rows: workflows.each("a", rows.values_list("pk"), mark), WorkflowError),
@@ -224,3 +226,9 @@ def test_an_atomic_chunk_may_read_another_database_but_not_write_to_it():
 
     assert run_each(others, len, atomic=True).return_value == 1
     assert error_classes(run_each(others, lambda rows: rows[0].save(), atomic=True)) == [WorkflowError]
+
+
+@pytest.mark.parametrize("ordering", [["pk"], ["id", "-email"], [models.F("pk").asc()]])
+def test_an_ordering_by_the_primary_key_is_accepted(users, ordering):
+    run_each(User.objects.order_by(*ordering), mark)
+    assert marks() == ["x"] * 5
