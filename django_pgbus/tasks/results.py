@@ -191,7 +191,7 @@ def project_time(at: When) -> When:
 
 @dataclass(frozen=True, slots=True)
 class History:
-    """The failed attempts that are stored with a job. Only the latest ten are kept."""
+    """The failed attempts that are stored with a job. At most ten are kept; see `fragments.errors_with()`."""
 
     entries: list[dict[str, Any]] = field(default_factory=list)
 

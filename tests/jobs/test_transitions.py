@@ -278,6 +278,18 @@ def test_the_last_ten_errors_are_kept():
     assert [entry["exception"] for entry in Message.objects.get().errors] == [f"E{n}" for n in range(3, 13)]
 
 
+@pytest.mark.parametrize("excuse", ['"excused": true', '"shortages": 1'])
+@pytest.mark.parametrize(("counted", "oldest"), [({0, 1}, 1), ({0, 12}, 3), (set(), 3)])
+def test_excused_runs_never_evict_the_last_counted_error(excuse, counted, oldest):
+    (id,) = put()
+    for number in range(13):
+        error = f'{{"exception": "E{number}"}}' if number in counted else f'{{"exception": "E{number}", {excuse}}}'
+        end.retry([Rescheduled(delivery=claim_one(), delay=0, reason="retry", error=error, ran_for=0, ended=0)], 0)
+        make_due(id)
+        recover.move_due(["default"])
+    assert [entry["exception"] for entry in Message.objects.get().errors] == [f"E{n}" for n in (oldest, *range(4, 13))]
+
+
 def test_outcomes_written_together_are_each_applied_to_their_own_job():
     ids = put(6)
     deliveries = claim()
