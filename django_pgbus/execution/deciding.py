@@ -27,6 +27,7 @@ Handling a failure runs the project's code, and so can fail too. There are three
 
 from __future__ import annotations
 
+import contextlib
 import json
 import time
 from dataclasses import replace
@@ -36,7 +37,7 @@ from typing import Any, Final, Literal
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout, WorkerLost
-from django_pgbus.execution import backoff, concluding, endings, outcomes, shortages, stop_signal
+from django_pgbus.execution import backoff, concluding, endings, outcomes, shortages, stop_signal, wrapping
 from django_pgbus.execution.failures import FailureDescription, describe, explain_exit, path_of, while_handling
 from django_pgbus.execution.job_run import JobRun
 from django_pgbus.execution.outcomes import (
@@ -319,7 +320,8 @@ def _fail_by_policy(run: JobRun, error: BaseException, failure: FailureDescripti
         return outcome_of_failure(call, entry, excuse.delay, "snoozed", ended)
 
     # The attempt counts. The backoff function or the job's deadline may still prevent a retry.
-    delay, step = _after_backoff(call, error, step)
+    with run.executor.middleware_limit(run):
+        delay, step = _after_backoff(call, error, step)
     entry = _error_entry(run, error, failure)
     if delay is not None and outcomes.expires_within(call, delay):
         return outcomes.expire(run.sender, call, failure, entry)
@@ -413,12 +415,14 @@ def _retry_delay(call: Call, error: BaseException) -> float | None:
     runnable = call.runnable
     declared = runnable.policy.backoff if runnable is not None else None
     failures = call.delivery.attempts
+    delay: float | None = backoff.default_delay(failures)
     try:
         subject = runnable.subject_of(call) if declared is not None and runnable is not None else None
-        return backoff.delay(declared, error, subject, failures, path=call.delivery.task, scrub=call.scrub)
+        with wrapping.context_of(call) if subject is not None else contextlib.nullcontext():
+            delay = backoff.delay(declared, error, subject, failures, path=call.delivery.task, scrub=call.scrub)
     except BaseException as receiver_error:  # A receiver of the `backoff_broken` signal raised SystemExit.
         report_error(signals.RECEIVER, receiver_error)
-        return backoff.default_delay(failures)
+    return delay
 
 
 def _error_entry(run: JobRun, error: BaseException, failure: FailureDescription) -> dict[str, Any]:

@@ -68,7 +68,7 @@ from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery, StartGate, Stop
 from django_pgbus.releases.needs import Need
-from django_pgbus.signals import report_error, send_safely
+from django_pgbus.signals import call_safely, report_error, send_safely
 from django_pgbus.tasks import late_binding, tracing
 
 __all__ = ["START_RETRY_SECONDS", "Committed", "Executor", "JobRun", "Outcome", "Requeued", "Superseded"]
@@ -160,7 +160,7 @@ class Executor:
         run.decide(outcome)
         if call.send_ending or call.send_timeout or call.observers:
             try:
-                with self._middleware_limit(run):
+                with self.middleware_limit(run):
                     concluding.conclude(call, outcome)
             except BaseException as error:
                 report_error(concluding.PART, masked(error, run.delivery))
@@ -174,8 +174,8 @@ class Executor:
                 context.run(run.call.runnable.enter, run.call)
         return context.run(self.conclude, run, outcome)
 
-    def _middleware_limit(self, run: JobRun) -> contextlib.AbstractContextManager[None]:
-        """Apply the job's hard time limit to a report that calls middleware."""
+    def middleware_limit(self, run: JobRun) -> contextlib.AbstractContextManager[None]:
+        """Apply the job's hard time limit to a report or a backoff function that runs in middleware."""
         runnable = run.call.runnable
         timeout = runnable.policy.timeout if runnable is not None and runnable.has_middleware else None
         return self._watch.awaiting(run.delivery, timeout, self._on_armed)
@@ -252,6 +252,8 @@ class Executor:
         call, task = run.call, runnable.task if isinstance(runnable, RunnableTask) else None
         try:
             gained = late_binding.gained_constraints(run.delivery, call.args, call.kwargs, runnable.rules, task)
+            if not gained:
+                _add_failure_task(run)
         except OperationalError as error:
             return self._wait_for_rules(run, "binding of new rules", error)
         if not gained:
@@ -358,7 +360,7 @@ class Executor:
         with contextlib.suppress(asyncio.CancelledError):
             if run.call.observers or run.runnable.has_success_receivers():
                 if await await_uncancelled(sync_to_async(concluding.fate_of)(run.call, success)) is Fate.STORED:
-                    with self._middleware_limit(run):
+                    with self.middleware_limit(run):
                         async with wrapping.acontext_of(run.call):
                             await endings.asucceeded(run.call, value)
             elif run.call.subject is not None and not run.delivery.may_be_taken_over(now):
@@ -527,6 +529,8 @@ class Executor:
             call.started = isinstance(error, TaskTimeout) or not runnable.policy.repeats_crashes
             if isinstance(error, TaskTimeout) and delivery.stop is None:
                 call.defer_timeout(endings.timed_out, run.sender, delivery, hard=True)
+            # The child would have sent the changed constraints with its outcome.
+            call_safely("binding of new rules", _add_failure_task, run)
             runnable.enter(call)
             outcome = self.conclude(run, outcome_if_cancelled(call) or deciding.after_error_outside_call(run, error))
         except BaseException as second_error:
@@ -539,6 +543,12 @@ class Executor:
 
     def note_failure(self, error: BaseException) -> None:
         """Receive the exception that fails an attempt. The test helpers override this, to raise it in the test."""
+
+
+def _add_failure_task(run: JobRun) -> None:
+    runnable = run.runnable
+    if runnable.has_failure_task and isinstance(runnable, RunnableTask):
+        late_binding.add_failure_task(run.delivery, runnable.task)
 
 
 def _wait_for_token(call: Call, gate: StartGate) -> None:

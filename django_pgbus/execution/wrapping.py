@@ -4,7 +4,7 @@ Run a job inside its middleware; see `tasks/middleware.py`.
 A sync job is wrapped by `run_inside`, outside the transaction of a transactional task. An async job has no transaction, so
 its function is replaced by one that enters the middleware first. Middleware may replace a job's exception by raising
 another, but cannot suppress it: the job would then succeed without a result. Whether a failed job is retried
-is decided after the middleware has exited, so `context_of` restores the context for the report of that.
+is decided after the middleware has exited, so `context_of` restores the context for the backoff function and the report.
 """
 
 from __future__ import annotations
@@ -82,7 +82,7 @@ def applies_to(delivery: Delivery) -> bool:
 
 @contextmanager
 def context_of(call: Call) -> Iterator[None]:
-    """Run the report of an ending in the job's context. If the middleware raises, the block runs all the same."""
+    """Run a backoff function or a report in the job's context. If the middleware raises, the block runs all the same."""
     with _logging_errors(call), ExitStack() as entered:
         with _logging_errors(call):
             for one, context in _carriers(call):

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Sequence
+from contextlib import ExitStack
 from contextvars import ContextVar
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, Literal, NamedTuple
@@ -39,8 +40,8 @@ from django_pgbus.jobs.outcomes import (
 )
 from django_pgbus.jobs.sql import FIND
 from django_pgbus.signals import send_safely, send_to_each
-from django_pgbus.tasks import on_failure, results, rules, shared_keys
-from django_pgbus.tasks.listeners import has_effect
+from django_pgbus.tasks import middleware, on_failure, results, rules, shared_keys, tenant_keys
+from django_pgbus.tasks.listeners import has_effect, only_django_listens
 from django_pgbus.tasks.lookup import checked_path
 
 ResultOrError = AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded
@@ -196,9 +197,18 @@ def dropped(job: NewJob, error: Exception) -> AnyTaskResult:
 def announce(jobs: Sequence[tuple[NewJob, AdmissionResult]]) -> None:
     """Send `task_enqueued` for the jobs of a source whose signal is "later". A receiver that raises affects no job."""
 
+    def enter_context(entered: ExitStack, payload: str, task_result: AnyTaskResult) -> None:
+        id = int(task_result.id)
+        context = tenant_keys.stored_context(payload, id, task_result.task, task_result.args, task_result.kwargs)
+        entered.enter_context(context)
+
     def send(job: NewJob, outcome: Enqueued) -> None:
         result = _fresh_result(job, outcome)
-        send_to_each(task_enqueued, type(result.task.get_backend()), task_result=result)
+        with ExitStack() as entered:
+            if middleware.installed() and not only_django_listens(task_enqueued):
+                # If the middleware raises, the receivers are called all the same.
+                send_safely(enter_context, entered, job.payload, task_result=result)
+            send_to_each(task_enqueued, type(result.task.get_backend()), task_result=result)
 
     if jobs and has_effect(task_enqueued, logging.DEBUG):
         for job, outcome in jobs:

@@ -40,16 +40,16 @@ def gained_constraints(
     Return a claimed job's constraints with the rules that it lacks, for `bind_late()`, or None if it lacks none.
 
     A job that requires UNBOUND_RULES gets all rules of its task. Any other gets those of `declared` that cover a backlog.
-    `task` is by default the one at the job's path. A job without an `on_failure` task also gets that of `task`.
+    `task` is by default the one at the job's path. With the rules, the job also gets a missing `on_failure` task.
 
     Raises ValueError if the job's constraints are invalid.
     """
     stored = constraints.read(delivery.constraints)
     is_unbound = requirements.UNBOUND_RULES in stored.requires
     new = [rule for rule in rules.missing(declared, stored) if rule.covers_backlog] if declared else ()
-    failure_task = None if stored.on_failure else on_failure.described(task)
-    if not (is_unbound or new or failure_task) or delivery.discard or delivery.too_late:
+    if not (is_unbound or new) or delivery.discard or delivery.too_late:
         return None
+    failure_task = stored.on_failure or on_failure.described(task)
     task = with_options(task or find_task(delivery.task), document.options_in(delivery.payload))
     with tenant_keys.of_job(delivery.payload, delivery.id):
         if is_unbound:
@@ -57,9 +57,23 @@ def gained_constraints(
             added = gained.changed(lambda rule: rule.without_rejection()).rules
         else:
             added = tuple(bound for rule in new if (bound := _bind_for_backlog(task, rule, args, kwargs)))
-    if not (added or failure_task):
+    if not added:
         return None
-    return replace(_with_added(stored, added), on_failure=stored.on_failure or failure_task).text()
+    return replace(_with_added(stored, added), on_failure=failure_task).text()
+
+
+def add_failure_task(delivery: Delivery, task: AnyTask) -> None:
+    """
+    Store the `on_failure` task of `task` with a claimed job that has none. The job keeps its claim, and so its place.
+
+    Locks: messages.
+    """
+    stored = constraints.read(delivery.constraints)
+    if stored.on_failure or delivery.discard or delivery.too_late:
+        return
+    text = replace(stored, on_failure=on_failure.described(task)).text()
+    claim.set_constraints({delivery: text})
+    delivery.constraints = text
 
 
 def bind_late(gained: Mapping[Delivery, str]) -> None:

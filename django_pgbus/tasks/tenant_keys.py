@@ -64,6 +64,13 @@ def key_context(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -
     if (job := _job.get()) is None or not installed():
         return nullcontext()
     payload, id = job
+    return stored_context(payload, id, task, args, kwargs)
+
+
+def stored_context(
+    payload: str, id: int, task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]
+) -> AbstractContextManager[None]:
+    """Return the middleware context in the payload of a job that is not running."""
     info = JobInfo(
         id=id, kind="task", path=task.module_path, queue=task.queue_name, attempt=0, args=args, kwargs=kwargs
     )

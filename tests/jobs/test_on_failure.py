@@ -13,12 +13,16 @@ from django.utils import timezone
 
 from django_pgbus import Debounce, GiveUp, Limit, Unique, cancel, enqueue_many, failed_job, task, workflows
 from django_pgbus.compat import InvalidTask
+from django_pgbus.exceptions import WorkerLost
+from django_pgbus.execution.executor import Executor
+from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.failure_tasks import hooks, sql, sweeps
-from django_pgbus.jobs import constraints, operations
+from django_pgbus.jobs import constraints, end, operations
 from django_pgbus.queues import requirements
 from django_pgbus.tasks.redriving import redrive
 from django_pgbus.testing import run_enqueued
 from tests.support import constrained
+from tests.support.queueing import claim_one
 from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db
@@ -173,6 +177,22 @@ def test_a_dropped_duplicate_gets_none():
 def test_a_job_from_before_the_option_gains_it():
     export.enqueue(1)
     execute("UPDATE pgbus_messages SET constraints = NULL")
+    assert reasons() == ["failed"]
+
+
+def test_a_job_that_gains_the_option_keeps_its_place():
+    export.using(max_attempts=1).enqueue(1)
+    execute("UPDATE pgbus_messages SET constraints = NULL")
+    export.using(max_attempts=1).enqueue(2)
+    drain()
+    assert [value for value, *_ in calls] == [1, 2]
+
+
+def test_a_job_gains_the_option_although_its_child_has_crashed():
+    export.using(max_attempts=1).enqueue(1)
+    execute("UPDATE pgbus_messages SET constraints = NULL")
+    executor = Executor(worker="w", watch=TimeoutWatch())
+    end.dead_letter([executor.outcome_after_child_ended(claim_one(), WorkerLost())], 0)
     assert reasons() == ["failed"]
 
 

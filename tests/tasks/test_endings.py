@@ -12,8 +12,8 @@ from asgiref.sync import async_to_sync
 from django.db import DataError, connection, transaction
 from psycopg.errors import DiskFull
 
-from django_pgbus import signals, task
-from django_pgbus.compat import task_finished
+from django_pgbus import signals, task, workflows
+from django_pgbus.compat import task_enqueued, task_finished
 from django_pgbus.exceptions import GiveUp, TaskSuperseded, TaskTimeout
 from django_pgbus.execution import concluding, deciding, killed, shortages
 from django_pgbus.execution.executor import Executor, JobRun
@@ -21,6 +21,7 @@ from django_pgbus.execution.timeouts import Aborted, TimeoutWatch
 from django_pgbus.jobs import operations, recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.queues.message import current_job
+from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks.middleware import Middleware
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.reports import Reporter
@@ -67,6 +68,11 @@ def plain(fails=False):
 
 @task(max_attempts=1)
 async def awaited(fails):
+    plain.func(fails)
+
+
+@task(on_failure=plain)
+def followed(fails):
     plain.func(fails)
 
 
@@ -263,3 +269,45 @@ def test_a_lost_lease_is_no_failure_even_if_its_interrupt_breaks_the_connection(
     finally:
         connection.close()
     assert reports == in_tenant(["interrupted"])
+
+
+def by_tenant(error, result):
+    return 777 if tenant.get() == "acme" else 0
+
+
+@task(backoff=by_tenant)
+def refused():
+    raise OSError
+
+
+@task(backoff=by_tenant)
+async def arefused():
+    raise OSError
+
+
+@pytest.mark.parametrize("function", [refused, arefused], ids=["sync", "async"])
+def test_a_backoff_function_gets_the_context(function):
+    function.enqueue()
+    assert run_and_store(delivery := claim_one()).delay == 777
+    assert timed == [delivery.id]
+
+
+@pytest.mark.parametrize(
+    "enqueue",
+    [lambda: workflows.chain(plain, plain).enqueue(), lambda: followed.enqueue(fails=True)],
+    ids=["link", "on_failure"],
+)
+def test_an_enqueue_receiver_gets_the_context(enqueue, monkeypatch, django_capture_on_commit_callbacks):
+    def note(**kwargs):
+        seen.append(tenant.get())
+
+    seen = []
+    enqueue()
+    monkeypatch.setattr(Tenant, "capture", lambda self: tenant.get())
+    task_enqueued.connect(note)
+    try:
+        with django_capture_on_commit_callbacks(execute=True):
+            run_and_store(claim_one(worker=UNREGISTERED_WORKER))
+    finally:
+        task_enqueued.disconnect(note)
+    assert (seen, tenant.get()) == (["acme"], None)
