@@ -268,6 +268,8 @@ class SplitClaimer:
             return self._with_task_names(claim_sql.CLAIM_FOR_POOLS, child_pool).rows(**params)
         # Without prepared statements, as behind a pooler, every claim sends the task names anyway. Passing them as
         # parameters keeps the SQL short enough for psycopg to cache the parsed text.
+        # A pool skips the tasks in two lists: `*_skipped`, normally written into the SQL, and `*_learned`, a parameter.
+        # Here all the names go into the second list, and the first stays empty.
         tasks = {"threads_learned": self._skipped[Pool.THREADS], "children_learned": self._skipped[child_pool]}
         return claim_sql.CLAIM_FOR_POOLS.rows(**params | tasks, threads_skipped="{}", children_skipped="{}")
 

@@ -70,9 +70,10 @@ class Rate(Rule):
     @property
     def reserve(self) -> float:
         """
-        Return the seconds of each period that are set aside for tokens that stay valid for longer than the allowance.
+        Return the seconds that a high limit leaves unused in each period, so that jobs may start later than usual.
 
-        Under a high limit, a batch of ordinary tokens would expire before a process could start its jobs.
+        Under a high limit, a process takes so many tokens at once that some could expire before their jobs start. The
+        unused time makes it safe to issue tokens that last longer; see `tokens.LONG_TOKEN_INTERVALS`.
         """
         starts_per_second = self.to / self.seconds
         growth = (starts_per_second - RESERVE_FROM) / (RESERVE_FULL_AT - RESERVE_FROM)

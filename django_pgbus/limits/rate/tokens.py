@@ -26,9 +26,11 @@ OLD_WORKER_WAKE_SECONDS: Final = 0.2  # a worker of 0.2.0 moves a job to its que
 USABLE_ALLOWANCE: Final = 0.8
 # A job's token must be due at least this long before the job expires, or it could expire while it is passed to a thread.
 DEADLINE_MARGIN_SECONDS: Final = 0.02
-# A job is not given up yet if its deadline is more than this long after the last token that a claim could take now.
+# A job is given up early if it would expire before its token is due. That check covers only near deadlines: up to this
+# many seconds after the last token that a claim could take now.
 DEADLINE_LOOKAHEAD_SECONDS: Final = 0.3
-# While a high limit is not being reached, jobs get *long* tokens. With N for this constant, a long token costs N ordinary
+# Under a high limit, ordinary tokens can expire before their jobs start.
+# While such a limit is not being reached, jobs get *long* tokens. With N for this constant, a long token costs N ordinary
 # tokens, and stays valid for an extra N * `Rate.reserve` seconds. (The reserve is the time that each period leaves unused.)
 # A job can then be N reserves late, but jobs start N times less often, so all the late starts fit into one reserve.
 LONG_TOKEN_INTERVALS: Final = 8
