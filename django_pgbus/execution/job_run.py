@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -33,6 +34,9 @@ class Runner(Protocol):
 
     def outcome_after_internal_error(self, run: JobRun, error: BaseException) -> Outcome:
         """Return an outcome although `error` has escaped `run()`."""
+
+    def middleware_limit(self, run: JobRun) -> AbstractContextManager[None]:
+        """Apply the job's hard time limit to a block that calls middleware."""
 
     def note_failure(self, error: BaseException) -> None:
         """Receive the exception that fails an attempt."""
