@@ -311,7 +311,7 @@ COLUMNS = {
         "jobs, [ask about their key](../guides/recipes.md#show-what-is-running-or-pending).",
         "delivery": "A fencing token that increases whenever the job is claimed or taken from a worker.",
         "attempts": "The number of counted runs. A claim adds one, and a snooze or a graceful requeue takes it back.",
-        "errors": "The errors of the last ten failed attempts.",
+        "errors": "Up to ten recent errors, always including that of the last counted attempt.",
         "constraints": "The job's uniqueness, concurrency and idempotency constraints, if any.",
         "batch_id": "The batch that the job belongs to, if any.",
         "event_id": "The event that this job delivers to a handler. NULL for a task.",

@@ -22,7 +22,7 @@ from django_pgbus.worker.shutdown import ShutdownStage
 from django_pgbus.worker.supervisor.reported_state import ReportedState
 
 DONE: Final = 0  # all running jobs finished before a shutdown, or a --burst worker found its queues empty
-SOME_FAILED: Final = 1  # a --burst worker found its queues empty, but some jobs had failed
+SOME_FAILED: Final = 1  # a --burst worker found its queues empty, but jobs had failed or wait for a broken module
 HELD_AT_STOP: Final = 64  # sync jobs were still running when the grace period ended
 HARD_TIMEOUT: Final = 65
 RECYCLE: Final = 66
