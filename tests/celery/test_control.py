@@ -15,7 +15,7 @@ import pytest
 from celery import chain, group
 from django.db import connection, transaction
 from django.utils import timezone
-from kombu import Queue
+from kombu import Exchange, Queue
 
 from django_pgbus.contrib.celery import control
 from django_pgbus.models import Archived, BlockedExecution, Delayed, Message
@@ -264,6 +264,19 @@ def test_a_declaration_returns_the_queue_length(options):
         assert channel.queue_declare("a:b", durable=True, **options).message_count == 1
         assert Queue("a:b", channel=channel).queue_declare(**options).message_count == 1
         assert channel.queue_declare().message_count == 0
+
+
+@pytest.mark.parametrize(("countdown", "length"), [(None, 1), (60, 0)])
+def test_deleting_a_queue_if_empty_keeps_its_jobs(countdown, length):
+    with app.connection_for_write() as broker:
+        tasks.add.apply_async((1, 1), queue="kept", countdown=countdown, connection=broker)
+        queue = Queue("kept", Exchange("kept"), "kept", channel=broker.default_channel)
+        queue.declare()
+        jobs = (Delayed if countdown else Message).objects
+        job = jobs.get()
+        queue.delete(if_empty=True)
+        assert list(jobs.all()) == [job]
+        assert queue.queue_declare().message_count == length
 
 
 def test_a_send_does_not_count_the_queue_length(monkeypatch):

@@ -88,6 +88,11 @@ class Channel(receiving.Channel):
         count = connecting.call(control.size, sending.queue_name(declared.queue))
         return declared._replace(message_count=count)
 
+    def queue_delete(self, queue: str, if_unused: bool = False, if_empty: bool = False, **kwargs: Any) -> None:  # noqa: FBT001, FBT002
+        """Purge a queue, unless `if_empty` is set. A queue of length 0 may still have delayed jobs."""
+        if not if_empty:
+            super().queue_delete(queue, if_unused, **kwargs)
+
     def _purge(self, queue: str) -> Any:
         return connecting.call(control.purge, sending.queue_name(queue))
 
