@@ -31,7 +31,11 @@ class Migration(OnlineMigration):
                 migrations.AddIndex(
                     model_name="blockedexecution",
                     index=models.Index(
-                        fields=["waits_for", "key", "queue", "-priority", "id"],
+                        models.F("waits_for"),
+                        models.F("key"),
+                        models.F("queue"),
+                        models.F("priority").desc(),
+                        models.F("id"),
                         name="pgbus_blocked_line_by_queue",
                         condition=models.Q(waits_for__in=["semaphore", "key"], due_at__isnull=True)
                         & models.Q(GreaterThan(Length("queue"), 0)),

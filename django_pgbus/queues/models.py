@@ -280,7 +280,11 @@ class BlockedExecution(Work):
             ),
             # Lists the jobs that wait for a slot or a uniqueness key by queue, so that paused queues need not be read.
             models.Index(
-                fields=["waits_for", "key", "queue", "-priority", "id"],
+                F("waits_for"),
+                F("key"),
+                F("queue"),
+                F("priority").desc(),
+                F("id"),
                 name="pgbus_blocked_line_by_queue",
                 condition=Q(waits_for__in=["semaphore", "key"], due_at__isnull=True)
                 & Q(GreaterThan(Length("queue"), 0)),
