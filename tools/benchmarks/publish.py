@@ -21,13 +21,14 @@ FORMAT: Final = {"figures": "the value of one run, or the median, lowest and hig
 COPIED: Final = ("commit", "measured", "took", "environment", "settings", "ratios", "checks")
 # Each panel shows one benchmark, because only figures of the same runs are comparable.
 PANELS: Final = {
-    "everyday": {
-        "pgbus_kept_drain": "django-pgbus",
-        "celery_kept_drain": "Celery with Redis",
-        "djqueue_kept_drain": "dj-queue",
-        "procrastinate_kept_drain": "Procrastinate",
-        "ox_kept_drain": "django-ox",
-        "djtasksdb_kept_drain": "django-tasks-db",
+    "drain": {
+        "pgqueuer": "PgQueuer",
+        "pgbus": "django-pgbus",
+        "celery": "Celery with Redis",
+        "djqueue": "dj-queue",
+        "ox": "django-ox",
+        "procrastinate": "Procrastinate",
+        "djtasksdb": "django-tasks-db",
     },
     "pool": {
         "pool_drain": "django-pgbus",
@@ -36,7 +37,7 @@ PANELS: Final = {
         "redis_late_drain": "Celery with Redis, acks_late",
     },
 }
-TITLES: Final = {"everyday": "Each system's own tasks", "pool": "Celery tasks in eight processes"}
+TITLES: Final = {"drain": "Each system's own tasks", "pool": "Celery tasks in eight processes"}
 
 
 def summarize(part: dict[str, Any]) -> dict[str, Any]:
