@@ -42,7 +42,7 @@ from django_pgbus.reprs import short_repr
 from django_pgbus.streams import appending
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import Stream
-from django_pgbus.tasks import create, key_arguments, middleware, policy, rules, tracing
+from django_pgbus.tasks import create, middleware, policy, rules, tracing
 from django_pgbus.tasks.backend import Rows, _check_run_after, prepare_row
 from django_pgbus.tasks.calls import prepare_call
 from django_pgbus.tasks.lookup import checked_path, find_task
@@ -322,7 +322,7 @@ def checked_key(key: object) -> str:
 def choose(config: RemoteConfig, path: str, task: AnyTask | None, key: ShardKey | None, call: Payload) -> int:
     """Return the shard of one job. A job that has no key gets a random shard. Raises InvalidKey."""
     if key is not None:
-        return shard_of(_called(key, path, task, call) if callable(key) else key, config.shards)
+        return shard_of(_called(key, path, call) if callable(key) else key, config.shards)
     keys = {} if task is None else {r.decorator: r.key_of(task, call.args, call.kwargs) for r in rules.rules_of(task)}
     distinct = set(keys.values())
     if (task is None or len(distinct) > 1) and len(config.databases) > 1:
@@ -340,11 +340,9 @@ def choose(config: RemoteConfig, path: str, task: AnyTask | None, key: ShardKey 
     return random.randrange(config.shards)  # noqa: S311
 
 
-def _called(key: Callable[..., Any], path: str, task: AnyTask | None, call: Payload) -> Any:
+def _called(key: Callable[..., Any], path: str, call: Payload) -> Any:
     try:
-        if task is None:  # Its parameters are unknown here.
-            return key(*call.args, **call.kwargs)
-        return key_arguments.call(key, task, call.args, call.kwargs)
+        return key(*call.args, **call.kwargs)
     except Exception as error:
         raise InvalidKey(
             f"The key of remote() for {path} could not be computed ({type(error).__name__}). The key function must "

@@ -6,7 +6,6 @@ import functools
 import inspect
 import random
 import sys
-from types import SimpleNamespace
 from weakref import WeakSet
 
 import pytest
@@ -21,9 +20,7 @@ from django_pgbus import (
     limits_rate,
     task,
 )
-from django_pgbus.brokers.remote import choose, shard_of
 from django_pgbus.exceptions import InvalidKey
-from django_pgbus.formats import payload
 from django_pgbus.models import UniquenessKey
 from django_pgbus.tasks import checks, key_arguments, lookup, shared_keys, unused_rules
 from django_pgbus.tasks.task import changed, internal_task
@@ -106,12 +103,6 @@ def test_an_argument_that_the_function_does_not_name_does_not_change_its_default
 def test_other_defaults_and_misspellings_are_reported(key, func, is_reported):
     problem = key_arguments.problem(inspect.signature(function(key)), inspect.signature(function(func)))
     assert bool(problem) is is_reported
-
-
-def test_the_key_of_a_remote_job_may_name_only_what_it_needs():
-    config = SimpleNamespace(shards=64)
-    call = payload.prepare((1, 7), {})
-    assert choose(config, sync.module_path, sync, lambda customer_id: customer_id, call) == shard_of(7, 64)
 
 
 def test_a_misspelled_name_does_not_get_the_first_argument():
