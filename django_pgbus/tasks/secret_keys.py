@@ -26,10 +26,9 @@ def reference(key: str, name: str) -> str:
     """
     Return how admin links and MCP tools refer to a uniqueness or concurrency key.
 
-    If the key's display `name` masks a secret, this is the encrypted key. So it is for a key that starts or ends with
-    whitespace, which forms would strip and so turn into another key. Otherwise it is the key itself.
+    If the key's display `name` masks a secret, this is the encrypted key. Otherwise it is the key itself.
     """
-    return _encrypt(key) if MASK in name or key != key.strip() else key
+    return _encrypt(key) if MASK in name else key
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
