@@ -16,7 +16,7 @@ from django_pgbus.models import Archived
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
 from tests.support.sessions import execute
-from tests.support.waiting import until
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED
 JOBS = 6
@@ -69,6 +69,17 @@ def one_at_a_time():
 @task
 def four_at_a_time():
     note()
+
+
+all_four = threading.Barrier(4)
+
+
+@limits_concurrency(to=4)
+@task
+def four_together():
+    note()
+    # Otherwise the slots can fall into two groups that alternate, and each would also count the other's trip.
+    all_four.wait(TIMEOUT_SECONDS)
 
 
 @task
@@ -127,7 +138,7 @@ def test_a_job_on_an_idle_worker(job, most):
     assert 0 < len(cheapest()) <= most, cheapest()
 
 
-@pytest.mark.parametrize(("job", "limit"), [(one_at_a_time, 1), (four_at_a_time, 4)], ids=["1", "4"])
+@pytest.mark.parametrize(("job", "limit"), [(one_at_a_time, 1), (four_together, 4)], ids=["1", "4"])
 def test_a_slot_is_handed_over_in_one_trip(job, limit):
     enqueue_many(job, [([], {})] * JOBS * limit * 3)
     with a_worker(threads=limit * 2, poll=5.0):

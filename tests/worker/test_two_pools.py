@@ -213,4 +213,4 @@ def test_parked_jobs_of_both_pools_are_claimed(pools):
 
 
 def test_both_parts_of_a_rescan_pass_over_the_other_pool():
-    assert re.findall(r"(\w+)\.task NOT IN", claim_sql.POLL_FOR_POOL.sql) == ["message", "line"]
+    assert re.findall(r"(\w+)\.task NOT IN", claim_sql.POLL_FOR_POOL.sql) == ["message", "job"]
