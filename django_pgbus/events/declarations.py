@@ -14,13 +14,13 @@ from django_pgbus.releases.known import is_in_apps
 
 MAX_SUBSCRIPTIONS: Final = 10_000
 
-# {path: handler} for the handlers that `_resolve()` loaded as a side effect of looking up a name. They do not count as part
-# of this release, because their module may be a file that a rollback has left behind.
+# When `_resolve()` looks for another release's handler, it may import a module, which registers all handlers in it. They
+# are listed here by path and left out of this release, because the module may be a stale file from before a rollback.
 _imported_for_lookup: Final[dict[str, Handler]] = {}
 
 
 def terms_of(handler: Handler) -> Terms:
-    """Return the settings that a release stores for a handler. `path` identifies the handler if its `name` changes."""
+    """Return a handler's *terms*: the options that a release stores. `path` identifies it if its `name` changes."""
     return {
         "patterns": sorted(handler.patterns),
         "queue": handler.queue,
@@ -63,7 +63,9 @@ def _resolve(name: str, declaration: Declaration | None) -> str | None:
     handler = handler_named(name) or at_path
     for new_path in set(handlers) - loaded_before:
         _imported_for_lookup[new_path] = handlers[new_path]
-    if handler and handler.stored_name != name:  # This code keeps the old name as an alias, so it declares the handler.
+    if handler and handler.stored_name != name:
+        # The handler was renamed and is still found, for example through `old_name = new_name`. So it belongs to this
+        # release, even if only this lookup has imported it.
         _imported_for_lookup.pop(handler.path, None)
     return handler.stored_name if handler else None
 

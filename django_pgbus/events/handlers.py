@@ -155,8 +155,9 @@ def subscribe(
 def _check_not_declared(handler: Handler) -> None:
     """Raise InvalidHandler if the handler is already subscribed, or if another one has its name."""
     path = handler.path
-    # A reloaded module declares a new function at the same path, which is allowed.
     if (earlier := handlers.get(path)) is not None:
+        # With two stacked `@subscribe` decorators, the new target is the earlier one or wraps it. A reloaded module
+        # declares a different function at the same path, which is allowed.
         unwrapped = inspect.unwrap(handler.target, stop=lambda inner: inner is earlier.target)
         if unwrapped is earlier.target:
             raise InvalidHandler(f"{path} is subscribed twice. Pass all of its patterns to a single subscribe() call.")
@@ -243,8 +244,11 @@ def handler_for_target(found: Any) -> Handler | None:
     """Return the handler that this function or class stands for, or None if there is no such handler."""
     if not callable(found):
         return None
-    # With a decorator above `@subscribe`, `found` is a wrapper of the target. The wrapper is what the handler's path names.
-    return next((one for one in list(handlers.values()) if one.target is found or _loaded(one.path) is found), None)
+    for handler in list(handlers.values()):
+        # If there is a decorator above `@subscribe`, the object at the handler's path is a wrapper, not the target.
+        if handler.target is found or _loaded(handler.path) is found:
+            return handler
+    return None
 
 
 def _loaded(path: str) -> Any:
@@ -286,6 +290,7 @@ def _checked_path(target: Any) -> str:
         raise InvalidHandler(f"Workers cannot import {short_repr(name)} from a script: move the handler into a module.")
     if is_class and not callable(getattr(target, "handle", None)):
         raise InvalidHandler(f"{path} has no method `handle(self, event)`.")
+    # call_error(function, n) says why the function cannot be called with n arguments, if it cannot.
     if is_class:
         error = call_error(target, 0) or call_error(target.handle, 2)  # Handler(), then handle(self, event)
         rule = "A handler class must take no constructor arguments, and its `handle` method must take one event."

@@ -2,6 +2,7 @@
 Identify a handler under all of its names.
 
 A handler's *first name* is the name that it had before its first rename. Its idempotency claims are stored under that name.
+For example, after `shop.audit` is renamed to `shop.log` and kept as an alias, new claims still say `shop.audit`.
 """
 
 from __future__ import annotations
@@ -39,22 +40,32 @@ def renamed() -> list[str]:
     return sorted(name for name, first in _remembered.copy().items() if name != first)
 
 
+def _is_worker_or_child() -> bool:
+    """Return whether this process is a worker or a child process of one."""
+    return known.has_own_release() or lookup.is_worker()
+
+
 def first_name(name: str) -> str:
     """
     Return the name that a handler had before any rename.
 
     Workers and their child processes query it once per name. Other processes return `name` unchanged.
     """
-    if not (known.has_own_release() or lookup.is_worker()):
+    if not _is_worker_or_child():
         return name
     if name not in _remembered:
-        remember({name: name, **first_names(known.view(fresh=True))})
+        recorded = first_names(known.view(fresh=True))
+        remember({name: name} | recorded)  # A name that no release has recorded is its own first name.
     return _remembered.get(name, name)
 
 
 def handler_for(name: str) -> Handler | None:
-    """Return this code's version of a handler that another release has under an earlier or later name, or None."""
-    if not (known.has_own_release() or lookup.is_worker()):
+    """
+    Return this code's version of the handler that another release calls `name`, or None.
+
+    During a deploy that renames a handler, a new worker can get jobs with the old name, and an old worker with the new one.
+    """
+    if not _is_worker_or_child():
         return None
     first = first_name(name)
     for handler in list(handlers.values()):

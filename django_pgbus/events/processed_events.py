@@ -64,7 +64,7 @@ class CompletedCache:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         # {(claim, server): the monotonic time at which the entry expires}
-        self._until: OrderedDict[tuple[Key, str | None], float] = OrderedDict()
+        self._expiries: OrderedDict[tuple[Key, str | None], float] = OrderedDict()
 
     def add(self, deliveries: Iterable[Delivery]) -> None:
         """Remember that these jobs have handled their events. Call this only after the completed claims are committed."""
@@ -73,25 +73,25 @@ class CompletedCache:
         with self._lock:
             for delivery in deliveries:
                 key = key_of(delivery), delivery.server
-                self._until[key] = expires_at
-                self._until.move_to_end(key)
+                self._expiries[key] = expires_at
+                self._expiries.move_to_end(key)
             # The oldest entry is first. Drop expired ones too, or a worker would grow until the cache is full.
-            while self._until:
-                oldest_expiry = next(iter(self._until.values()))
-                if oldest_expiry > now and len(self._until) <= MAX_CACHED_CLAIMS:
+            while self._expiries:
+                oldest_expiry = next(iter(self._expiries.values()))
+                if oldest_expiry > now and len(self._expiries) <= MAX_CACHED_CLAIMS:
                     break
-                self._until.popitem(last=False)
+                self._expiries.popitem(last=False)
 
     def __contains__(self, delivery: Delivery) -> bool:
-        return self._until.get((key_of(delivery), delivery.server), 0.0) > time.monotonic()
+        return self._expiries.get((key_of(delivery), delivery.server), 0.0) > time.monotonic()
 
     def __len__(self) -> int:
-        return len(self._until)
+        return len(self._expiries)
 
     def clear(self) -> None:
         """Empty the cache."""
         with self._lock:
-            self._until.clear()
+            self._expiries.clear()
 
 
 completed: Final = CompletedCache()
@@ -111,7 +111,12 @@ def _key_without_tenant(delivery: Delivery) -> Key:
 
 
 def find_for(deliveries: Iterable[Delivery]) -> dict[Key, EventClaim]:
-    """Return the claims that apply to these jobs, by `key_of()`. A claim that names no tenant applies to all tenants."""
+    """
+    Return {key_of(job): claim} for the jobs whose event is already claimed for their handler.
+
+    A claim that was stored without a tenant applies to all tenants. So a job of the tenant "acme" looks for a claim of
+    "shop.audit@acme", and falls back to one of "shop.audit".
+    """
     fallback_keys = {key_of(delivery): _key_without_tenant(delivery) for delivery in deliveries}
     found = find([*fallback_keys, *fallback_keys.values()])
     claims = {}

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from asgiref.sync import sync_to_async
@@ -33,6 +33,13 @@ from django_pgbus.tasks.policy import checked_priority
 
 MAX_EVENTS_PER_STATEMENT: Final = 500
 MAX_DELAY_SECONDS: Final = 1e9
+
+
+class _JobOptions(NamedTuple):
+    """The validated options that apply to all jobs of one call."""
+
+    priority: int | None = None  # None: each subscription's own priority
+    delay: timedelta | None = None
 
 
 def publish(
@@ -123,8 +130,8 @@ async def apublish_many(
 
 
 def publish_encoded(topics: Sequence[str], bodies: Sequence[str]) -> list[int]:
-    """Publish events whose topics are valid and whose stored JSON is complete. This is internal; inboxes use it."""
-    return _store_and_signal([new_id() for _ in topics], topics, bodies, {"priority": None, "delay": None})
+    """Publish events without validating them. Each body is the JSON to store. This is internal; inboxes use it."""
+    return _store_and_signal([new_id() for _ in topics], topics, bodies, _JobOptions())
 
 
 def _publish(
@@ -142,12 +149,17 @@ def _publish(
         raise ValueError(f"event_ids must contain one id per event, got {len(ids)} ids for {len(pairs)} events.")
     if not pairs:
         return []
-    options = {"priority": None if priority is None else checked_priority(priority), "delay": _checked_delay(delay)}
+    options = _JobOptions(
+        priority=None if priority is None else checked_priority(priority),
+        delay=_checked_delay(delay),
+    )
+
     headers_json = _headers(headers, correlation_id)
     bodies = [event_body(payload, headers_json) for _, payload in pairs]
     if given_ids:  # An id that is not a UUID is stored as a hash, so keep its text for display.
         bodies = [with_external_id(body, text_to_store(id)) for body, id in zip(bodies, given_ids, strict=True)]
-    # The document wraps each body with the middleware's context and the trace headers, if there are any.
+
+    # `document.around(body)` adds the middleware's context and the trace headers, if there are any, to the body's JSON.
     document = Document(context=middleware.capture()) if get_settings().MIDDLEWARE else PLAIN
     topics = [topic for topic, _ in pairs]
     if not tracing.hooks:
@@ -169,11 +181,11 @@ def event_body(payload: str, headers: str) -> str:
 
 
 def _store_and_signal(
-    ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], options: Mapping[str, Any]
+    ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], options: _JobOptions
 ) -> list[int]:
-    """Store the events, send `event_published` or `event_unrouted` for each, and return the handlers per event."""
-    if len(ids) == 1 and options["delay"] is None:
-        counts = [_store_one(ids[0], topics[0], bodies[0], options["priority"])]
+    """Store the events, send `event_published` or `event_unrouted` for each, and return the job count per event."""
+    if len(ids) == 1 and options.delay is None:
+        counts = [_store_one(ids[0], topics[0], bodies[0], options.priority)]
     elif len(ids) <= MAX_EVENTS_PER_STATEMENT:
         counts = _store(ids, topics, bodies, options)
     else:
@@ -196,6 +208,7 @@ def _store_one(id: UUID, topic: str, body: str, priority: int | None) -> int:
     rows = sql.PUBLISH_ONE.tuples(
         id=str(id), topic=topic, payload=body, prefixes=prefixes, suffixes=suffixes, priority=priority
     )
+    # The notification tells workers the queue position at which the new jobs of each level begin.
     lowest_positions: dict[Level, int] = {}
     for position, queue, job_priority in sorted(rows, reverse=True):  # Each level's lowest position is assigned last.
         lowest_positions[Level(queue, job_priority)] = position
@@ -204,7 +217,7 @@ def _store_one(id: UUID, topic: str, body: str, priority: int | None) -> int:
     return len(rows)
 
 
-def _store(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], options: Mapping[str, Any]) -> list[int]:
+def _store(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], options: _JobOptions) -> list[int]:
     """Insert one job per event and matching handler, and wake workers after the commit. Return the job count per event."""
     topic_lookups = [lookups(topic) for topic in topics]
     rows = sql.PUBLISH.tuples(
@@ -213,20 +226,22 @@ def _store(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], op
         payloads=texts(bodies),
         prefixes=[prefixes for prefixes, _ in topic_lookups],
         suffixes=[suffixes for _, suffixes in topic_lookups],
-        **options,
+        priority=options.priority,
+        delay=options.delay,
     )
     counts = [0] * len(topics)
     lowest_positions: dict[Level, int] = {}
-    due_in: dict[str, float] = {}
+    due_in: dict[str, float] = {}  # by queue, the seconds until the delayed jobs are due
     for kind, event_number, job_count, queue, priority, position in rows:
         match kind:
-            case "event":
+            case "event":  # One row per event that has handlers. Events are numbered from 1.
                 counts[event_number - 1] = job_count
-            case "ready":
+            case "ready":  # One row per level that got ready jobs.
                 lowest_positions[Level(queue, priority)] = position
-            case "later":
+            case "later":  # One row per level that got delayed jobs.
                 lowest_positions[Level(queue, priority)] = 0  # A delayed job has no position yet.
-                due_in[queue] = options["delay"].total_seconds()
+                assert options.delay is not None
+                due_in[queue] = options.delay.total_seconds()
     if lowest_positions:
         wake.after_commit(lowest_positions, due_in)
     return counts
@@ -241,7 +256,8 @@ def encode_payload(payload: Any) -> str:
     """
     Return the JSON that follows `"payload":` in a stored event.
 
-    If the payload has values such as UUIDs or dates, this includes the "types" member that lists them.
+    If the payload has values such as UUIDs or dates, a list of their paths and types follows it. The result is then a
+    fragment of the enclosing JSON object, such as `{"day":"2025-01-31"},"types":[...]`.
     """
     # `takes` begins the error message for a payload that is too large.
     return encode_typed(payload, name="payload", takes="The payload takes", separator=',"types":')

@@ -86,16 +86,15 @@ def reconcile(*, own: Collection[str] = (), rebinds: bool = False, waits: bool =
 
     Locks: subscriptions, unbindings.
     """
-    # Plan before the transaction, because this imports modules, which can be slow.
+    # Do everything that imports modules before the transaction, because importing can be slow.
     before = _read()
     aliases = _unrecorded_aliases(before)
     first_names = _first_names(before, aliases)
     names.remember(first_names)
-    # A handler is unsubscribed only if no deployed release declares it and this process cannot import it either.
-    undeclared = _undeclared(before, first_names)
-    absent = {name for name in undeclared if known.has_own_release() and _is_absent(name, before.view)}
+    absent = _absent_handlers(before, first_names)
+    # This plan only shows whether to write, and which rows to lock. `_update_table()` plans again under the locks.
     planned = _wanted(before, first_names, absent)
-    if not own and planned == before.rows:
+    if not own and planned == before.rows:  # No row differs, and none needs a new `declared_at`.
         return 0
     own_first_names = {first_names.get(name, name) for name in own}
 
@@ -115,15 +114,17 @@ def reconcile(*, own: Collection[str] = (), rebinds: bool = False, waits: bool =
     for name in sorted(change.removed_handlers):
         patterns = sorted(row.pattern for row in change.old_rows if row.handler == name)
         signals.subscription_removed.send_robust(sender=None, handler=name, patterns=patterns, by="a worker")
-    return len({row.identity for row in change.old_rows ^ change.new_rows})
+    differing_rows = change.old_rows ^ change.new_rows  # An updated subscription appears twice, but counts once.
+    return len({row.identity for row in differing_rows})
 
 
 def _update_table(aliases: Mapping[str, str], absent: set[str], own_first_names: set[str]) -> _Change:
     """
     Read the state again under the caller's locks, and write the subscriptions that differ.
 
-    `absent` names the handlers that this process did not find in its code. They are unsubscribed unless other deployed
-    code may still have them.
+    aliases: {stored name: this code's name} for the subscribed names that no release has recorded.
+    absent: the handlers to unsubscribe, unless the new read shows that deployed code may have them after all.
+    own_first_names: the first names of the handlers in the caller's code.
     """
     state = _read()
     first_names = _first_names(state, aliases)
@@ -157,9 +158,9 @@ def write(rows: Sequence[Row]) -> None:
 
 def _read() -> _State:
     """Read the releases, the subscriptions and the operators' removals from the database."""
-    # Read the workers before the releases. Until a starting worker has stored its release, it looks like a worker of
-    # 0.3.0, which protects all subscriptions. In the opposite order, it could store its release between the two reads,
-    # and neither read would protect its subscriptions.
+    # Read `has_legacy_worker` before the releases, so that a starting worker's subscriptions are never removed. Until the
+    # worker has stored its release, it counts as a legacy worker, so all subscriptions are kept. Afterwards, its release
+    # declares them. In the opposite order, both reads would miss a worker that stores its release between them.
     row = sql.UNBOUND_AND_LEGACY.row(limit=MAX_SUBSCRIPTIONS)
     return _State(
         view=known.view(fresh=True),
@@ -170,7 +171,12 @@ def _read() -> _State:
 
 
 def _unrecorded_aliases(state: _State) -> dict[str, str]:
-    """Return {stored name: this code's name} for the names that no release knows. Workers of 0.3.0 store such names."""
+    """
+    Return {stored name: this code's name} for the subscribed names that no release has recorded, but this code can load.
+
+    For example, a worker of 0.3.0, which records no release, has subscribed "shop.audit". This code has renamed the
+    handler to `log` and kept `audit = log`. The result is {"shop.audit": "shop.log"}.
+    """
     unrecorded = {row.handler for row in state.stored} - names.first_names(state.view).keys()
     return {name: local_name for name in sorted(unrecorded) if (local_name := HANDLERS.resolve(name, None))}
 
@@ -178,12 +184,16 @@ def _unrecorded_aliases(state: _State) -> dict[str, str]:
 def _first_names(state: _State, aliases: Mapping[str, str]) -> dict[str, str]:
     """Return the first name for each name that a release knows, and for each of the unrecorded `aliases`."""
     recorded = names.first_names(state.view)
-    unrecorded = {alias: recorded.get(name, name) for alias, name in aliases.items()}
+    unrecorded = {alias: recorded.get(local_name, local_name) for alias, local_name in aliases.items()}
     return unrecorded | recorded
 
 
 def _in_force(view: known.View, first_names: Mapping[str, str]) -> dict[str, list[known.Found]]:
-    """Return {first name: the handler's declarations in force}. The highest-ranked release is first in each list."""
+    """
+    Return {first name: the handler's declaration in each release in force}.
+
+    Each list is in the order of `view.releases`. It starts with the highest-ranked release, normally the newest.
+    """
     rank = {release.fingerprint: nth for nth, release in enumerate(view.releases)}
     declarations: list[known.Found] = []
     for name in sorted(view.names(HANDLERS.name)):
@@ -197,15 +207,16 @@ def _in_force(view: known.View, first_names: Mapping[str, str]) -> dict[str, lis
 def _wanted(state: _State, first_names: Mapping[str, str], removed: Collection[str]) -> set[Row]:
     """Return the rows that the subscriptions table should have. `removed` names the handlers to unsubscribe."""
     in_force = _in_force(state.view, first_names)
+    # Like `in_force`, the next two dicts are keyed by first name, so a renamed handler has one entry.
     stored_rows = defaultdict(list)
     for row in state.rows:
         stored_rows[first_names.get(row.handler, row.handler)].append(row)
-    unbound_patterns = defaultdict(set)
+    unbound_patterns = defaultdict(set)  # the patterns that an operator has removed
     for name, pattern in state.unbound:
         unbound_patterns[first_names.get(name, name)].add(pattern)
 
     wanted: set[Row] = set()
-    # A handler that no release in force declares keeps its rows until it counts as removed.
+    # A handler that no release in force declares keeps its rows, unless it is in `removed`.
     for handler in stored_rows.keys() - in_force.keys():
         wanted |= {row for row in stored_rows[handler] if row.handler not in removed}
     for handler, declarations in in_force.items():
@@ -217,7 +228,12 @@ def _wanted(state: _State, first_names: Mapping[str, str], removed: Collection[s
 def _merged_rows(
     declarations: Sequence[known.Found], unbound_patterns: set[str], legacy_rows: Sequence[Row]
 ) -> set[Row]:
-    """Return the subscriptions of one handler. `legacy_rows` are stored rows that a worker of 0.3.0 may rely on."""
+    """
+    Merge one handler's declarations from several releases into its subscriptions.
+
+    It gets the patterns of all releases, and the queue and priority of the highest-ranked one. `legacy_rows` are its stored
+    subscriptions if a worker of 0.3.0 is running. That worker records no declarations, so these rows stand in for them.
+    """
     highest_ranked = declarations[0]
     all_terms = [found.declaration.terms for found in declarations]
     patterns = {pattern for terms in all_terms for pattern in terms["patterns"]}
@@ -231,10 +247,19 @@ def _merged_rows(
     return {Row(name, pattern, terms["queue"], terms["priority"], idempotent) for pattern in patterns}
 
 
+def _absent_handlers(state: _State, first_names: Mapping[str, str]) -> set[str]:
+    """Return the handlers to unsubscribe: no deployed release declares them, and this worker cannot import them either."""
+    if not known.has_own_release():  # Only a worker that has stored its release unsubscribes handlers.
+        return set()
+    return {name for name in _undeclared(state, first_names) if _is_absent(name, state.view)}
+
+
 def _undeclared(state: _State, first_names: Mapping[str, str]) -> set[str]:
     """Return the names of the subscribed handlers that no deployed code has any more."""
     now = state.view.now
-    if state.has_legacy_worker or now is None:
+    if now is None:  # No release is recorded, so nothing is known about the deployed code.
+        return set()
+    if state.has_legacy_worker:  # A worker of 0.3.0 records no release, so it may have any handler.
         return set()
     releases_by_handler = defaultdict(list)
     for release in state.view.releases:
@@ -248,7 +273,8 @@ def _undeclared(state: _State, first_names: Mapping[str, str]) -> set[str]:
         handler = first_names.get(row.handler, row.handler)
         if releases := releases_by_handler[handler]:
             return handler in in_force or _may_come_back(releases)
-        # No release knows the handler. A worker of 0.3.0 may have stored it, and gets a grace period to restart.
+        # No release knows the handler, but a worker of 0.3.0 that is just restarting may have it. Keep the row for a grace
+        # period after it was last written, or after the oldest recorded release was deployed, whichever is later.
         grace_start = max(row.declared_at, first_deployed_at)
         if timezone.is_naive(grace_start):
             grace_start = timezone.make_aware(grace_start)
@@ -286,7 +312,7 @@ def _is_absent(name: str, view: known.View) -> bool:
         return False
     if _has_broken_module(path) or handler_at(name) is not None:
         return False
-    if name == path:
+    if name == path:  # The handler had no `name=`, so its path is the only place to look.
         return True
     # A handler that was declared with `name=` may have moved to any module that fails to import.
     failed_imports = autodiscover(send_signal=False)

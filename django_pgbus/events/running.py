@@ -40,12 +40,17 @@ class RunnableHandler(Runnable):
         )
 
     def open(self, call: Call, worker: str) -> None:
-        """Build the `Event` that is passed to the handler."""
+        """Build the `Event` that is passed to the handler, and keep it in `call.subject` for the other methods."""
         call.subject = event_of(call.delivery)
         call.args = (call.subject,)
 
     def lacks(self, call: Call, error: BaseException | None) -> Need | None:
-        """Return None if this version of the handler subscribes to the event's topic, or else a `Need` for one that does."""
+        """
+        Return the code that the job needs and this worker lacks, or None if nothing is missing.
+
+        During a deploy, a job's topic may match a pattern that only another release's version of the handler has. The
+        job then waits for a worker of that release, provided that one is known to declare the pattern.
+        """
         topic = call.delivery.topic or ""
         if any(matches(pattern, topic) for pattern in self.handler.patterns):
             return None
@@ -80,7 +85,9 @@ class RunnableHandler(Runnable):
         """Return `text` with the values of the event's sensitive keys masked."""
         if call.subject is None:
             return text
-        return without(text, secrets_in([call.subject.payload, dict(call.subject.headers)], self.policy.sensitive))
+        event = call.subject
+        secrets = secrets_in([event.payload, dict(event.headers)], self.policy.sensitive)
+        return without(text, secrets)
 
 
 def event_of(delivery: Delivery) -> Event:

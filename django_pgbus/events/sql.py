@@ -20,7 +20,8 @@ def _subscribers(topic: str, prefixes: str, suffixes: str, words: str) -> str:
     if the topic contains all literal words of the pattern. The CASE enforces that order, because the planner assumes that
     the regular expression is the cheaper test.
 
-    The arguments are SQL expressions. `words` is an array of the topic's words and the two wildcards.
+    The arguments are SQL expressions. `words` is an array of the topic's words and the two wildcards: for the topic
+    "orders.paid", it is {orders, paid, *, #}. A pattern with any other word, such as "*.eu.#", cannot match.
     """
     return f"""
         SELECT DISTINCT ON (subscription.handler)
@@ -37,7 +38,10 @@ def _subscribers(topic: str, prefixes: str, suffixes: str, words: str) -> str:
     """
 
 
-# Publish any number of events in one statement. The result has three kinds of row:
+# Publish any number of events in one statement. `prefixes` and `suffixes` have one space-separated list per event (see
+# `topics.lookups`). `routed` has one row per event and matching handler, and each row becomes a job.
+#
+# The result has three kinds of row:
 # - 'event': the `nth` event got `copies` jobs. An event without a handler has no row.
 # - 'ready': `queue` and `priority` got ready jobs, starting at `position`.
 # - 'later': `queue` and `priority` got delayed jobs.
@@ -231,8 +235,10 @@ UNBIND = Statement(
 # Forget that an operator has removed subscriptions of these handlers, so that they can be stored again.
 REBIND = Statement(sql="DELETE FROM pgbus_unbindings WHERE handler = ANY (%(handlers)s::text[])", locks=("unbindings",))
 
-# List the subscriptions that operators have removed. `has_legacy_worker` is true if a live worker has stored no release, as
-# is the case with version 0.3.0. After PostgreSQL restarts, every worker counts as live for one lease period.
+# Return one row with two independent results:
+# - `handlers`, `patterns`: the subscriptions that operators have removed, as parallel arrays.
+# - `has_legacy_worker`: whether a live worker has stored no release, as is the case with version 0.3.0. After PostgreSQL
+#   restarts, every worker counts as live for one lease period.
 UNBOUND_AND_LEGACY = Statement(
     sql="""
     SELECT coalesce(array_agg(unbound.handler), '{}') AS handlers,
@@ -320,11 +326,13 @@ FIND = Statement(
 # Insert idempotency claims for handlers that are about to run. DISTINCT ON keeps one request per claim, because ON CONFLICT
 # cannot change a row twice in one statement.
 #
-# A pending claim is taken over if its lease has expired and the run that took it no longer has a lease on its job. If two
-# workers try this at once, the second waits for the first and then sees the new lease.
+# If a pending claim already exists, the job gets it in two cases:
+# - The same run (job id and delivery number) already holds it.
+# - The claim's lease has expired, and the run that took it no longer has a lease on its job, for example because the job
+#   was requeued. If two workers try this takeover at once, the second waits for the first and then sees the new lease.
 #
-# The old run's job is read without a lock. A run never regains a cleared lease, so an outdated read can prevent a
-# takeover, but cannot cause a wrong one.
+# The old run's job is read without a lock. That is safe, because a run that has lost its lease never gets it back. At
+# worst, the read still shows the lease, and the takeover has to wait.
 TAKE = Statement(
     sql=f"""
     INSERT INTO pgbus_processed_events AS claim (event_id, handler, message_id, delivery, leased_until)
@@ -358,6 +366,7 @@ TAKE = Statement(
 )
 
 # Renew the pending claims of running handlers. The heartbeat runs this right after it renews the job leases.
+# `claimed_at` has the times at which the worker claimed the jobs, in microseconds since 1970.
 RENEW_LEASES = Statement(
     sql="""
     WITH locked_claims AS (
@@ -447,6 +456,7 @@ COUNT_SKIPPED = Statement(
 )
 
 # Merge the rows of `pgbus_event_counts` that have the same status, reason and name into one row with their sum.
+# One call covers up to `limit` such groups and up to `rows` rows.
 SUM_COUNTS = Statement(
     sql="""
     WITH repeated AS (
@@ -487,11 +497,13 @@ SUM_COUNTS = Statement(
 # the handler could otherwise run again. OFFSET 0 makes PostgreSQL check the claims one by one, oldest first, until it
 # reaches the limit. With joins it would read all jobs and all claims.
 #
-# A claim's `handler` is the job's `task`, followed by "@schema" for a tenant; starts_with() matches both forms.
-# `renamed` lists the new names of renamed handlers. Their jobs cannot be matched with their claims, which keep the original
-# name, so a job of such a handler protects all claims of its event.
+# A job of the same event (`copy`) keeps a claim in two cases:
+# - It has the claim's handler. For the task "shop.audit", that is "shop.audit" or, with a tenant, "shop.audit@acme".
+#   Appending '@' to both sides lets starts_with() match these two, but not "shop.audit_log".
+# - Its task is in `renamed`, the new names of renamed handlers. Claims keep a handler's first name, so the statement
+#   cannot tell which claim is this job's, and keeps all claims of the event.
 #
-# `after` is the completion time, in Unix seconds, that the previous call has `reached`.
+# `reached` is a deleted claim's completion time, in Unix seconds. The next call resumes there by passing it as `after`.
 PURGE_CLAIMS = Statement(
     sql="""
     WITH old AS (

@@ -89,7 +89,7 @@ def counts() -> Counts:
     """Return the number of event handler jobs in each state."""
     row = stats_sql.COUNTS.row(limit=MAX_COUNT)
     # If counting stopped at the limit, the ready and running counts are both lower bounds: an unread job may be either.
-    is_lower_bound = row.in_line > MAX_COUNT
+    is_lower_bound = row.in_line > MAX_COUNT  # `in_line` is ready plus running.
     return Counts(
         ready=Count.capped(row.ready, MAX_COUNT, more=is_lower_bound),
         running=Count.capped(row.running, MAX_COUNT, more=is_lower_bound),
@@ -123,10 +123,12 @@ def find_id(text: str) -> UUID | None:
     if not (text := text.strip()):
         return None
     id = id_from_text(text)
-    is_uuid = str(id) == text
-    if is_uuid or copies(id, most=1) or claims_of(id, most=1):
+    if str(id) == text:  # The text is a UUID in its standard form.
         return id
-    return parse_event_id(text)
+    # Any text can be hashed to an id, so accept this one only if such an event exists.
+    if copies(id, most=1) or claims_of(id, most=1):
+        return id
+    return parse_event_id(text)  # The text may still be a UUID in another form, such as in braces.
 
 
 def copies(event: UUID, most: int = MAX_COPIES) -> list[Copy]:
@@ -248,7 +250,7 @@ def claims_of(event: UUID, most: int = MAX_CLAIMS) -> list[ClaimStats]:
 def unrouted(text: str = "", most: int = MAX_TOPICS) -> list[UnroutedTopic]:
     """Return the topics that matched no handler and contain `text`, most recently published first."""
     return [
-        UnroutedTopic(topic=row.topic, number=Count(row.amount, row.rows > MAX_COUNT), last_at=row.last_at)
+        UnroutedTopic(topic=row.topic, number=Count(row.amount, more=row.rows > MAX_COUNT), last_at=row.last_at)
         for row in stats_sql.UNROUTED.rows(text=text.lower(), limit=MAX_COUNT, most=most)
     ]
 

@@ -10,8 +10,8 @@ first `reach` rows. The jobs of one event are selected with BETWEEN, so that onl
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
 
-# The parked handler jobs. They only ever wait for a newer worker, and no index lists them by event. This query reads
-# the first `reach` jobs that wait for a newer worker, and the enclosing statement picks the handler jobs among them.
+# A handler job is parked only to wait for a newer worker (`waits_for = 'feature'`). No index lists parked jobs by event, so
+# this query reads the first `reach` jobs with that reason, and the enclosing statement picks the handler jobs among them.
 _PARKED = """SELECT 'parked' AS place, 'parked' AS state, parked.id, parked.event_id, parked.topic, parked.task,
                    parked.queue, parked.attempts, parked.suspect, false AS discard_requested, NULL AS leased_until,
                    NULL AS worker, parked.due_at, '' AS reason, parked.key, parked.enqueued_at, NULL AS started_at,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from typing import Any, Final
 
 from django.db import transaction
@@ -48,9 +48,7 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
     def transition() -> None:
         with transaction.atomic(using=database()):
             sql.LOCK_WRITERS.tuples(lock_timeout=lock_timeout)
-            other_rows = [row for row in stored() if row.handler not in by_name] if declared is None else []
-            # A stored name that is not declared, but leads to a loaded handler, is an alias from before a rename.
-            alias_rows = [row for row in other_rows if loaded_handler_at(row.handler)]
+            alias_rows = _stored_under_aliases(by_name) if declared is None else []
             sql.LOCK_SUBSCRIPTIONS.tuples(
                 handlers=[*names, *(row.handler for row in alias_rows)], lock_timeout=lock_timeout
             )
@@ -65,6 +63,11 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
     retrying(transition)
     signals.subscriptions_declared.send_robust(sender=None, count=len(rows))
     return len(rows)
+
+
+def _stored_under_aliases(current_names: Collection[str]) -> list[Any]:
+    """Return the subscriptions that are stored under the old path of a renamed handler, if that path still leads to it."""
+    return [row for row in stored() if row.handler not in current_names and loaded_handler_at(row.handler)]
 
 
 def declare_for_migrate() -> int:
@@ -91,7 +94,13 @@ def declare_at_start(*, rebinds: bool = True) -> int:
 
 
 def _declare_release(*, rebinds: bool, waits: bool) -> int:
-    """Update the subscriptions from the recorded releases, and return how many this process's code declares."""
+    """
+    Update the subscriptions from the recorded releases, and return how many this process's code declares.
+
+    rebinds: whether to restore the subscriptions that an operator has removed, and to send `subscriptions_declared`.
+        For example, it is False when a worker repeats its write after reconnecting.
+    waits: whether to wait for locks without a timeout.
+    """
     own = HANDLERS.declared()
     reconciling.reconcile(own=own, rebinds=rebinds, waits=waits)
     count = sum(len(one.terms["patterns"]) for one in own.values())

@@ -11,7 +11,8 @@ from django_pgbus.reprs import escaped
 from django_pgbus.tasks import tenant_keys
 
 MAX_SHOWN_CHARACTERS: Final = 200
-_ID_NAMESPACE: Final = UUID("c1d5a7e2-3f48-4b96-8a0d-6e27b94f51c3")  # Changing it lets handled events run again.
+# Never change this: the same string would get a new id, and idempotent handlers would handle its event again.
+_ID_NAMESPACE: Final = UUID("c1d5a7e2-3f48-4b96-8a0d-6e27b94f51c3")
 # UUID() alone also accepts misplaced hyphens, and would give different strings one id.
 _UUID_TEXT: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{32}", re.IGNORECASE)
 
@@ -25,7 +26,7 @@ def parse_event_id(text: str) -> UUID | None:
 
 
 def text_to_store(value: UUID | str) -> str:
-    """Return the start of an id for display, escaping what the database cannot store. A UUID needs no text."""
+    """Return a string id for display, shortened and with unstorable characters escaped. For a UUID, return ""."""
     if isinstance(value, UUID) or _UUID_TEXT.fullmatch(value):
         return ""
     text = escaped(value[:MAX_SHOWN_CHARACTERS])
@@ -38,5 +39,6 @@ def id_from_text(value: str) -> UUID:
     """Return the UUID that the string spells, or else a hash of the string and the selected tenant."""
     if _UUID_TEXT.fullmatch(value):
         return UUID(value)
-    # Tenants have their own ids, so "order-1" is a different event in each. The escapes let any string be encoded.
+    # Tenants have their own ids, so "order-1" is a different event in each.
+    # uuid5() encodes its argument as UTF-8, which would fail for a lone surrogate unless it is escaped.
     return uuid5(_ID_NAMESPACE, tenant_keys.prefixed(value).encode("unicode_escape").decode())

@@ -95,6 +95,7 @@ def matches(pattern: str, topic: str) -> bool:
     compiled(pattern)  # Validate the pattern.
     words = check_topic(topic).split(".")
     # reached[n] is True if the pattern words processed so far can match exactly the first n words of the topic.
+    # For the topic "a.b", it is [False, True, False] after the pattern "a", and [False, True, True] after "a.#".
     reached = [True] + [False] * len(words)
     for pattern_word in pattern.split("."):
         if pattern_word == ANY:  # Every position from the first reached one onward is now reached.
