@@ -18,7 +18,8 @@ from django_pgbus.tasks.middleware import TenantAware, installed
 from django_pgbus.tasks.rules import count_problem
 from django_pgbus.uniqueness.lookup import check_key, is_visible
 
-MAX_JOBS: Final = 10_000  # the highest `limit`, and how many jobs of each kind are searched for those of a tenant
+# The highest `limit` that `jobs()` accepts. It also bounds the search for a tenant's jobs; see `_tenant_params()`.
+MAX_JOBS: Final = 10_000
 
 
 def jobs(key: str, limit: int = 100) -> list[AnyTaskResult]:
@@ -57,7 +58,8 @@ def _tenant_params(limit: int) -> dict[str, Any]:
     """
     Return the parameters with which JOBS_OF_KEY skips the jobs of other tenants.
 
-    `reach` is how many holders, due jobs and later jobs it reads before it filters them by tenant.
+    The statement reads three lists: the slots' holders, the due parked jobs, and the parked jobs that are due later.
+    `reach` is how many rows it reads of each list before it filters them by tenant.
     """
     for name, middleware in installed().items():
         if isinstance(middleware, TenantAware):

@@ -7,8 +7,12 @@ _COLUMNS = "id, queue, priority, task, backend, payload::text AS payload, attemp
 _NOT_RUNNING = "NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, NULL::uuid AS worker"
 
 
-def _readable(text: str) -> str:
-    """Return a text as JSON whose Unicode escapes are plain text, because the JSON operators reject some of them."""
+def _safe_json(text: str) -> str:
+    r"""
+    Return SQL that casts the expression `text` to json, with its Unicode escapes disabled.
+
+    PostgreSQL's JSON operators fail on some escapes, such as `\u0000`. That one becomes the harmless `\/u0000`.
+    """
     return f"replace({text}, chr(92) || 'u', chr(92) || '/u')::json"  # chr(92) is the backslash.
 
 
@@ -16,8 +20,8 @@ def _readable(text: str) -> str:
 # without Unicode escapes, so both forms are compared. `middleware` is NULL in a project without tenants.
 _OF_TENANT = f"""(
     %(middleware)s::text IS NULL
-    OR coalesce({_readable("job.payload")} -> 'context' ->> %(middleware)s::text, '')
-       IN (%(tenant)s::text, {_readable("%(tenant_json)s::json::text")} #>> '{{}}')
+    OR coalesce({_safe_json("job.payload")} -> 'context' ->> %(middleware)s::text, '')
+       IN (%(tenant)s::text, {_safe_json("%(tenant_json)s::json::text")} #>> '{{}}')
 )"""
 
 # The job that holds `slot`, from whichever table it is in. A job that is parked for a slot is left to `_parked()`.
@@ -48,8 +52,9 @@ def _parked(*, due: bool) -> str:
 
     The query reads as many jobs as the parameter `reach` allows, and returns up to `limit` that belong to the tenant.
     """
-    # The jobs that are not due come first in the key's index. Searching for `due_at IS NOT NULL` would let the planner scan
-    # the index of all scheduled jobs, so that condition follows the LIMIT.
+    # A due job has a NULL `due_at`. To find the scheduled jobs, read the key's first rows and filter them after the LIMIT.
+    # This works because NULLs sort last. With `due_at IS NOT NULL` before the LIMIT, the planner might scan the scheduled
+    # jobs of all keys.
     before_limit = "due_at IS NULL" if due else "true"
     after_limit = "true" if due else "due_at IS NOT NULL"
     return f"""

@@ -66,7 +66,7 @@ class Limit(Rule):
         return self.duration.total_seconds() if isinstance(self.duration, timedelta) else float(self.duration)
 
     def problem(self) -> str | None:
-        """Return why the terms are invalid, or None."""
+        """Return why the rule's arguments are invalid, or None."""
         if (seconds := as_seconds(self.duration)) is None:
             return f"duration must be a number of seconds or a timedelta, got {self.duration!r}"
         if not 0 < seconds < _DURATION_BOUND:
@@ -92,7 +92,7 @@ class Limit(Rule):
         return f'ordered=True requires on_conflict="block", got {self.on_conflict!r}' if self.may_reject else None
 
     def conflict(self, task: AnyTask) -> str | None:
-        """Return which of the task's other options would break the order or prevent a redrive, or None."""
+        """Return an error text if another option of the task does not work with `ordered=True`, or else None."""
         if not self.ordered:
             return None
         unique = getattr(task, "unique", None)
@@ -120,7 +120,7 @@ class Limit(Rule):
 
     @property
     def phrase(self) -> str:
-        """Return the words that follow a task's path in a message."""
+        """Return this rule's part of an error message, such as "is ordered" in "shop.tasks.ship is ordered"."""
         return "is ordered" if self.ordered else f"has a limit with on_conflict={self.on_conflict!r}"
 
     @property
@@ -128,7 +128,8 @@ class Limit(Rule):
         """Return whether a new job is refused or dropped if no slot is free."""
         return self.on_conflict != "block"
 
-    locks_at_enqueue = may_reject  # Only an enqueue that needs a slot at once locks the key.
+    # An enqueue that may reject the job must count the free slots at once, so it locks the key's semaphore.
+    locks_at_enqueue = may_reject
 
     @property
     def keeps_order(self) -> bool:
@@ -164,7 +165,7 @@ class BoundLimit(Bound):
 
     @classmethod
     def parse(cls, key: str, name: str, terms: dict[str, Any]) -> BoundLimit | None:
-        """Return the stored rule, or None if it is invalid."""
+        """Build the rule from `terms`, its fields as stored in a job's JSON. Return None if they are invalid."""
         match terms:
             case {"to": int(to), "duration": int() | float() as duration, "on_conflict": str(on_conflict)}:
                 is_in_range = 1 <= to < _INTEGER_BOUND and 0 < duration < _DURATION_BOUND
@@ -176,7 +177,7 @@ class BoundLimit(Bound):
         return None
 
     def describe(self, formats: Formats) -> str:
-        """Return the terms in the user's language."""
+        """Describe the rule in the user's language."""
         return ngettext(
             "at most %(number)s job with this key runs at once; a running job is presumed dead after %(age)s "
             "without a heartbeat",
@@ -186,7 +187,7 @@ class BoundLimit(Bound):
         ) % {"number": formats.number(self.to), "age": formats.age(self.duration)}
 
     def redeclared(self, rule: Limit | None) -> Self | None:
-        """Apply the task's current `to` and `duration`."""
+        """Return a copy with the `to` and `duration` that the task declares now, or None if its limit was removed."""
         return replace(self, to=rule.to, duration=rule.seconds) if rule else None
 
     def strictest(self, declared: Sequence[Self]) -> Self:
@@ -232,7 +233,7 @@ class OrderedLimit(BoundLimit):
     on_dead_letter: str
 
     def describe(self, formats: Formats) -> str:
-        """Return the terms in the user's language."""
+        """Describe the rule in the user's language."""
         if self.on_dead_letter == "halt":
             return gettext("jobs with this key run one at a time, in order; a dead letter halts the key")
         return gettext("jobs with this key run one at a time, in order")
@@ -242,5 +243,9 @@ class OrderedLimit(BoundLimit):
         return replace(self, duration=rule.seconds) if rule else self
 
     def for_backlog(self) -> BoundLimit:
-        """Return a plain limit of 1 for a job that predates the rule. It cannot be ordered: later jobs may have run."""
+        """
+        Return the limit for a job that was enqueued before its task had this rule.
+
+        That is a limit of 1 without ordering, because later jobs of the key may already have run.
+        """
         return BoundLimit(key=self.key, name=self.name, to=1, duration=self.duration, on_conflict="block")

@@ -6,9 +6,13 @@ callers wrote. Replacing is a separate transaction after the one that parks the 
 a race or a crash nothing is replaced and both jobs run.
 
 Only a job that has never started may replace or be replaced. The number of attempts cannot prove that, because a snooze
-or a shutdown gives its attempt back. So the job stores the last delivery number at which it is known not to have started.
-Each claim increments the job's delivery number. Unless `record_unstarted()` then updates the stored number, the two differ
-from then on, and the job counts as started.
+or a shutdown gives its attempt back. Instead, a job has never started if its delivery number equals `unstarted_delivery`,
+a field of its stored rule. Claiming and parking each add 1 to the delivery number:
+
+    event                              delivery  unstarted_delivery
+    enqueued                           0         0
+    claimed, and parked for its key    2         2  (set by `record_unstarted()`)
+    claimed, and started               3         2  (The numbers differ from now on.)
 """
 
 from __future__ import annotations
@@ -123,9 +127,13 @@ def _choose_successors(waiters: Sequence[_Waiter]) -> dict[_Waiter, _Waiter]:
 
 
 def _archive(successors: dict[_Waiter, _Waiter]) -> set[int]:
-    """Archive each job if it and its successor are still parked as they were read. Return the archived ids."""
+    """
+    Archive the jobs in {job: the newer job that replaces it}, and return the archived ids.
+
+    Both jobs of a pair must still be parked, with unchanged delivery numbers. Otherwise one may have started meanwhile.
+    """
     involved = sorted({job.id for pair in successors.items() for job in pair})
-    locked = dict(sql.LOCK_WAITERS.tuples(ids=involved))
+    locked = dict(sql.LOCK_WAITERS.tuples(ids=involved))  # {job id: current delivery number}
     notes = {
         job.id: f"Replaced by job {successor.id}."
         for job, successor in successors.items()

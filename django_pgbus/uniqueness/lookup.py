@@ -32,7 +32,8 @@ def holder(key: str) -> AnyTaskResult | None:
     """
     check_key(key)
     try:
-        stored_key = stored(tenant_keys.prefixed(default_keys.meant_by(key, Unique.option)))
+        resolved_key = default_keys.meant_by(key, Unique.option)  # A task's path stands for the task's default key.
+        stored_key = stored(tenant_keys.prefixed(resolved_key))
         id = keys.holders([stored_key]).get(stored_key)
     except SynchronousOnlyOperation as error:
         suggest_awaiting(error, "holder", "uniqueness.aholder(...)")

@@ -48,7 +48,7 @@ class Unique(Rule):
     on_conflict: OnConflict = "reject"
 
     def problem(self) -> str | None:
-        """Return why the terms are invalid, or None."""
+        """Return why the rule's arguments are invalid, or None."""
         if problem := choice_problem("strategy", self.strategy, STRATEGIES):
             return problem
         if self.on_conflict == "keep_last" and self.strategy != "while_executing":
@@ -56,7 +56,7 @@ class Unique(Rule):
         return choice_problem("on_conflict", self.on_conflict, get_args(OnConflict))
 
     def conflict(self, task: AnyTask) -> str | None:
-        """Return why the task's concurrency limit could refuse the call that "keep_last" must keep, or None."""
+        """Return an error text if "keep_last" is combined with a concurrency limit that rejects jobs, or else None."""
         limit = getattr(task, "limit", None)
         if self.on_conflict == "keep_last" and isinstance(limit, Rule) and limit.may_reject:
             return (
@@ -98,7 +98,7 @@ class BoundKey(Bound):
 
     @classmethod
     def parse(cls, key: str, name: str, terms: dict[str, Any]) -> BoundKey | None:
-        """Return the stored rule, or None if it is invalid."""
+        """Build the rule from `terms`, its fields as stored in a job's JSON. Return None if they are invalid."""
         match terms:  # "keep_last" is stored as "reject" with the extra field `unstarted_delivery`.
             case {"strategy": "while_executing", "on_conflict": "reject", "unstarted_delivery": int(number)}:
                 return KeepLastKey(key=key, name=name, unstarted_delivery=number)
@@ -107,7 +107,7 @@ class BoundKey(Bound):
         return None
 
     def describe(self, formats: Formats) -> str:
-        """Return the terms in the user's language."""
+        """Describe the rule in the user's language."""
         if self.is_held_from_enqueue:
             return gettext("at most one job with this key, from enqueueing until it has run")
         return gettext("at most one job with this key runs at a time")

@@ -215,9 +215,10 @@ FIND_EXPIRED = Statement(
     """
 )
 
-# Free the keys that FIND_EXPIRED found. The caller has already locked the jobs, so their leases cannot be renewed. As a
-# safeguard, this statement checks the leases again. `silent` has the holders as FIND_EXPIRED read them, and `mine` has
-# the keys that still have those holders and that this statement could lock.
+# Free the keys that FIND_EXPIRED found. The caller has already locked the jobs, so their leases cannot be renewed.
+#
+# - `silent` lists each key with the unresponsive run (job id and delivery number) that held it.
+# - `mine` locks the keys that those runs still hold. As a safeguard, it leaves out a key whose run still has a lease.
 REVOKE = Statement(
     sql="""
     WITH mine AS (

@@ -41,6 +41,8 @@ class Cancellations:
         claimed_before = float("inf") if self.notified else now - MIN_AGE_SECONDS
         self.notified = False
         self._next_poll = now + POLL_SECONDS
+        # `job.discard` records a cancel request, and `job.interrupt` a forced one. Keep checking a cancelled job, because a
+        # forced request may follow.
         jobs = {
             job.token: job
             for job in self._held.all()

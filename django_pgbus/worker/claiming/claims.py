@@ -147,11 +147,13 @@ class Claims:
         queue, _ = requirements.parse_key(key)
         if queue in self.levels.paused_queues or not claim.is_supported(key):
             return
-        one_off_claimer = Claimer()  # Its floors lie just below the promoted jobs.
+        # A temporary claimer makes the scan start at the first promoted job of each level, without moving the usual floors.
+        one_off_claimer = Claimer()
         for row in claim.promote_supported(key, limit):
             level = Level(row.queue, row.priority, row.suspect)
-            if not row.suspect:  # A suspect must be claimed alone, which the notification below arranges.
+            if not row.suspect:  # A suspect must be claimed alone, so leave it to a later claim.
                 one_off_claimer.floors.setdefault(level, Floor(floor=row.position - 1))
+            # Notify this process, so that a later claim finds the job if this one does not take it.
             self.notifications.unread.append(["ready", *level, row.position])
         levels = list(one_off_claimer.floors)
         wanted = {group: Wanted(levels, limit)}
@@ -169,9 +171,9 @@ class Claims:
         claimed = self._claim_from_queues(wanted)
         has_more = False
         for group, (levels, limit) in wanted.items():
-            if not levels:
+            if not levels:  # The group had nothing to claim from.
                 self.demand.on_emptied(group, levels)
-            elif not limit:
+            elif not limit:  # The group was full, so the statement left it out.
                 self.demand.on_limit_reached(group)
             elif claimed[group].has_more:
                 has_more |= self._free_capacity(group) > 0
@@ -184,8 +186,8 @@ class Claims:
         """
         Remove and return the first group and its *sibling*, which serves the same queues with the other pool.
 
-        A throttled group is returned alone. The throttle limits the jobs of the whole process, so two groups in one claim
-        could together exceed that limit.
+        A group is *throttled* while the process as a whole may run only a limited number of jobs. Such a group is returned
+        alone, because two groups in one claim could together exceed that number.
         """
         first = next(iter(wanted))
         siblings = {}
@@ -193,7 +195,7 @@ class Claims:
         for group in together:
             if group in wanted:
                 levels, limit = wanted.pop(group)
-                # Another group's claim may have used up the throttle's room in the meantime.
+                # Another group's claim may have brought the process to that limit in the meantime.
                 siblings[group] = Wanted(levels, min(limit, self._free_capacity(group)))
         return siblings
 
@@ -228,7 +230,7 @@ class Claims:
         return Children(free=0, ready=0)
 
     def _pass_on(self, claimed: dict[QueueGroup, list[Delivery]]) -> None:
-        """Pass the jobs of one statement to the intake. After an error, the jobs of the remaining group are requeued."""
+        """Pass each group's claimed jobs to the intake. If that fails for one group, requeue those of the later groups."""
         for group in list(claimed):
             deliveries = claimed.pop(group)
             if not deliveries:

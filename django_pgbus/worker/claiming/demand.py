@@ -22,7 +22,7 @@ from django_pgbus.worker.pools.queue_group import QueueGroup
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Demand:
-    """Where jobs may be ready for this process."""
+    """Tracks which levels may have jobs for this process, and so whether it needs to claim."""
 
     groups: Sequence[QueueGroup]
     claimer: Claimer | SplitClaimer
@@ -33,13 +33,14 @@ class Demand:
     notified: NotifiedJobs = field(default_factory=NotifiedJobs)  # the levels that need one claim
     fast_poll: FastPoll = field(default_factory=FastPoll)  # the levels that need repeated claims
     behind: set[QueueGroup] = field(default_factory=set)  # the groups whose last claim may have left jobs
-    # The keys of the jobs that an older worker could not run and that each queue group can (see queues/requirements.py).
+    # An older worker parks a job that it cannot run, under a key that names the job's queue and requirements (see
+    # queues/requirements.py). These are the keys whose jobs each queue group can run.
     parked_keys: dict[QueueGroup, list[str]] = field(default_factory=dict)
     # The next claim must read every level. Any thread may set this, and only the consumer's thread clears it.
     may_have_work: bool = True
 
     def needs_claim(self, is_listening: Callable[[], bool]) -> bool:
-        """Add the reasons that have come due, and return whether there is any reason to claim."""
+        """Return whether any level may have a job to claim now."""
         self.notified.add_due_rechecks()
         has_rate_limited = any(map(self.pacer.room, self.groups))
         if has_rate_limited and not is_listening():
@@ -63,6 +64,7 @@ class Demand:
             self.may_have_work = False  # Reset first, so that a concurrent on_capacity() call is not overwritten.
             return {group: group.levels() for group in self.groups}
         notified = {*self.notified.pending, *self.fast_poll.levels}
+        # A notification that `turns` has deferred causes no claim. But a group that claims anyway reads that level too.
         notified_or_deferred = notified.union(self.turns.levels())
         levels = {}
         for group in self.groups:
@@ -91,7 +93,7 @@ class Demand:
             self.fast_poll.open()
 
     def end_claim(self, *, has_more: bool, suspects_left: bool) -> None:
-        """Drop the reasons that the claim has used up."""
+        """Forget the notifications that the claim has handled, and request another claim if jobs may be left."""
         self.notified.end_claim(self.claimer.any_pool_has_claimed)
         if not suspects_left:
             self.suspects.waiting = False

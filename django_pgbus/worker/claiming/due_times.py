@@ -16,7 +16,7 @@ class DueTimes:
         self.soonest = float("inf")
         self._queues_to_read: set[str] = set()  # the queues whose due times must be read from the database
         self.read_at = float("inf")  # when to read them
-        self._unannounced_until: dict[str, float] = {}  # until when other processes may not know of a queue's due job
+        self._unannounced_until: dict[str, float] = {}  # by queue: when the period that `own()` has started ends
 
     def add(self, queue: str, seconds: float) -> None:
         """Record that a job is due in `seconds`."""
@@ -32,7 +32,12 @@ class DueTimes:
         self._unannounced_until = {queue: until for queue, until in self._unannounced_until.items() if until > now}
 
     def own(self, queue: str, seconds: float) -> None:
-        """Record that for `seconds`, a queue may have a due job of which no other process knows."""
+        """
+        Make this process responsible for moving a queue's due jobs, until the first poll after `seconds` have passed.
+
+        Normally a process lets the idle processes ahead of it move a due job. They cannot if they do not know of the job,
+        for example because this process has delayed it since their last poll.
+        """
         self._unannounced_until[queue] = max(time.monotonic() + seconds, self._unannounced_until.get(queue, 0.0))
 
     def is_own(self, queue: str) -> bool:
@@ -40,13 +45,13 @@ class DueTimes:
         return queue in self._unannounced_until
 
     def read_in(self, queues: Iterable[str], seconds: float) -> None:
-        """Read the next due times of these queues in `seconds` at the latest."""
+        """Have `take()` read these queues' next due times from the database, in `seconds` at the latest."""
         self._queues_to_read.update(queues)
         self.read_at = min(self.read_at, time.monotonic() + seconds)
 
     def take(self) -> dict[str, float]:
-        """Remove and return the times that have passed. First make the read that `read_in()` has planned, if it is due."""
-        if time.monotonic() >= self.read_at:
+        """Remove and return {queue: due time} for the queues that have a due job."""
+        if time.monotonic() >= self.read_at:  # `read_in()` has asked for fresh due times.
             queues = sorted(self._queues_to_read)
             self._queues_to_read = set()
             self.read_at = float("inf")

@@ -34,7 +34,7 @@ class NotifiedJobs:
     """The levels (queue and priority) that notifications have named, and the jobs that still need a claim."""
 
     def __init__(self) -> None:
-        # The levels to claim from next, each with the position of the job to expect there, or 0.
+        # The levels to claim from next, each with the queue position of the notified job, or 0 if none is expected.
         self.pending: dict[Level, int] = {}
         self._expires_at: dict[Level, float] = {}  # when to forget that a notification named the level
         self._recheck_at: dict[Level, float] = {}  # when to claim again, because a claim missed the notified job
@@ -82,7 +82,7 @@ class FastPoll:
 
     def __init__(self) -> None:
         self._until = 0.0  # when the fast-poll window ends
-        self.levels: dict[Level, float] = {}  # those to poll, each with the end of its own window
+        self.levels: dict[Level, float] = {}  # the levels to poll, each with the end of its own window
         self._claim_started_at = 0.0
         self._last_claimed: list[Delivery] = []  # the jobs of the last claim that was not empty
         self._found_jobs = False  # whether a claim in this round returned jobs
@@ -128,15 +128,15 @@ class FastPoll:
         """Return whether all queue groups have been running jobs for longer than FAST_POLL_PAUSE_SECONDS."""
         return self._busy_seconds > FAST_POLL_PAUSE_SECONDS
 
-    def pause(self, place: int) -> float:
+    def pause(self, processes_ahead: int) -> float:
         """
         Return the seconds to wait before the next claim.
 
-        The pause grows while the queue groups stay busy. It also grows with `place`, the number of idle processes that act
-        on a notification before this one does.
+        The pause grows while the queue groups stay busy. It also grows with `processes_ahead`, the number of idle processes
+        that act on a notification before this one does.
         """
-        if place:
-            return min(place * PAUSE_WHILE_BUSY_SECONDS, FAST_POLL_SECONDS)
+        if processes_ahead:
+            return min(processes_ahead * PAUSE_WHILE_BUSY_SECONDS, FAST_POLL_SECONDS)
         if self.is_busy:
             return min(self._busy_seconds, PAUSE_WHILE_BUSY_SECONDS)
         return PAUSE_AFTER_CLAIM_SECONDS if self._found_jobs else FAST_POLL_PAUSE_SECONDS

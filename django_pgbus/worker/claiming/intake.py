@@ -97,7 +97,8 @@ class Intake:
         with self.requeuer.on_error(deliveries):  # Requeue all, as it is unknown which slots and keys they hold.
             allowed = self._acquire(group, deliveries)
         with self.requeuer.on_error(allowed):
-            without_rate_token = self.pacer.paced.hold(group, allowed)  # A timer passes on the others when due.
+            # `paced` keeps each job that has a rate token, and passes it to the group when the token is due.
+            without_rate_token = self.pacer.paced.hold(group, allowed)
         group.put(without_rate_token)
         return allowed
 
@@ -105,7 +106,7 @@ class Intake:
         """Acquire the jobs' concurrency slots, uniqueness keys and event claims. Return the jobs that may run."""
         picked = try_acquire([one for one in deliveries if one.constraints is not None], self.is_loss)
         if any(constraints.readable(one.constraints).get(BoundRate) for one in picked.parked):
-            self.pacer.scanner.on_parked()
+            self.pacer.scanner.on_parked()  # Have the scanner read the jobs that now wait for a rate limit.
         no_longer_held = picked.gone  # for example, parked or discarded
         blocked_by_lock = picked.contested  # This process keeps these jobs, and tries again later.
         cannot_run = (*no_longer_held, *blocked_by_lock)

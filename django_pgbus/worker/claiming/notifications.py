@@ -44,9 +44,13 @@ class Notifications:
     peers: deque[list[list[str]]] = field(default_factory=lambda: deque(maxlen=1))  # the latest list of live processes
 
     def can_wait(self, notification: Any) -> bool:
-        """Return whether the consumer already plans to claim from this notification's level. Any thread may call this."""
+        """
+        Return whether the consumer need not be woken for this notification. Any thread may call this.
+
+        That is so if a calm notification names a level from which the consumer already plans to claim.
+        """
         match notification:
-            # False means that the job is no suspect. `Calm` means that the sender will announce its next job too.
+            # The fields are the kind, queue, priority, suspect flag and position.
             case ["ready", str(queue), int(priority), False, _] if isinstance(notification, Calm):
                 return self.demand.turns.holds(Level(queue, priority))
         return False
@@ -62,7 +66,7 @@ class Notifications:
                 case ["ready", str(queue), int(priority), bool(suspect), int(position)]:  # A job can be claimed.
                     self._on_ready(Level(queue, priority, suspect), position, is_calm=isinstance(notification, Calm))
                 case ["turn", str(worker), list(idle), list(late), int(emptied_position), bool(needs_all), *_]:
-                    # A process has become idle or busy.
+                    # A process has become idle or busy. `on_turn()` describes the fields.
                     self.demand.turns.on_turn(worker, idle, late, emptied_position, needs_all=needs_all)
                 case ["due", str(queue), float() | int() as seconds] if self.levels.serves(queue):  # A job is delayed.
                     self.due_times.add(queue, seconds)
@@ -105,7 +109,8 @@ class Notifications:
     def _on_rescheduled(self, queue: str, seconds: float) -> None:
         """Record that this process has delayed a job by `seconds`."""
         self.due_times.add(queue, seconds)
-        if seconds < self.plan.poll * 2:  # The job may be due before a poll tells the other processes about it.
+        # Other processes learn of the job from their next poll. If it may be due sooner, this process must move it itself.
+        if seconds < self.plan.poll * 2:
             self.due_times.own(queue, seconds + self.plan.poll)
 
     def _rescan_soon(self) -> None:

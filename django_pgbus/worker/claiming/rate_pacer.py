@@ -29,7 +29,7 @@ class RatePacer:
         self._reserved = reserved
         # A group's *backlog* is what this process knows of the parked, rate-limited jobs in the group's queues.
         self._backlogs = {group: Backlog(group.spec.rank, group.lead, group.accepts) for group in groups}
-        # For each group, the id of each level's first ready job when `choose()` last found no waiting job to put first.
+        # {group: {level: id of its first ready job}}. `choose()` compares these ids to detect ready jobs that are stuck.
         self._last_first_ready_ids: dict[QueueGroup, dict[Level, int]] = {}
         self.scanner = Scanner(self._backlogs.values())  # fills the backlogs from the database
         # The claimed jobs whose tokens are not due yet. Its timer thread and the pools' threads write it too.
@@ -38,12 +38,12 @@ class RatePacer:
     def refresh(self) -> None:
         """Give back unspent tokens, read the backlogs if it is time, and prepare the groups for jobs that are due soon."""
         if self.paced.give_back():
-            self.scanner.on_parked()
+            self.scanner.on_parked()  # The returned tokens may let parked jobs start sooner, so read those again.
         self.scanner.read_if_due()
         for group, backlog in self._backlogs.items():
             group.is_pacing = backlog.next_due() < time.monotonic() + PACING_SECONDS
         # Make Python switch threads more often while rate-limited jobs are about to start, so that they start on time.
-        has_tokens = bool(self.paced.purses)
+        has_tokens = bool(self.paced.purses)  # A purse holds the unspent tokens of one key.
         expects_start = has_tokens or any(group.is_pacing for group in self._backlogs)
         switch_interval.shorten(self, wanted=expects_start)
 
@@ -71,29 +71,35 @@ class RatePacer:
         return self._backlogs[group].has_due or self.paced.count(group) >= max(1, group.free_threads())
 
     def room(self, group: QueueGroup) -> int:
-        """Return how many parked, rate-limited jobs to claim now. They may overtake younger jobs in the group's buffer."""
+        """
+        Return how many parked, rate-limited jobs to claim for `group` now.
+
+        Claimed jobs wait for a thread in the group's buffer. A rate-limited job goes to the front of that buffer, so that it
+        starts on time. Even a full group of threads may take one such job for each ordinary job in its buffer.
+        """
         backlog = self._backlogs[group]
         is_any_due = backlog.next_due() == CLAIMABLE_NOW
         if not is_any_due:
             return 0
-        next_buffered, overtakable_jobs = group.threads.overtakable()
+        next_buffered, room_at_front = group.threads.overtakable()
         if next_buffered and not backlog.precedes(next_buffered):
             return 0  # A rate-limited job would overtake a buffered job that should start first.
         room = group.capacity()
         if not group.has_children:
-            room = max(room, overtakable_jobs)  # A rate-limited job may take the place of a job that it overtakes.
-        already_overtaking = group.threads.buffered_first  # jobs that were put at the front of the buffer
-        if already_overtaking > room:
-            return 0  # Those jobs keep the threads busy, so wait and claim more jobs at once later.
+            room = max(room, room_at_front)
+        already_at_front = group.threads.buffered_first
+        if already_at_front > room:
+            return 0  # The threads have enough to do. Waiting lets one later statement claim more jobs.
         return max(0, room - self._reserved(group))
 
     def choose(
         self, group: QueueGroup, limit: int, floors: dict[Level, int], paused: set[str]
     ) -> dict[Head, int | None]:
         """
-        Return the parked, rate-limited jobs that may start and that precede the ready jobs above `floors`.
+        Choose the rate keys to claim from: those whose first parked job (`Head`) may start, and precedes the ready jobs.
 
-        Each job maps to the id at which its claim must stop: that of the first ready job in its level, or None.
+        The claim takes that job and the key's next ones, but must not overtake an older ready job. Each head therefore maps
+        to the id of the first ready job in its level, or to None. The search for ready jobs starts at `floors`.
         """
         backlog = self._backlogs[group]
         first_ready_ids = pacing.first_queued(floors) if floors else {}

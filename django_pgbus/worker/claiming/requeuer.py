@@ -40,10 +40,11 @@ class Requeuer:
 
     @contextmanager
     def on_error(self, deliveries: list[Delivery]) -> Iterator[None]:
-        """If the block raises, keep these jobs for `flush()`, except those that the timer for rate limits has taken over."""
+        """If the block raises, keep these jobs for the next `flush()` to requeue."""
         try:
             yield
         except BaseException:  # A signal receiver may even raise SystemExit.
+            # A job with a start gate (`start`) has been passed to the timer for rate-limited jobs, which will start it.
             self.add(one for one in deliveries if one.start is None)
             raise
 
@@ -62,7 +63,7 @@ class Requeuer:
         if not self._jobs:
             return
         rate_limited = [one for one in self._jobs if one.start is not None or one.rate_token is not None]
-        self._pacer.paced.forgo(self._jobs)
+        self._pacer.paced.forgo(self._jobs)  # Give up their rate tokens.
         # Park rate-limited jobs again. Requeueing would put them at the back of their queue, behind younger jobs.
         parked = pacing.park_again(rate_limited)
         if parked:

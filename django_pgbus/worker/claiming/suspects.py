@@ -38,4 +38,6 @@ class SuspectGate:
         suspect = self._current
         if suspect is None or suspect.ended or not self._held.has(suspect):
             return False
-        return time.monotonic() - (suspect.started_at or time.monotonic()) < self._lease_seconds
+        started_at = suspect.started_at
+        running_seconds = time.monotonic() - started_at if started_at else 0.0
+        return running_seconds < self._lease_seconds

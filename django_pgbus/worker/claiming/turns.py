@@ -6,6 +6,9 @@ delivers those in the same order to everyone, so all agree on an order of the id
 process that became idle last is first in that order, and acts on a notification at once. The others act after a delay, in
 case the first has died. The time at which a process acts is its *turn*. If no process is idle, all act at once.
 
+For example, A, B and C become idle in that order, and then a job is enqueued. C claims at once, while B and A defer the
+notification. If B still finds the job at its turn, it announces that C is *late*, and C no longer counts as idle.
+
 The idle order is only a hint. A process that has missed announcements acts early, and polls ignore the order.
 """
 
@@ -131,7 +134,9 @@ class Turns:
         self._deferred: dict[Work, _Deferred] = {}
         self._last_taken: dict[Work, _Deferred] = {}  # the work that the latest `take()` has returned
         self._late_peers: set[str] = set()  # the processes that failed to claim a job in time, yet to be announced
-        self._emptied_position = 0  # of a notified job whose claim has emptied its level, yet to be announced
+        # The queue position of a notified job that this process has claimed, leaving its level empty; or 0. The next
+        # announcement includes it, so that the other processes can drop their deferred notification of that job.
+        self._emptied_position = 0
         self._processes_ahead = lru_cache(MAX_CACHED_QUEUES)(self._find_processes_ahead)
 
     # --- the order of idle processes --------------------------------------------------------------------
@@ -156,9 +161,9 @@ class Turns:
         Apply a notification that `announce()` has sent, in this process or another.
 
         id: the sender, which moves to the front of the idle processes.
-        idle: the numbers of its idle groups.
+        idle: the indexes of its idle queue groups.
         late: the processes that failed to claim a notified job in time. They no longer count as idle.
-        emptied_position: the position of a notified job that the sender has claimed, leaving none behind it; or 0.
+        emptied_position: the position of a notified job that the sender has claimed, leaving its level empty; or 0.
         needs_all: the sender has more jobs than it can take, so every process is to act at once.
         """
         if id not in self._idle_order and id not in self._peers:
@@ -184,7 +189,8 @@ class Turns:
                 work: one for work, one in self._deferred.items() if one.latest_position != emptied_position
             }
         if needs_all:
-            # Backdate all work, so that it is due now. Without a first position, `on_claimed()` reports nobody as late.
+            # Backdate all work, so that it is due now. The processes ahead then get no time to act first, so clear
+            # `first_position`, which `on_claimed()` would use to report them as late.
             self._deferred = {
                 work: one._replace(since=LONG_AGO, first_position=0) for work, one in self._deferred.items()
             }
@@ -199,17 +205,22 @@ class Turns:
         """Return the number of idle processes that act on a queue's notifications before this one."""
         return len(self._processes_ahead(queue)) if self._waits_for_peers else 0
 
+    def _acts_first(self, work: Work) -> bool:
+        """Return whether no idle process acts on this work before this process does."""
+        return self.place(work.queue) == 0
+
     def _find_processes_ahead(self, queue: str | None) -> list[str]:
         """Return the processes that have an idle group for a queue, and act on its notifications before this one."""
         ahead = []
-        for id, idle in reversed(self._idle_order.items()):
+        for id, idle_numbers in reversed(self._idle_order.items()):  # Start with the process that acts first.
             if id == self._id:
-                specs = [self._groups[number].spec for number in self._announced_idle if number in idle]
-                if self._covers(specs, queue):
-                    break
+                # This process's latest announcement may not have arrived yet, so a group must be idle in both lists.
+                idle_groups = [self._groups[number].spec for number in self._announced_idle if number in idle_numbers]
+                if self._covers(idle_groups, queue):
+                    break  # The remaining processes act after this one.
             elif id in self._queue_peers:
-                specs = [spec for number, spec in enumerate(self._peers[id].groups) if number in idle]
-                if self._covers(specs, queue):
+                idle_groups = [spec for number, spec in enumerate(self._peers[id].groups) if number in idle_numbers]
+                if self._covers(idle_groups, queue):
                     ahead.append(id)
         return ahead
 
@@ -223,7 +234,7 @@ class Turns:
         """Return the monotonic time at which to act on a notification. Idle processes ahead of this one act first."""
         count_ahead = self.place(work.queue)
         if count_ahead == 0:
-            return self._defer_until
+            return self._defer_until  # This is normally in the past, which means at once.
         delay = DELAYS[min(count_ahead, len(DELAYS) - 1)]
         if self._is_behind_one_other_supervisor(work.queue):
             delay = min(delay, OTHER_SUPERVISOR_SECONDS)
@@ -257,8 +268,10 @@ class Turns:
         """
         Remove and return the work on which this process must act now.
 
-        Each item maps to the position of the notified job, or to 0 if another process may have claimed that job. If
-        `is_active` is false, this process does not wait for the idle processes ahead of it.
+        Each item maps to the queue position of the job that this process can expect to claim. That is 0 if another process
+        has had time to claim the job.
+
+        is_active: whether this process takes turns with the others. If not, it does not wait for those ahead of it.
         """
         self._waits_for_peers = is_active and bool(self._queue_peers)
         now = time.monotonic()
@@ -268,21 +281,21 @@ class Turns:
         self._last_taken = {work: self._deferred.pop(work) for work in due}
         expected_positions = {}
         for work, waiting in self._last_taken.items():
-            is_first_to_act = self.place(work.queue) == 0
             is_recent = now - waiting.since <= BUSY_SECONDS
-            expected_positions[work] = waiting.latest_position if is_first_to_act and is_recent else 0
+            expected_positions[work] = waiting.latest_position if self._acts_first(work) and is_recent else 0
         return expected_positions
 
     def _step_aside_if_busy(self, now: float) -> None:
         """
-        Announce that a group is no longer idle if it would be the first to act on new work while it runs a job.
+        Leave new work to an idle process, if this process is first to act on it but has just started a job.
 
-        An idle process then takes the new job, which need not share a CPU with the running one.
+        A group still counts as idle for the first BUSY_SECONDS of a job. Announce it as busy now, so that the new job need
+        not share a CPU with the running one.
         """
         busy = [number for number in self._announced_idle if not self._is_idle(number)]
         if not busy:
             return
-        first_for_queues = {work.queue for work in self._deferred if self.place(work.queue) == 0}
+        first_for_queues = {work.queue for work in self._deferred if self._acts_first(work)}
         stepping_aside = [number for number in busy if self._serves_any(number, first_for_queues)]
         if not stepping_aside:
             return
@@ -336,7 +349,8 @@ class Turns:
         """
         Tell the other processes if a group has become idle or busy. Return the seconds until the next call is due.
 
-        `behind` has the groups that may have left jobs in their queues.
+        `behind` has the groups that may have left jobs in their queues for lack of room. To limit notifications, other
+        groups are announced as busy only after BUSY_SECONDS, and no group is announced as idle again before `_rejoin_at`.
         """
         now = time.monotonic()
         next_at = NEVER
