@@ -143,6 +143,9 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     - `for_threads` locks other jobs for the threads.
     - `claimed` leases the jobs of both pools.
 
+    For example, with two free children and five candidates that may not be prefetched, `cut` finds the third candidate,
+    and the children get the first two.
+
     A row has the columns of CLAIM, and:
 
     - `is_cut`: whether `cut` has found a job.
@@ -281,6 +284,7 @@ def _poll(*, for_pool: bool) -> str:
                 %(bases)s::bigint[], %(floors)s::bigint[])
          AS level (queue, priority, suspect, base, floor)
     CROSS JOIN LATERAL (
+        -- `place` numbers all scanned jobs. `nth` numbers the ready jobs and the leased jobs separately.
         SELECT id, position, leased_until, expired
         FROM (
             SELECT id, position, leased_until, place,

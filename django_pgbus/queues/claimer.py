@@ -50,7 +50,8 @@ class Pool(StrEnum):
 
     THREADS = "threads"  # in the worker process itself, on a thread or as a coroutine
     CHILDREN = "children"  # in a child process
-    # In either place. A serial queue group claims the jobs of all tasks together, using the "children" parameters.
+    # In either place. This is for a *serial* queue group, which runs one sync job at a time. To keep the jobs in order, it
+    # claims those of all tasks together, using the "children" parameters.
     EITHER = "either"
 
 
@@ -64,8 +65,8 @@ class Wanted(NamedTuple):
 class Children(NamedTuple):
     """What a claim needs to know about the child processes of a queue group."""
 
-    free: int  # how many more jobs could start without waiting for another job
-    ready: int  # like `free`, but without the children that have yet to start
+    free: int  # how many more jobs could start without waiting for a running job to end
+    ready: int  # like `free`, but counting only the child processes that are already up
     ahead_tasks: Sequence[str] = ()  # the tasks whose jobs may be prefetched, that is, claimed when no child is free
 
 
@@ -109,17 +110,18 @@ class Floor:
         if not self.claimed or position > self._last_claimed():
             self.claimed.append((began, position))
 
-    def rise(self, began: float, seen: float) -> None:
+    def rise(self, began: float, read_up_to: float) -> None:
         """
-        Advance the floor (where claims start to scan) after a claim that started at `began` and read up to position `seen`.
+        Advance the floor after a claim that started at the time `began` and scanned up to the position `read_up_to`.
 
-        The floor moves only to positions that were claimed at least `FLOOR_DELAY_SECONDS` earlier. Any lower row that
-        was committed in the meantime has just been picked up by this claim.
+        The floor moves only to positions that were claimed at least `FLOOR_DELAY_SECONDS` earlier. For example, a claim
+        takes position 8 while 7 is still uncommitted. The floor stays where it is for that long, so the next claims find
+        7 if it is committed in that time. Only then does the floor move to 8.
         """
         while self.claimed:
             claimed_at, position = self.claimed[0]
             is_too_recent = claimed_at > began - FLOOR_DELAY_SECONDS
-            if is_too_recent or position > seen:
+            if is_too_recent or position > read_up_to:
                 return
             self.claimed.popleft()
             self.floor = max(self.floor, position)
@@ -164,7 +166,7 @@ class Claimer:
     """
 
     def __init__(self, skipped: Callable[[], str] | None = None, server: LastServer | None = None) -> None:
-        """`skipped` returns an array of the tasks that polls pass over, because they belong to another pool."""
+        """`skipped` returns the tasks that polls ignore because they run in another pool, as an SQL array literal."""
         self._skipped_tasks = skipped
         self._server = server or LastServer()
         self.forget()
@@ -226,7 +228,7 @@ class Claimer:
         """
         Claim jobs for the thread pool, which is the only pool here, so `children` is ignored.
 
-        start: another claimer, whose floors (scan positions) this claim uses instead of this claimer's.
+        start: a temporary claimer whose floors say where this scan starts, for example just below newly promoted jobs.
 
         Locks: messages (skipping).
         """
@@ -315,6 +317,8 @@ class Claimer:
             self.floors.setdefault(level, Floor())
         # How far the claims have advanced in each level. The rescan looks for missed jobs up to these positions.
         reached = {level: self.floors[level].reach() for level in rescanned}
+        # A checkpoint saves these positions with a new transaction id. Once all older transactions have ended, no new job
+        # can appear at or below them, so they become the bases.
         floors_have_moved = is_rescan and reached != self._checkpointed_floors
         save_checkpoint = floors_have_moved and len(self._checkpoints) < MAX_CHECKPOINTS
         statement = claim_sql.POLL
@@ -386,10 +390,11 @@ class Claimer:
         for level, read_up_to in reached.items():
             floor = self.floors[level]
             jobs = found.below_floor[level]
-            base = min(safe_bases.get(level, floor.base), read_up_to)
-            if len(jobs) >= MAX_RESCAN_ROWS:  # The rescan hit its row limit, so the base must not pass the unread rows.
-                base = min(base, jobs[-1].position)
-            floor.base = max(floor.base, base)
+            # Later rescans start above the base, so the base may pass only positions that this rescan has read.
+            new_base = min(safe_bases.get(level, floor.base), read_up_to)
+            if len(jobs) >= MAX_RESCAN_ROWS:  # The rescan stopped early, at its row limit.
+                new_base = min(new_base, jobs[-1].position)
+            floor.base = max(floor.base, new_base)
             for job in jobs:
                 self._keep_track_of(job)
             # If the level has no ready job, move the floor past the dead rows that other workers left. Move it only to the

@@ -228,10 +228,12 @@ HELD_BY = Statement(
 )
 
 # Requeues the jobs whose expired leases a poll has found, and marks them as suspects, to be rerun in isolation. The
-# delivery number is not incremented: the missing lease blocks writes from the old worker until the next claim increments
-# it. Normally each job that had started counts an attempt. But if one of a process's started jobs was already a suspect
-# from an earlier crash, it is the likely cause, and only that job counts an attempt. The claim has already added an
-# attempt to every job, so that is subtracted again unless `counted` is true.
+# delivery number is not incremented here. Until the next claim does that, the NULL lease rejects the old worker's writes.
+#
+# The claim has already added an attempt to every job. That attempt is subtracted again unless `counted` is true:
+#
+# - Normally it is true for each job that had started.
+# - If the process was running a suspect from an earlier crash, that job is the likely cause, and only it is counted.
 REQUEUE_EXPIRED = Statement(
     sql=f"""
     WITH expired AS (

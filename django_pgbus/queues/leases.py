@@ -134,13 +134,13 @@ def _mark_superseded(held: HeldDeliveries, not_renewed: list[Delivery]) -> list[
 
 
 def _no_renewals() -> tuple[float, float]:
-    """Return the times of an empty series of renewals, for a process without a supervisor."""
+    """Return a period that never begins, for a process that has no supervisor to renew its leases."""
     return math.inf, -math.inf
 
 
-# A hook that tells when the supervisor last renewed this worker's leases on its behalf. It describes the latest series
-# of renewals during which the leases never expired, and returns two monotonic times: when the first renewal was
-# committed and when the last one was sent. A supervised worker process replaces this default.
+# A hook that returns the period in which the supervisor last kept this worker's leases alive, as two monotonic times:
+# (when its first renewal was committed, when its last renewal was sent). The leases never expired between the two.
+# A supervised worker process replaces this default.
 series: Callable[[], tuple[float, float]] = _no_renewals
 # A hook that tells the supervisor which stream entries this process has leased for a consumer group, so that the
 # supervisor can renew those leases. It does nothing until a supervised worker process replaces it.

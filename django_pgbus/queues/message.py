@@ -93,6 +93,7 @@ class Delivery:
     Add no field here. `run_state.py` says where new state goes, and explains the directions in `metadata`.
     """
 
+    # Each field's `metadata` says when its value is copied between the worker process and a child that runs the job.
     position: int = field(metadata=WITH_JOB)
     id: int = field(metadata=WITH_JOB)
     level: Level = field(metadata=WITH_JOB)
@@ -151,15 +152,16 @@ class Delivery:
     draining: bool = field(default=False, metadata=FLAG_TO_CHILD)
     # The job is running and must not run twice, so neither a shutdown nor a lost lease ends this run.
     at_most_once: bool = field(default=False, metadata=FLAG_TO_WORKER)
-    # The run has reported its own end to another system, so `on_end` hooks need not.
+    # The run has reported its own end to another system, such as Celery's result backend, so `on_end` hooks need not.
     reported: bool = field(default=False, metadata=TO_WORKER)
     # An `on_end` hook has to report this run's success to another system.
     reports_success: bool = field(default=False, metadata=TO_WORKER)
     # The `WorkflowRun`, once the job has called a workflow function.
     workflow: Any = field(default=None, repr=False, metadata=LOCAL)
-    # Why a workflow function has ended this run.
+    # The exception with which a workflow function, such as step() or sleep(), has ended this run.
     halt: BaseException | None = field(default=None, repr=False, metadata=LOCAL)
-    # The job has constraints, and this run did its work and then asked to wait.
+    # The run has raised Snooze, or has finished a workflow step and then suspended. A circuit breaker counts either as a
+    # success. Set only for jobs with constraints.
     waits_after_work: bool = field(default=False, metadata=WITH_OUTCOME)
     # This run has reached a call of on_cancel().
     has_compensations: bool = field(default=False, metadata=FLAG_TO_WORKER)
@@ -167,7 +169,7 @@ class Delivery:
     next_link: Any = field(default=None, repr=False, metadata=WITH_OUTCOME)
     # The `JobInfo`, once middleware or current_job() has needed it.
     info: Any = field(default=None, repr=False, metadata=LOCAL)
-    # The instances of `RunState` by their classes. Their fields have their own directions.
+    # Further state that other modules keep about this run: at most one instance of each subclass of `RunState`.
     states: dict[type, Any] = field(default_factory=dict, repr=False, metadata=WITH_JOB)
 
     def __reduce__(self) -> tuple[Any, ...]:

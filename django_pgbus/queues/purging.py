@@ -18,7 +18,7 @@ from django_pgbus.postgres import Statement
 RUNS_PER_RESTART: Final = 10
 
 
-class Place(NamedTuple):
+class ResumePoint(NamedTuple):
     """Where one purge statement continues."""
 
     after: float = -math.inf  # the sort key that it has reached
@@ -29,23 +29,26 @@ class Place(NamedTuple):
 class Bookmark:
     """Where the statements of one sweep continue. The dispatcher keeps it between the runs of the sweep."""
 
-    places: dict[Statement, Place] = field(default_factory=dict)
+    resume_points: dict[Statement, ResumePoint] = field(default_factory=dict)
 
 
 def next_batch(statement: Statement, bookmark: Bookmark | None, *, limit: int, **params: Any) -> list[Any]:
     """
     Run a purge statement from the bookmark, or from the oldest row if there is none, and return its rows.
 
-    The statement takes the rows whose sort key is at least `after`, and returns the key of each as `reached`. A time is
-    given in seconds since 1970. The statement must hide its limit from the planner, as `LIMIT (SELECT limit)`. Otherwise a
-    planner without statistics would expect fewer matches than the limit, and read and sort all expired rows for each batch.
+    The statement must:
+
+    - Skip the rows whose sort key is below the parameter `after`. A timestamp key is given in seconds since 1970.
+    - Return each row's sort key in the column `reached`.
+    - Hide its limit from the planner, as `LIMIT (SELECT limit)`. Otherwise a planner without statistics would expect fewer
+      matches than the limit, and read and sort all expired rows for each batch.
     """
-    places = bookmark.places if bookmark else {}
-    after, times_caught_up = places.pop(statement, Place())
+    resume_points = bookmark.resume_points if bookmark else {}
+    after, times_caught_up = resume_points.pop(statement, ResumePoint())
     rows = statement.rows(after=after, limit=limit, **params)
     if len(rows) < limit:
         times_caught_up += 1
-    if times_caught_up < RUNS_PER_RESTART:  # Otherwise save no place, so that the next batch starts at the oldest row.
+    if times_caught_up < RUNS_PER_RESTART:  # Otherwise save nothing, so that the next batch starts at the oldest row.
         reached = max((row.reached for row in rows), default=after)
-        places[statement] = Place(reached, times_caught_up)
+        resume_points[statement] = ResumePoint(reached, times_caught_up)
     return rows

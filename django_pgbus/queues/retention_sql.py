@@ -4,9 +4,9 @@ from django_pgbus.postgres import Statement
 
 # True unless the job is a child of a workflow that has yet to store the job's result.
 # - A child normally shares a `batch_id` with the workflow step that waits for it.
-# - A child that was retried as a dead letter has lost its `batch_id`, so it is looked up in the steps' lists of child ids.
-#   The lists are read at most once, and only for a job that may have been retried in that way: one with errors, and with
-#   more deliveries than attempts.
+# - Retrying a dead letter clears its `batch_id`, so such a child is looked up in the steps' lists of child ids instead.
+#   The lists are read at most once, and only if a job looks like a retried dead letter: it has errors, and more deliveries
+#   than attempts, because the retry resets only the attempts.
 _NO_PARENT_NEEDS_RESULT = """CASE
     WHEN job.batch_id IS NOT NULL THEN NOT EXISTS (
         SELECT FROM pgbus_steps AS step WHERE step.batch_id = job.batch_id AND step.state <> 'done' OFFSET 0
@@ -21,8 +21,9 @@ _NO_PARENT_NEEDS_RESULT = """CASE
     ELSE true
 END"""
 
-# A workflow is kept while it has a child among the dead letters, because its steps tell a bulk redrive to skip that child.
-# The child is found by its batch or, after a redrive, by its id. CASE, BETWEEN and OFFSET only steer the planner.
+# True unless the job is a workflow with a child among the dead letters. A bulk retry of dead letters skips such a child,
+# and needs the workflow's steps to recognize it. As above, the child is found by its `batch_id` or else by its id.
+# CASE, BETWEEN and OFFSET only steer the planner.
 _HAS_NO_DEAD_CHILD = """NOT EXISTS (
     SELECT
     FROM pgbus_steps AS step
@@ -37,7 +38,8 @@ _HAS_NO_DEAD_CHILD = """NOT EXISTS (
     OFFSET 0
 )"""
 
-# A chain is looked up by the id of its first job, so that job is kept for as long as any other job of the chain is.
+# True unless the job is the first link of a chain that has an unfinished, dead or recently archived link. The first link
+# must stay as long as the others, because a chain is looked up by that job's id.
 # Its payload contains `"chain":{"ids":[1,2,3]`, starting with its own id. The regular expression extracts those ids.
 _STARTS_NO_KEPT_CHAIN = """
 CASE WHEN strpos(job.payload::text, '"chain":{"ids":[' || job.id || ',') = 0 THEN true ELSE NOT EXISTS (
@@ -56,7 +58,8 @@ CASE WHEN strpos(job.payload::text, '"chain":{"ids":[' || job.id || ',') = 0 THE
     )
 ) END"""
 
-# Deletes the archived jobs that are older than `age` and that no workflow or chain still needs.
+# Deletes the archived jobs that are older than `age` and that no workflow or chain still needs. A job with pending
+# compensations (`on_cancel()` tasks) is kept too: `compensations.settle()` reads its outcome to decide whether they run.
 # Both purges skip the rows before the time `after`, and return each deleted row's time as `reached`, in seconds since
 # 1970. `purging.next_batch()` passes the latest of these times as the next `after`.
 PURGE_ARCHIVE = Statement(
@@ -80,8 +83,10 @@ PURGE_ARCHIVE = Statement(
     locks=("archive",),
 )
 
-# Deletes the dead letters that are older than `age`. Keeps one that has pending compensations (`on_cancel()` tasks), or
-# that still holds a concurrency slot to block the later jobs of its key.
+# Deletes the dead letters that are older than `age`. A dead letter is kept in two cases:
+# - It has compensations (`on_cancel()` tasks) that do not yet record that it is dead (`is_dead`). Without that flag, they
+#   would not run after the deletion.
+# - It still holds a concurrency slot, to block the later jobs of its key.
 PURGE_DEAD_LETTERS = Statement(
     sql="""
     DELETE FROM pgbus_dead_letters

@@ -1,13 +1,13 @@
 """
 Claim for a process that has child processes beside its threads, so that neither pool's backlog holds up the other.
 
-One statement claims for both pools. Each passes over the tasks that are known to belong to the other, and has its own
-floors and rescan (see `claimer.py`). Either may claim a task that is not known yet. Learning where a task belongs
-therefore only narrows a pool's choice, and its floors stay valid.
+One statement claims for both pools, with a set of parameters for each. A pool skips the tasks that are known to run in the
+other pool, and has its own floors and rescan (see `claimer.py`). Until the process has learned where a task runs, either
+pool may claim its jobs. A pool's list of skipped tasks therefore only grows, so it never has to go back for a skipped job.
 
-The statement has one set of parameters for the threads and one for the children. A serial queue group (`Pool.EITHER`)
-claims the jobs of all tasks together, so it has a third set of floors and uses only the children's parameters. In this
-module, `child_pool` is the pool that uses those parameters: `Pool.CHILDREN`, or `Pool.EITHER` for a serial group.
+A *serial* queue group (`Pool.EITHER`) runs one sync job at a time, in either pool. It skips no tasks, has a third set of
+floors, and uses only the children's parameters. In this module, `child_pool` is the pool that uses those parameters:
+`Pool.CHILDREN`, or `Pool.EITHER` for a serial group.
 """
 
 from __future__ import annotations
@@ -93,16 +93,19 @@ class SplitClaimer:
         self._serves = serves
         server = LastServer()
         self._claimers = {pool: Claimer(partial(self._skipped_by, pool), server) for pool in Pool if pool in pools}
+
+        # The tasks that are known now are written into the SQL text. Those learned later are sent as a parameter.
         self._known_at_start = needs_child.copy()
         self._statements: dict[tuple[Statement, Pool], Statement] = {}  # the cache of `_with_task_names()`
         self._skipped: dict[Pool, str] = {}  # an SQL array of the tasks that each pool passes over
         self._skipped_since_start: dict[Pool, str] = {}  # like `_skipped`, without the tasks in `_known_at_start`
         self._known_task_count = -1  # the size of `needs_child` when `_skipped` was built; -1 until then
+
+        # A claim is *lost* if its reply never arrived. All jobs of a claim have the same `claimed_at`, so a leased job
+        # comes from a lost claim if no answered claim has returned its `claimed_at`.
         self._lost_claims: list[_LostClaim] = []
-        # A claim is *lost* if its reply never arrived. The jobs of a claim share one `claimed_at`, so remembering that
-        # time for the answered claims shows which leased jobs came from a lost claim.
-        self._answered_before_loss = 0  # the time of the last answered claim before the lost claims
-        self._answered_since_loss: list[int] = []
+        self._answered_before_loss = 0  # the `claimed_at` of the last answered claim before the lost claims
+        self._answered_since_loss: list[int] = []  # the `claimed_at` of each answered claim since then
 
     def _skipped_by(self, pool: Pool) -> str:
         """Return an array of the tasks that are known to belong to the other pool."""
@@ -163,7 +166,7 @@ class SplitClaimer:
         """
         Claim jobs for each pool in `wanted`, in one statement.
 
-        start: another claimer, whose floors (scan positions) all pools use for this claim instead of their own.
+        start: a temporary claimer whose floors say where all pools start, for example just below newly promoted jobs.
 
         Locks: messages (skipping), and the rows that the `StartMarks` lock (skipping).
         """
@@ -182,6 +185,7 @@ class SplitClaimer:
         self._refresh_skipped_tasks()
         params |= self._pool_params("threads", Pool.THREADS, wanted, claimers)
         params |= self._pool_params("children", child_pool, wanted, claimers)
+        # For Celery jobs that go to a child, the claim can also record the start, which saves each run a statement.
         has_ready_child_or_prefetches = children.ready > 0 or bool(children.ahead_tasks)
         may_record_starts = child_pool in wanted and has_ready_child_or_prefetches
         rows = self._send(params, lease, child_pool, may_record_starts=may_record_starts)
@@ -195,8 +199,10 @@ class SplitClaimer:
     ) -> dict[str, Any]:
         """Return a pool's parameters, prefixed "threads" or "children". A pool that is not in `wanted` gets no levels."""
         levels, limit = wanted.get(pool) or Wanted(levels=[], limit=0)
-        claimer = claimers.get(pool) or Claimer()
-        params = claimer.level_arrays(levels) | {"limit": limit, "learned": self._skipped_since_start[pool]}
+        claimer = claimers.get(pool) or Claimer()  # For an unused pool, a blank claimer supplies the empty arrays.
+        params = claimer.level_arrays(levels)
+        params["limit"] = limit
+        params["learned"] = self._skipped_since_start[pool]  # the tasks to skip, besides those in the SQL text
         return {f"{prefix}_{name}": value for name, value in params.items()}
 
     def _read_claim(
@@ -239,14 +245,14 @@ class SplitClaimer:
             has_more = len(deliveries) >= limit and not _took_last_jobs(deliveries, last_ready)
             result[pool] = Claimed(deliveries, has_more, is_cut)
 
-            # Where the claim has read a whole level, count the level's last ready job as claimed, even if it belongs to the
-            # other pool. This pool's floor can then pass the other pool's jobs, so that later claims do not reread them.
+            # Let this pool's floors pass the jobs that it has skipped, so that later claims do not reread them. For example,
+            # if the threads took position 5 and skipped the children's 6 to 9, record 9 as claimed for the threads.
             for level in levels:
                 if has_more and level == deliveries[-1].level:
-                    break  # The claim reached its limit in this level.
+                    break  # The claim reached its limit here, so it has not read this level or later ones to the end.
                 if level not in last_ready:
                     continue
-                # If no pool reached its limit and yet none took the job, its row was locked. Keep the floor below it.
+                # If all pools had room and none took the level's last job, its row was locked. Keep the floor below it.
                 was_locked = all_below_limit and last_ready[level] not in claimed_positions
                 if not was_locked:
                     claimers[pool].floors[level].record_claim(began, last_ready[level])
@@ -292,7 +298,7 @@ class SplitClaimer:
         """Record that a claim's reply has arrived, so that `requeue_lost()` leaves its jobs alone."""
         if self._lost_claims:
             self._answered_since_loss.append(claimed_at)
-        else:
+        else:  # No lost claim is left to look for, so only the newest time is needed.
             self._answered_before_loss = max(self._answered_before_loss, claimed_at, *self._answered_since_loss)
             self._answered_since_loss.clear()
 
@@ -323,6 +329,7 @@ class SplitClaimer:
             other_result = poll_for(pool)
             if other_result.new_server:
                 return other_result
+            # The first pool schedules the rescans of all pools, so it must wait for the one with the longest pause.
             self._claimers[first].postpone_rescan(self._claimers[pool].next_rescan)
             polled.free |= other_result.free
             polled.expired_leases += other_result.expired_leases

@@ -43,11 +43,12 @@ _KNOWN = f"""{_PARKED},
         LIMIT %(most)s::int
     )"""
 
-# Counts the jobs of each queue in each state. The index does not show whether a job is running.
-# But workers claim jobs in index order and a requeued job goes to the back, so running jobs are always at the front. The
-# statement reads only those rows from the table, and counts the others in the index.
-# Parked jobs are selected with BETWEEN, because with `=` the planner would drop the ORDER BY and could scan the table.
-# `queued` lists the levels that have jobs, and `counts` adds up their ready and running jobs by queue.
+# Counts the jobs of each queue in each state. `queued` lists the levels that have jobs, and `counts` adds up their ready
+# and running jobs by queue.
+#
+# The index does not show whether a job is running. But workers claim jobs in index order and a requeued job goes to the
+# back, so running jobs are always at the front. The statement reads only the first rows from the table, and counts the
+# others in the index.
 QUEUES = Statement(
     sql=f"""
     WITH RECURSIVE queued AS (
@@ -102,6 +103,7 @@ QUEUES = Statement(
                   AND priority = level.priority
                   AND suspect = level.suspect
                 ORDER BY position
+                -- Table rows cost more to read than index entries, so the sample gets only a fifth of the share.
                 LIMIT (SELECT greatest(100, of_level / 5) FROM share)
             ) AS job
         ) AS sample
@@ -125,6 +127,7 @@ QUEUES = Statement(
                    LIMIT (SELECT of_queue FROM share) + 1
                ) AS job
            ) AS delayed,
+           -- With `=` instead of BETWEEN, the planner would drop the ORDER BY and could scan the table.
            (
                SELECT count(*)
                FROM (
@@ -312,18 +315,18 @@ SOONEST = Statement(
 # One page of delayed jobs by due time, from one queue or from all. The index is on (queue, due_at), so this merges the
 # first entries of each queue. Jobs that are due at the same time keep their index order, so that pages do not overlap.
 #
-# Any queue could hold all n = offset + limit first jobs, but reading n from each would read the whole table for a late
-# page. The statement therefore first finds a due time by which the page must end:
+# The page ends at the n-th earliest job, where n = offset + limit. One queue could hold all n jobs, but reading n from
+# each queue could read the whole table. The statement therefore first finds a *bound*, a due time by which the page must
+# end. The n-th earliest job of any sample is such a bound, since more jobs can only make the n-th one earlier.
 #
-# 1. `in_delayed` lists the queues.
-# 2. `bound` samples the first jobs of each queue. `share` is the sample size per queue, at first just above n divided by
-#    the number of queues. The n-th earliest sampled job, if there is one, is the *bound*: the page cannot end after it.
-# 3. `bound` tightens the bound by repeating step 2 with 8 times the sample size, while that size is below n. These rounds
-#    read only jobs up to the current bound, so each reads a small multiple of n rows, however many queues there are.
-# 4. The main query merges the jobs up to the last bound.
+# For example, with n = 1,000 and 10 queues, which `in_delayed` lists:
 #
-# Jobs with the same due time are sorted by queue. A queue that sorts after the bound's queue must leave out the jobs that
-# are due exactly at the bound, so the statement subtracts a microsecond for that queue.
+# 1. `bound` samples the first 101 jobs (`share`) of each queue. The 1,000th earliest of them, if any, is the first bound.
+# 2. `bound` repeats this with 8 times the share, 808, to find an earlier bound. It reads only jobs up to the current bound.
+# 3. The next share would exceed n, so the recursion ends. The main query merges the jobs up to the last bound.
+#
+# Jobs with the same due time are sorted by queue, so the bound is really a pair (due_at, queue). Subtracting a microsecond
+# turns `<=` into `<` for the queues that sort after the bound's queue.
 DUE_FIRST = Statement(
     sql="""
     WITH RECURSIVE in_delayed AS (

@@ -84,7 +84,9 @@ class Coalescer:
                 self.traffic[key] = _Traffic(now, position)
                 return Send.CALM
             pause = max(0.0, now - traffic.committed_at)
-            jobs = max(1, position - traffic.position)  # Positions can go back: threads commit in any order.
+            # All producers share the sequence, so the difference in positions counts all jobs since our last commit.
+            # It can be negative, because threads commit in any order.
+            jobs = max(1, position - traffic.position)
             bucket = max(0.0, traffic.bucket + jobs - pause * CALM_JOBS_PER_SECOND)
             traffic.bucket = min(bucket, MAX_BURSTS_IN_BUCKET * BURST_JOBS)
             traffic.committed_at = now
@@ -114,6 +116,7 @@ class Coalescer:
 # once in this interval.
 LEVEL_CACHE_SECONDS: Final = 60.0
 MAX_CACHED_LEVELS: Final = 10_000
+NO_READY_JOBS: Final = 0  # takes the place of a queue position, which starts at 1
 # The notification that tells workers to check whether any of their jobs was cancelled.
 CANCELLED: Final = ["cancel"]
 
@@ -158,7 +161,7 @@ class _NotifyWorkersHook(CommitHook):
 
     def __init__(self) -> None:
         self.began = time.monotonic()
-        self.levels: dict[Level, int] = {}
+        self.levels: dict[Level, int] = {}  # the lowest position of each level's new ready jobs, or NO_READY_JOBS
         # The monotonic time at which each queue's earliest new delayed job is due. A delay in seconds would be out of
         # date by the end of a long transaction.
         self.soonest: dict[str, float] = {}
@@ -175,7 +178,7 @@ def _register_and_notify(levels: dict[Level, int], due_in: dict[str, float], *, 
     """
     Record the levels of a commit in `pgbus_levels`, and notify workers of the jobs that are ready or due soon.
 
-    `levels` has the lowest position of each level's new ready jobs, or 0 if there are none.
+    `levels` has the lowest position of each level's new ready jobs, or NO_READY_JOBS.
     """
     register_levels(levels)
     ready = [(level, position, ["ready", *level, position]) for level, position in levels.items() if position]
@@ -220,7 +223,8 @@ def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) 
 
     With autocommit off, Django runs no commit hooks, and workers find the jobs by polling instead.
 
-    levels: for each queue and priority, the lowest position of its new jobs. 0 registers it without a notification.
+    levels: for each queue and priority, the lowest position of its new jobs. With NO_READY_JOBS (0), the level is only
+        recorded in `pgbus_levels`, without a notification.
     due: for each queue, the seconds until its earliest new delayed job is due.
     """
     connection = connections[database()]
@@ -233,8 +237,8 @@ def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) 
         return
     hook = shared_hook(connection, _NotifyWorkersHook)
     for level, position in levels.items():
-        lowest = hook.levels.get(level, 0)
-        if not lowest or 0 < position < lowest:  # Keep the lowest position. 0 stands for none.
+        lowest = hook.levels.get(level, NO_READY_JOBS)
+        if not lowest or NO_READY_JOBS < position < lowest:  # Keep the lowest position of any ready job.
             hook.levels[level] = position
     for queue, seconds in (due or {}).items():
         at = time.monotonic() + seconds
@@ -247,13 +251,13 @@ def insert_and_notify(
     """
     Insert at most one job and, if it is ready, notify workers after the commit.
 
-    A *follow-up* is a statement that `row_then()` sends in the insert's round trip. Return the row of the insert, and
-    that of the follow-up or None.
+    Where possible, a second statement (the *follow-up*) is sent in the insert's round trip, and runs after its commit.
+    Return the insert's row and the follow-up's row. The latter is None if the follow-up was not sent or has failed.
 
-    insert: takes `queue` and `priority`, and returns the `position` of a ready job.
-    notifying: the follow-up that notifies workers, such as NOTIFY_NEW. Its last column identifies the server.
-    silent: an optional follow-up that does not notify. It replaces `notifying` when jobs arrive fast or the level must
-        be registered first. `after_commit()` then takes care of the notification.
+    insert: takes `queue` and `priority`, and returns the job's `position`, which is NULL unless the job is ready.
+    notifying: the usual follow-up, which notifies workers, such as NOTIFY_NEW. Its last column identifies the server.
+        It is not used while jobs arrive fast, or if the level must be registered first. `after_commit()` then notifies.
+    silent: the follow-up for those two cases. Pass it if `notifying` also reads something that the caller needs.
     """
     level = Level(params["queue"], params["priority"])
     now = time.monotonic()
@@ -271,7 +275,8 @@ def insert_and_notify(
     else:
         row = insert.row(**params)
         follow_up_row = None
-    if row is not None and row.position is not None:
+    if row is not None and row.position is not None:  # A ready job was inserted.
+        # After a failover, `after_commit()` is needed even if the follow-up has notified: it registers the level again.
         if notified_server is None or _is_new_server(notified_server):
             after_commit({level: row.position})
         else:  # The follow-up has notified the workers. Call decide() only to update the measured job rate.

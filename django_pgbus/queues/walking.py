@@ -60,7 +60,7 @@ class Walk(Generic[Key]):
             most = 1 if is_page_due else 0
         for _ in range(most):
             page_start = self.after
-            yield page_start
+            yield page_start  # The caller now reads the page and updates `self.after`.
             was_first_page = page_start == self._start
             was_last_page = self.after == self._start  # The walk wraps around after the last page.
             self._has_several_pages = not (was_first_page and was_last_page)
@@ -78,6 +78,7 @@ class Walk(Generic[Key]):
         before = self._change_indicator
         self._change_indicator = (writes, self._watch())
         if writes is None or self._change_indicator != before:
-            # A pass that is under way may have gone by the changed row, so a whole pass must follow it.
-            self._passes_left = 1 if self.after == self._start else 2
+            # A pass that is under way may already be past the changed row. Finish that pass, and then make a whole one.
+            is_mid_pass = self.after != self._start
+            self._passes_left = 2 if is_mid_pass else 1
         return self._passes_left <= 0
