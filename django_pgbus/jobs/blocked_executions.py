@@ -1,8 +1,10 @@
 """
 Parked jobs: jobs that wait outside their queue, in `pgbus_blocked_executions`, for one of their rules or for a newer worker.
 
-The columns `waits_for` and `key` tell what a job waits for. To promote the job is to move it to its queue. The feature whose
-rule parked a job decides when to do that, in its `promote` hook.
+The columns `waits_for` and `key` tell what a job waits for. For example, ("semaphore", "account:7") means a slot of the
+concurrency key "account:7". A job with a `due_at` first waits for that time. Once `due_at` is NULL, the job is *due*.
+
+To promote a job is to move it to its queue. The feature whose rule parked the job decides when, in its `promote` hook.
 """
 
 from __future__ import annotations
@@ -35,8 +37,7 @@ class ParkRequest:
     limit: Bound | None  # the job's concurrency limit, if any; its key is stored even if the job waits for another rule
     due_in: float | None = None  # seconds until the job may run, or None if it may run now
     fenced: bool = True  # whether to increment the delivery number, so that the current run cannot store an outcome
-    # If not empty, the job is discarded as a duplicate, for this reason. Two kinds of job are parked anyway: a workflow
-    # that has stored a step, and a job whose uniqueness key is held by a cancelled job.
+    # To discard the job as a duplicate instead of parking it, give the reason here. `sql.PARK` lists two exceptions.
     dropped: str = ""
     deadline: float | None = None  # the Unix time at which a sweep ends the wait, for example because the job expires
 
@@ -149,7 +150,8 @@ def set_due(waits_for: str, ids: Sequence[int], seconds: float | None) -> list[i
     """
     rows = sql.SET_DUE.rows(waits_for=waits_for, ids=list(ids), seconds=seconds) if ids else []
     if rows and seconds is not None:
-        positions = {Level(row.queue, row.priority): 0 for row in rows}  # A parked job has no position yet.
+        # Tell the workers when to look. The position 0 means that no job has entered the queue yet.
+        positions = {Level(row.queue, row.priority): 0 for row in rows}
         due_in = {row.queue: seconds for row in rows}
         wake.after_commit(positions, due_in)
     return [row.id for row in rows]
@@ -158,11 +160,16 @@ def set_due(waits_for: str, ids: Sequence[int], seconds: float | None) -> list[i
 def started_workflows(waits_for: str, key: str) -> Count:
     """Count the workflows that wait for a key and have stored a step."""
     row = sql.STARTED_WORKFLOWS_OF_KEY.row(waits_for=waits_for, key=key, limit=MAX_COUNT + 1)
-    return Count.capped(row.workflows, more=row.scanned > MAX_COUNT and row.workflows > 0)
+    has_unread_jobs = row.scanned > MAX_COUNT
+    return Count.capped(row.workflows, more=has_unread_jobs and row.workflows > 0)  # Shown as "3+", but never as "0+".
 
 
 def preview_discard(waits_for: str, keys: Sequence[str]) -> list[int]:
-    """Read up to `MAX_COUNT` jobs that wait for these keys, and return the ids, except of workflows with a stored step."""
+    """
+    Return the ids of the jobs that would be discarded, among the first `MAX_COUNT` that wait for these keys.
+
+    As in `discardable()`, workflows that have stored a step are left out.
+    """
     return [id for (id,) in sql.DISCARDABLE_OF_KEYS.tuples(waits_for=waits_for, keys=list(keys), limit=MAX_COUNT)]
 
 
@@ -170,7 +177,8 @@ def discardable(waits_for: str, key: str, up_to: int, limit: int, seen_at: str |
     """
     Lock the jobs that wait for a key, except workflows that have stored a step, and return their ids.
 
-    Only jobs with an id up to `up_to` that were already waiting at the time `seen_at` are included.
+    An operator confirms a discard in advance. To spare the jobs that have arrived since, this leaves out those with an id
+    above `up_to`, and those that were parked after the time `seen_at`.
 
     Locks: blocked_executions (SKIP LOCKED).
     """

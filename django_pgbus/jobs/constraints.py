@@ -48,12 +48,13 @@ class Bound:
     """
     A task's rule, such as a concurrency limit, bound to the key of one job. All fields are stored with the job.
 
-    A subclass adds the rule's *terms*: the settings that the task declared at enqueue, such as the size of the limit.
+    A subclass adds the rule's *terms*: the settings that the task declared at enqueue. For example, the rule "two jobs at
+    a time per account" is bound to one job as the key "account:7" with the term `to=2`.
 
     `name` is the display name if the key is hashed or contains a secret, and otherwise empty.
     """
 
-    option: ClassVar[str]  # the argument of `task()`, and the member of the stored JSON
+    option: ClassVar[str]  # the rule's name in `task()` and in the stored JSON, such as "limit"
     texts: ClassVar[Texts]
     waits_for: ClassVar[str]  # the `waits_for` value of a job that this rule has parked
     is_exclusive: ClassVar[bool] = False  # whether the key is one that only one job or batch can hold
@@ -73,15 +74,19 @@ class Bound:
         raise NotImplementedError
 
     def redeclared(self, rule: Any) -> Any:
-        """Return what applies to a stored job whose task now declares `rule`, which is None if it was removed."""
+        """
+        Return this stored rule as updated by a deploy, or None if it no longer applies. By default, it stays as stored.
+
+        `rule` is what the task declares now, or None if the task no longer has this option.
+        """
         return self
 
     def without_rejection(self) -> Self | None:
-        """Return a variant of this rule that cannot reject a new job, or None to leave the rule out."""
+        """Return a variant that makes a conflicting job wait instead of rejecting it, or None to leave the rule out."""
         return self
 
     def strictest(self, declared: Sequence[Self]) -> Self:
-        """Return this rule with the strictest of the terms that several releases declare for it."""
+        """Return this rule with the strictest of the terms that the running releases declare, as during a deploy."""
         return self
 
     def for_backlog(self) -> Bound | None:
@@ -157,7 +162,10 @@ class Constraints:
         """
         Return the JSON to store with the job, or None if it has no constraints.
 
-        It is an object with one member per constraint or, if the job requires features, the pair [features, object].
+        It has one of two forms, depending on whether the job requires features of its worker:
+
+            {"limit": {"key": "account:7", ...}}
+            [["ordered"], {"limit": {"key": "account:7", ...}}]
         """
         members: dict[str, Any] = {
             rule.option: {field.name: getattr(rule, field.name) for field in fields(rule)} for rule in self.rules
@@ -166,8 +174,9 @@ class Constraints:
             members["idempotent"] = True
         requires = self.requires.union(*(rule.requires for rule in self.rules))
         if self.on_failure:
-            # If the job is discarded, `on_failure_pending` stays set until its `on_failure` task has been enqueued.
-            members |= {"on_failure": self.on_failure._asdict(), "on_failure_pending": True}
+            members["on_failure"] = self.on_failure._asdict()
+            # If the job is discarded, this flag stays set until its `on_failure` task has been enqueued.
+            members["on_failure_pending"] = True
             requires |= {requirements.ON_FAILURE}
         if requires:
             return json.dumps([sorted(requires), members])
@@ -224,7 +233,7 @@ def read(text: str | None) -> Constraints:
         raise ValueError(f"The job's stored constraints must be a JSON object, got {type(members).__name__}.")
     on_failure = _parse_failure_task(members.get("on_failure"))
     if on_failure:
-        requires -= {requirements.ON_FAILURE}  # `text()` adds it again.
+        requires -= {requirements.ON_FAILURE}  # `Constraints.text()` derives this feature from `on_failure`.
     return Constraints(
         rules=tuple(
             _parse(kind, stored_rule) for kind in kinds() if (stored_rule := members.get(kind.option)) is not None

@@ -41,7 +41,11 @@ Transition = Callable[[Sequence[Any], float], dict[int, bool]]
 
 
 class OutcomesRefused(Exception):
-    """Raised by an `on_end` hook to roll back the transaction, which is then repeated without the jobs in `ids`."""
+    """
+    Raised by an `on_end` hook to roll back the transaction, which is then repeated without the jobs in `ids`.
+
+    For example, the success of an idempotent handler is refused if its job has lost the claim on its event.
+    """
 
     def __init__(self, ids: set[int]) -> None:
         self.ids = ids
@@ -84,7 +88,7 @@ def complete(outcomes: Sequence[Success], now: float) -> dict[int, bool]:
 
     def write(ordered: Sequence[Success]) -> dict[int, bool]:
         rows = outcome_sql.SUCCEED.tuples(**success_arrays(ordered, now))
-        written = {id: False for id, _ in rows}  # {job id: whether it was discarded}
+        written = {id: False for id, _batch_id in rows}  # {job id: whether it was discarded}
         # `next_link` is the job to enqueue next. A job outside a chain has one only if it has called restart().
         with_successor = (one.delivery for one in ordered if one.delivery.next_link is not None)
         restarting = [run.id for run in with_successor if run.id in written and not document.has_chain(run.payload)]
@@ -114,16 +118,18 @@ def complete_transactional(success: Success, *, may_commit: bool = False) -> boo
         "result": success.result,
         "ran_for": f"{success.ran_for:.6f}",
     }
-    if may_commit and not _uses_feature(success) and can_append_commit():
+    if may_commit and not _needs_more_statements(success) and can_append_commit():
         return _archive_and_commit(run, params)
 
     def write(ordered: Sequence[Success]) -> dict[int, bool]:
         ((archived,),) = outcome_sql.SUCCEED_ONE.tuples(**params)
         return {run.id: False} if archived else {}
 
-    if may_commit and _uses_feature(success):
-        # Avoid the savepoint of `_store()`: if the result is False, the caller rolls everything back.
-        return bool(write([success])) and _end_succeeded(success)
+    if may_commit and _needs_more_statements(success):
+        # `_store()` would create a savepoint, to undo the archiving if a hook refuses the outcome. None is needed here,
+        # because the caller rolls back its whole transaction if the result is False.
+        was_archived = bool(write([success]))
+        return was_archived and _end_succeeded(success)
     return bool(_store(write, [success], "succeeded"))
 
 
@@ -134,6 +140,7 @@ def _archive_and_commit(run: Delivery, params: dict[str, str]) -> bool:
         outcome_sql.SUCCEED_AND_COMMIT.count(**params)
     except DatabaseError as error:
         run.ended = False
+        # If the lease is lost, the statement fails on purpose, so that PostgreSQL skips the COMMIT.
         first_line = str(error).partition("\n")[0]  # Later lines may quote the statement.
         if outcome_sql.LEASE_LOST not in first_line:
             raise
@@ -170,8 +177,8 @@ def snooze(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events, workflow_waits.
     """
-    # A snooze that has an error is a failure that uses no attempt. Parking would lose the error, so such a job is
-    # delayed instead, and asks for a slot after its next claim.
+    # A failure that uses no attempt is also stored as a snooze, with an `error`. Parking cannot store that error, so
+    # such a job is always delayed. It asks for a new slot after its next claim.
     parkable = [one for one in outcomes if one.delivery.constraints is not None and one.error is None]
     parked: dict[int, bool] = {}
     if parkable:
@@ -201,7 +208,7 @@ def dead_letter(outcomes: Sequence[DeadLettered], now: float) -> dict[int, bool]
         rows = outcome_sql.DEAD_LETTER.tuples(
             **_failure_arrays(ordered, now), not_run=[int(one.not_run) for one in ordered]
         )
-        return {id: discarded for id, discarded, _ in rows}
+        return {id: discarded for id, discarded, _batch_id in rows}
 
     return _store(write, outcomes, "dead")
 
@@ -239,15 +246,14 @@ def transition_for(outcome: StoredOutcome) -> Transition:
 def _reschedule(ordered: Sequence[Rescheduled], now: float) -> dict[int, bool]:
     """Delay jobs until their next run. Return {job id: whether the job was discarded instead}."""
     rows = outcome_sql.RESCHEDULE.tuples(**_failure_arrays(ordered, now), delays=[outcome.delay for outcome in ordered])
-    written = {id: discarded for id, discarded, _ in rows}
+    written = {id: discarded for id, discarded, _batch_id in rows}
     for outcome in ordered:
         replacement = outcome.replacement
-        was_delayed = (
-            written.get(outcome.delivery.id) is False
-        )  # The outcome was stored, and the job was not discarded.
+        id = outcome.delivery.id
+        was_delayed = id in written and not written[id]  # The outcome was stored, and the job was not discarded.
         if replacement is not None and was_delayed:
             outcome_sql.REPLACE_DELAYED.count(
-                id=outcome.delivery.id,
+                id=id,
                 payload=replacement.payload,
                 queue=replacement.queue,
                 priority=replacement.priority,
@@ -286,7 +292,7 @@ def _store(
     those that `write` reports as discarded.
     """
     ordered = sorted(outcomes, key=attrgetter("delivery.id"))
-    needing_cleanup = {one.delivery.id: one for one in filter(_uses_feature, ordered)}
+    needing_cleanup = {one.delivery.id: one for one in filter(_needs_more_statements, ordered)}
     if not needing_cleanup:
         return retrying(lambda: write(ordered)) if ordered else {}
 
@@ -308,18 +314,21 @@ def _store(
     return written
 
 
-def _uses_feature(outcome: StoredOutcome) -> bool:
+def _needs_more_statements(outcome: StoredOutcome) -> bool:
     """Return whether storing this outcome may take more than one statement, as when an `on_end` hook has work to do."""
     run = outcome.delivery
-    if run.batch is not None or run.next_link is not None or run.has_compensations or run.reports_success:
-        return True
+    if run.batch is not None or run.next_link is not None or run.has_compensations:
+        return True  # A hook may count the job in its batch, or enqueue the jobs that follow it.
+    if run.reports_success:
+        return True  # A hook reports the result to another system, such as Celery.
     if type(outcome) is Success:
         return run.constraints is not None and _success_needs_cleanup(constraints.readable(run.constraints))
     if run.constraints is not None:
-        return True
+        return True  # The job may hold a slot or a key.
     if type(outcome) is Rescheduled:
+        # Another statement stores the job's new payload, or what a suspended workflow waits for.
         return outcome.replacement is not None or outcome.wait is not None
-    return is_expired_parent(outcome)
+    return is_expired_parent(outcome)  # Its child jobs must be cancelled.
 
 
 def _success_needs_cleanup(stored: constraints.Constraints) -> bool:

@@ -86,10 +86,11 @@ def abandoned(ids: Sequence[int]) -> dict[int, int]:
 @Hook
 def start_marks(tasks: Collection[str]) -> StartMarks | None:
     """
-    Return the SQL that claims jobs of the process pool's `tasks` and records their starts in advance, or None.
+    Return a claim statement that also records the starts of jobs, or None to use the normal claim.
 
-    A job that may run at most once must record its start before it runs. Doing that in the claim saves a statement.
-    The SQL must not do it for a suspect. It returns an extra column for each job:
+    `tasks` are the tasks that run in the process pool. Before a Celery task runs, the worker checks that it may start and
+    records the start, so that it can prevent a second run. Doing both in the claim saves a statement. The claim must not
+    record the start of a suspect. It returns an extra column for each job:
 
     - true: the start was recorded. If the job is requeued before it runs, `on_end` must undo the record.
     - false: the job may start, but nothing was recorded.
@@ -111,7 +112,11 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
 
 @Hook
 def on_rules_added(gained: Mapping[Delivery, Constraints]) -> None:
-    """Park the claimed jobs whose new constraints have a rule that makes jobs wait. The caller has locked their rows."""
+    """
+    Park the claimed jobs that must wait for a rule that they lacked at enqueue, such as a newly deployed rate limit.
+
+    `gained` has each job's new constraints. The caller has locked the jobs' rows.
+    """
 
 
 @Hook
@@ -121,7 +126,11 @@ def may_start(delivery: Delivery) -> bool:
 
 @Hook
 def take_back(deliveries: Sequence[Delivery], worker: str) -> None:
-    """Restore, where that is safe, the leases of running `at_most_once` jobs that may have expired or been lost."""
+    """
+    Give `worker` its leases back, where that is safe, for jobs that it still runs but whose leases it may have lost.
+
+    These jobs may start only once (`Delivery.at_most_once`), so no other worker could finish them.
+    """
 
 
 @Hook
@@ -134,7 +143,8 @@ def on_taken_away(ids: Collection[int]) -> None:
     """
     React to an operator's requeue of running jobs, in the same transaction.
 
-    An old run must not record its start after this. A job that may start only once could otherwise not run again.
+    The old worker may be just about to record a job's start, and the hook must prevent that. If the job may start only
+    once, the new run would find that record and fail.
     """
 
 
@@ -143,15 +153,17 @@ def on_returned(delivery: Delivery) -> None:
     """
     Record that a job with rules has done its work without an error.
 
-    Either its function has returned, or the job now only waits (`Delivery.waits_after_work`).
-    This may run in an event loop, so it must not block.
+    Either its function has returned, or it has finished its work for now and has asked to wait.
+    The hook may run in an event loop, so it must not block.
     """
 
 
 @Hook
 def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool, is_last: bool = False) -> Excuse | None:
     """
-    Record that a job with constraints has failed or raised TryLater. Return an `Excuse` if that is to use no attempt.
+    Record that a job with constraints has failed or raised TryLater, and decide whether the run counts as an attempt.
+
+    Return an `Excuse` if it does not count. For example, a circuit breaker excuses failures while a service is down.
 
     may_retry: False if the task rules out a retry after this error.
     is_last: True on the last attempt of the job or step.
@@ -204,9 +216,10 @@ def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
 @Hook
 def before_cancel_parked(queued: Sequence[EndedJob]) -> None:
     """
-    Free the slots of the `queued` jobs, which have just been archived, before the caller locks any parked job.
+    Free the concurrency slots of the `queued` jobs, which the caller has just archived.
 
-    Slots precede parked jobs in the lock order, so `on_end` would be too late. The same goes for any other such table.
+    A cancellation archives the ready and delayed jobs, then the parked jobs, and then calls `on_end`. That is too late to
+    change slots, or any other table that precedes parked jobs in the lock order. So this hook runs after the first step.
     """
 
 
@@ -215,7 +228,8 @@ def promote(awaited: Collection[tuple[str, str]], *, eager: bool = False) -> int
     """
     Move parked jobs to their queues if their rule now allows it, and return the count.
 
-    `awaited` holds (`waits_for`, key) pairs. With `eager`, also do the work that is normally left to running workers.
+    `awaited` holds (`waits_for`, key) pairs. The test helpers pass `eager`, because no worker is running: the hook must
+    then also do the workers' part, such as moving expired jobs to their queues.
     """
 
 

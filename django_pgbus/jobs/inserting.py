@@ -26,11 +26,15 @@ MAX_ROWS_PER_INSERT: Final = 1000
 
 
 class Allocation(NamedTuple):
-    """A feature's own INSERTs, for a ready and for a delayed job, which also store the job's id in the feature's table."""
+    """
+    A feature's replacements for the normal INSERT, which also store the new job's id in the feature's table.
 
-    send: Statement
-    send_later: Statement
-    params: Mapping[str, Any]
+    For example, the Celery integration inserts a job and maps its Celery task id to the job's id in one statement.
+    """
+
+    send: Statement  # inserts a ready job
+    send_later: Statement  # inserts a delayed job
+    params: Mapping[str, Any]  # the additional parameters of both
 
 
 def insert(jobs: Sequence[NewJob], allocation: Allocation | None = None) -> list[AdmissionResult]:
@@ -42,15 +46,17 @@ def insert(jobs: Sequence[NewJob], allocation: Allocation | None = None) -> list
     first = jobs[0]
     if allocation is not None:
         return _insert_allocated(first, allocation)
-    is_plain = first.id is None and first.constraints is constraints.NO_CONSTRAINTS
-    if len(jobs) == 1 and first.due is None and first.batch is None:
+    has_id = first.id is not None  # The id was allocated in advance, or the job is a dead letter that is being retried.
+    is_plain = not has_id and first.constraints is constraints.NO_CONSTRAINTS
+    is_one_ready_job = len(jobs) == 1 and first.due is None
+    if is_one_ready_job and first.batch is None:
         if is_plain:
             return [_insert_single(insert_sql.SEND, first)]
-        was_dead_letter = first.enqueued_at is not None
-        if first.id is not None and not was_dead_letter and not first.constraints.rules:
+        was_dead_letter = first.enqueued_at is not None  # Only `_admit()` keeps its errors and enqueue time.
+        if has_id and not was_dead_letter and not first.constraints.rules:
             return [_insert_single(insert_sql.SEND_WITH_ID, first, id=first.id, constraints=first.constraints.text())]
     created = _insert_in_chunks(jobs) if is_plain else _admit(jobs)
-    if first.batch is not None or first.id is not None:
+    if first.batch is not None or has_id:
         _count_batch_members(jobs, created)
     return created
 

@@ -35,7 +35,9 @@ class TaskCall:
     backend: BaseTaskBackend
     task: AnyTask
     arguments: Payload
-    is_received: bool = False  # whether the call came through an inbox, where its middleware context is not active
+    # True if an inbox has received the call from another database. The sender's context, such as its tenant, is then
+    # not active, and must be read from the payload.
+    is_received: bool = False
 
 
 # Not frozen, for speed: one instance is created per job.
@@ -52,8 +54,8 @@ class NewJob:
     constraints: Constraints = NO_CONSTRAINTS
     batch: int | None = None  # id of the batch that the job is a member of
     id: int | None = None  # set if the job's id was allocated in advance
-    call: TaskCall | None = field(default=None, repr=False)  # None if the job was described earlier, in another process
-    result: AnyTaskResult | None = field(default=None, repr=False)  # set once it has been built
+    call: TaskCall | None = field(default=None, repr=False)  # None if built from stored data or a Celery message
+    result: AnyTaskResult | None = field(default=None, repr=False)  # the job's `TaskResult`, once one has been built
     # A retried dead letter keeps its delivery number, errors and enqueue time. Only the `admit` hook stores these.
     delivery: int = 0
     errors: str | None = field(default=None, repr=False)
@@ -67,7 +69,7 @@ class Enqueued:
 
     id: int
     enqueued_at: datetime
-    is_new: bool = True  # False if the call was merged into a waiting job, or if its job is stored later
+    is_new: bool = True  # False if a debounced call was merged into another job, or if a batch inserts the job later
 
 
 # Not frozen, for speed: one instance is created per job, and a frozen dataclass takes over twice as long to create.
@@ -84,9 +86,11 @@ class Success:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AwaitedStep:
     """
-    The step at which a workflow is suspended, and the key of the messages that wake it, if any.
+    What a suspended workflow waits for.
 
-    `also` has the step and key of each other wait, if the workflow is suspended at several concurrently.
+    step: the name of the step at which it is suspended.
+    key: the key of the messages that wake it, if any.
+    also: further (step, key) pairs, if it waits at several steps at once.
     """
 
     step: str
@@ -152,7 +156,7 @@ class EndedJob:
     batch: int | None = None  # the batch that has yet to count this job
     constrained: bool = False  # whether the job may hold something to release, such as a slot or the claim on its event
     event: UUID | None = None
-    delivery: int = 0  # the number of the job's last claim; set if `event` is
+    delivery: int = 0  # the job's last delivery number, which is needed to release its claim on `event`
     is_parent: bool = False  # whether the job may have child jobs, which must be cancelled with it
     has_compensations: bool = False  # whether the job may have registered jobs with on_cancel()
     force: bool = False  # whether the job was cancelled with `force=True`
@@ -181,6 +185,7 @@ class EndedJob:
     def from_outcome(cls, outcome: StoredOutcome, state: EndState) -> EndedJob:
         """Return the job whose outcome has been stored."""
         run = outcome.delivery
+        # A workflow that expires is treated as cancelled. An earlier run may have left children and compensations.
         expired_parent = is_expired_parent(outcome)
         return cls(
             run.id,
@@ -226,8 +231,8 @@ class HeldMessage:
     suspect: bool = False
     running: bool | None = None  # whether the job was running when the process exited; None if unknown
     started_at: float = 0.0
-    # True if the run certainly never began, which `started=False` does not prove. The claim of an at-most-once job may
-    # record its start in advance, and this flag lets a requeue undo that record.
+    # True if the run certainly never began, so that a requeue may undo the job's start mark. `started=False` is weaker:
+    # the run may have begun without the supervisor learning of it.
     unstarted: bool = False
 
 

@@ -17,7 +17,7 @@ from django_pgbus.queues.fragments import (
 
 # The end of the note with which a duplicate job is archived, as in "Job 7 held its key."
 DROPPED_NOTE_END = " held its key."
-# The start time of an archived job. It is NULL for a duplicate, which never ran, although versions up to 0.5.0 stored one.
+# The start time of an archived job. Versions up to 0.5.0 stored one even for a duplicate, which never ran, so hide that.
 _ARCHIVED_START = (
     f"CASE WHEN strpos(archived.note, '{DROPPED_NOTE_END}') = 0 THEN archived.started_at END AS started_at"
 )
@@ -27,7 +27,7 @@ _ARCHIVED_START = (
 RELEASED_RECHECK = "interval '2 seconds'"  # how long MAKE_DUE postpones a job that must let older jobs go first
 # Whether a job is a workflow that has stored a step. `{}` is the job's table alias. OFFSET 0 forces a lookup by index.
 _HAS_STEPS = "EXISTS (SELECT FROM pgbus_steps AS step WHERE step.job_id = {}.id OFFSET 0)"
-# Whether the job that holds the uniqueness key `held.key` has a cancel request.
+# Part of PARK: whether the job that holds the wanted uniqueness key (`held.key`) has a cancel request.
 _KEY_HOLDER_IS_CANCELLED = """(
     SELECT holder.discard_requested
     FROM pgbus_messages AS holder
@@ -44,6 +44,13 @@ _KEY_HOLDER_IS_CANCELLED = """(
 #
 # A `delivery_increment` of 1 changes the job's delivery number, so that the current run cannot store an outcome.
 # Only a job that has snoozed has a `due_in`. It has run without a crash, so it is no longer a suspect.
+#
+# The steps are:
+#
+# - `request` locks the jobs that the worker still has leased. `held` has one row of parameters for each job.
+# - `removed` deletes them from the queue, and subtracts the attempt that the claim has counted.
+# - `holders` finds, for each duplicate, the job that holds its key.
+# - `parked` and `archived` insert each job into one of the two tables.
 PARK = Statement(
     sql=f"""
     WITH request AS (
@@ -110,10 +117,10 @@ PARK = Statement(
     again=("messages",),
 )
 
-# Move jobs that waited for a slot or a uniqueness key to the messages table, and create a slot for each job that is
-# given a slot number in `ordinals`.
-# `constraints` replaces the stored constraints of a job whose task no longer declares a limit.
-# The parameters are parallel arrays, and `nth` is a job's index in them.
+# Move parked jobs to their queues. The parameters are parallel arrays, and `nth` is a job's index in them.
+#
+# - `ordinals`, `durations`: the number and the duration of the concurrency slot to create for the job, or NULL for no slot.
+# - `constraints`: new constraints for a job whose task no longer declares a limit, or NULL to keep the stored ones.
 PROMOTE = Statement(
     sql=f"""
     WITH gone AS (
@@ -181,14 +188,13 @@ def awaited_keys(waits_for: str) -> str:
 # List up to `limit` keys that due jobs wait for, starting after the key `after`.
 AWAITED_KEYS = Statement(sql=awaited_keys("%(waits_for)s::text"))
 
-# Mark waiting jobs as due once their scheduled time has passed, so that they can get a slot or a uniqueness key. Their
-# waiting time is measured from the scheduled time. Only the returned rows are locked.
+# Mark parked jobs as due once their scheduled time has passed, so that they can get a slot or a uniqueness key. `due_at`
+# becomes NULL, which means due. Its old value goes to `parked_at`, from which the waiting time is measured. Only the
+# returned rows are locked.
 #
-# `released` is true if an operator has taken away the job's slot. Such a job lets older jobs go first: it `yields` if one
-# of the next 1,000 due jobs of its key was parked before it and is not in a paused queue. The UPDATE has two cases:
-#
-# - A job that yields is postponed by RELEASED_RECHECK, and keeps its `parked_at`.
-# - Any other job gets a `due_at` of NULL, which means due. Its old `due_at` becomes its `parked_at`.
+# The exception is a job whose slot an operator has taken away (`released`). It must not get the slot back ahead of the jobs
+# that were already waiting. If there is such a job, the released job `yields`: it is only postponed by RELEASED_RECHECK.
+# The check reads the key's next 1,000 due jobs, and ignores those in paused queues.
 MAKE_DUE = Statement(
     sql=f"""
     WITH due AS MATERIALIZED (
@@ -312,7 +318,8 @@ SET_DUE = Statement(
 
 # Lock the jobs that wait for one concurrency or uniqueness key, so that an operator can discard them. `up_to` and
 # `seen_at` exclude jobs that began to wait after the operator saw the confirmation page. Workflows that have stored a step
-# are left out. The index is read backwards, so that each chunk finds due jobs before it reaches sleeping workflows.
+# are left out. The descending order puts due jobs (`due_at` is NULL) first, so that repeated calls need not scan past
+# the same sleeping workflows to find them.
 PARKED_OF_KEY = Statement(
     sql=f"""
     SELECT blocked.id
@@ -409,7 +416,8 @@ DISCARD_PARKED = Statement(
     locks=("blocked_executions",),
 )
 
-# Two queries for a WITH RECURSIVE clause. Together they tell whether any parked job is due, without reading the others.
+# Two queries for a WITH RECURSIVE clause, which tell whether any parked job is due without scanning the table. A job is due
+# if `awaited` has a row (a job already marked as due), or if a `due_at` in `scheduled` has passed.
 FIRST_PARKED_JOBS = """scheduled AS ( -- the first scheduled parked job of each queue, by a loose index scan
         (SELECT queue, due_at FROM pgbus_blocked_executions WHERE due_at IS NOT NULL ORDER BY queue, due_at LIMIT 1)
         UNION ALL
@@ -501,7 +509,8 @@ SERVER = Statement(
 )
 
 # Deletes the uniqueness keys of finished or missing batches. Such keys remain only after manual changes to the tables.
-# It reads one page of keys. The returned `after` is where the next page starts, or '' after the last page.
+# A batch's key has the strategy 'until_finished', and its `message_id` is the id of the batch.
+# The statement reads one page of keys. The returned `after` is where the next page starts, or '' after the last page.
 FREE_BATCH_KEYS = Statement(
     sql="""
     WITH page AS MATERIALIZED (
@@ -559,7 +568,7 @@ TRACK_STARTED_JOBS = Statement(
 )
 
 
-# --- The read-only statements behind a purge ----------------------------------------------------------------
+# --- The statements that find the jobs to purge -------------------------------------------------------------
 
 # Counts the jobs of one queue. Parked jobs have no index on their queue, so only the first rows of that table are read.
 CONTENTS = Statement(
@@ -599,7 +608,8 @@ CONTENTS = Statement(
 # Finds the next jobs that were ready or delayed at `seen_at`. Both tables are read in one snapshot and in id order, so a
 # job that moves between them is found exactly once.
 #
-# A job that became ready after `seen_at` is included only if it came from `pgbus_delayed`. That rules out a job with:
+# A job that became ready after `seen_at` is included only if it was delayed before. Its row does not say which table it
+# came from, so the statement rules out the other possibilities. It skips such a job if it has:
 #
 # - constraints, because it may have been parked;
 # - `claimed_at`, because it was running;
@@ -899,7 +909,7 @@ ONE_JOB = Statement(
     """
 )
 
-# The numbers of archived jobs and of jobs waiting for a concurrency slot or uniqueness key, each capped at `limit` + 1.
+# The numbers of parked jobs and of archived jobs, each capped at `limit` + 1.
 # `queues.stats` counts the other states.
 COUNTS = Statement(
     sql="""
@@ -932,8 +942,11 @@ RECENTLY_DISCARDED = Statement(
     """
 )
 
-# Turns jobs that this transaction has archived as succeeded into discarded ones, if they had a cancel request. SUCCEED
-# writes a `note` only for such jobs.
+
+# --- Archived jobs ------------------------------------------------------------------------------------------
+
+# Changes the outcome of jobs that have called restart() from succeeded to discarded, if they had a cancel request.
+# SUCCEED has just archived them in this transaction. It writes a `note` only if there was such a request.
 DISCARD_IF_REQUESTED = Statement(
     sql="""
     UPDATE pgbus_archive
