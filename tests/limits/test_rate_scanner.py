@@ -111,7 +111,7 @@ def test_a_deploy_makes_the_process_read_all_keys_once(process, monkeypatch):
 
 
 def test_too_many_changes_lead_to_a_scan(process, monkeypatch):
-    monkeypatch.setattr(scanner, "MAX_ROWS_PER_LOOK", 1)
+    monkeypatch.setattr(scanner, "MAX_ROWS_PER_CHECK", 1)
     enqueue_many(hourly, [([key], {}) for key in "xyz"])
     assert process.tick() == set("xyz")
 

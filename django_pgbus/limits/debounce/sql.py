@@ -19,7 +19,9 @@ _LATEST_CALL = "greatest(waiting.enqueued_at, excluded.enqueued_at)"
 # job as new and skips it.
 #
 # greatest() keeps a call that has waited for the lock from moving the due time back. least() ignores a NULL `at_most`.
-# The payload of a job that expires starts with its due time (see formats/document.py), which must move too.
+#
+# If the job can expire, its payload starts with `{"options":{"due_in":5`, the seconds from `enqueued_at` to the due time
+# (see formats/document.py). regexp_replace() updates that number.
 DEBOUNCE = Statement(
     sql=f"""
     WITH asked AS (

@@ -69,6 +69,7 @@ def _stored_key(rule: Debounce, call: TaskCall, payload: str) -> str:
     With the path, one task cannot replace the job of another. With the hash, a key may have any length and contain
     sensitive arguments.
     """
+    # A call that an inbox has received is not in its sender's context, so its tenant comes from the payload.
     with tenant_keys.of_job(payload) if call.is_received else nullcontext():
         key = rule.scoped_key_of(call.task, call.arguments.args, call.arguments.kwargs)
     return hashlib.sha256(f"{default_keys.of(call.task)}\x00{key}".encode()).hexdigest()

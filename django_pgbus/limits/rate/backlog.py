@@ -22,7 +22,8 @@ class Backlog:
     This is only a hint: a claim reads the rows again. Three functions describe the queue group:
 
     rank: returns a queue's place in the claim order, or None if the group does not serve the queue.
-    lead: returns by how many claimed jobs a level is ahead. Among levels of equal rank and priority, the lowest goes first.
+    lead: returns how many more jobs a level has supplied than others of equal rank and priority. Such levels take turns,
+        so the one with the lowest number goes first.
     accepts: returns whether the group's pool runs a task.
     """
 
@@ -112,6 +113,7 @@ class Backlog:
         Levels are served in claim order, whether their jobs are ready or parked. Within a level, the older job goes first.
         Each head maps to the id at which its claim must stop: that of its level's first ready job, or None.
         """
+        # The claim order of the first level that has a ready job. The heads of later levels must wait.
         first_ready_order = min(map(self._claim_order, first_ready_ids), default=None)
         chosen: dict[Head, int | None] = {}
         by_order_and_age = sorted((self._claim_order(level), head.id, level) for level, head in self._due_levels())

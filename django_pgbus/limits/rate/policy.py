@@ -22,11 +22,12 @@ MAX_PER_SECONDS: Final = 366 * 86400
 
 # A job always starts a little after the start time that it was given. Start times are spaced as if the period were longer
 # by this fraction (the *allowance*), so that a late start followed by punctual ones still keeps to the limit.
+# For example, 10 starts per second are spread over 1.03 seconds, so each may be up to 0.03 seconds late.
 ALLOWANCE_SHARE: Final = 0.03
 MIN_ALLOWANCE_SECONDS: Final = 0.03
 MAX_ALLOWANCE_SECONDS: Final = 1.0
-# A high limit lengthens the period further, by up to this fraction of one second. The added time, the *reserve*, lets
-# tokens stay valid for longer without breaking the limit.
+# Under a high limit, the period is lengthened again, by up to this fraction of `min(period, 1 second)`. The added time,
+# the *reserve*, lets tokens stay valid for longer without breaking the limit.
 RESERVE_SHARE: Final = 0.04
 # The reserve is 0 up to the first of these rates, and grows linearly to its full size at the second (starts per second).
 RESERVE_FROM: Final = 1000

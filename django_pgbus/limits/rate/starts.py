@@ -15,14 +15,14 @@ from django_pgbus.limits.rate.tokens import Token
 from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import report_error
 
-TIMER_IDLE_SECONDS: Final = 1.0
+TIMER_IDLE_SECONDS: Final = 1.0  # the timer thread ends after this long without a job
 # The minimum time between two calls of `on_capacity`, which tells the consumer that it may be able to claim more
 # jobs.
 CAPACITY_REPORT_SECONDS: Final = 0.05
-MAX_MISSES: Final = 20  # a job that has missed this many tokens in a row gives up its thread
+MAX_MISSES: Final = 20  # a job gives up its thread once more than this many of its tokens have expired unspent
 SWITCH_SECONDS: Final = 0.0005  # the shortened value for `sys.setswitchinterval()`
-# A job is passed to its thread early by the lead time (`clock.lead`) or by the interval between tokens, each divided by
-# its number here, whichever is less.
+# A job is passed to its thread a little before its token is due: by a third of the lead time (`clock.lead`), but at most
+# by a quarter of the interval between tokens.
 EARLY_LEAD_DIVISOR: Final = 3
 EARLY_INTERVAL_DIVISOR: Final = 4
 

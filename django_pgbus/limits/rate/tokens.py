@@ -29,13 +29,15 @@ DEADLINE_MARGIN_SECONDS: Final = 0.02
 # A job is given up early if it would expire before its token is due. That check covers only near deadlines: up to this
 # many seconds after the last token that a claim could take now.
 DEADLINE_LOOKAHEAD_SECONDS: Final = 0.3
-# Under a high limit, ordinary tokens can expire before their jobs start.
-# While such a limit is not being reached, jobs get *long* tokens. With N for this constant, a long token costs N ordinary
-# tokens, and stays valid for an extra N * `Rate.reserve` seconds. (The reserve is the time that each period leaves unused.)
-# A job can then be N reserves late, but jobs start N times less often, so all the late starts fit into one reserve.
+# Under a high limit, ordinary tokens can expire before their jobs start. While such a limit is not being reached, jobs get
+# *long* tokens. A long token costs this many ordinary tokens, and stays valid for this many times `Rate.reserve` longer.
+#
+# For example, at 5,000 starts per second, each second leaves a reserve of 0.04 s unused, which is room for about 190 starts.
+# A long token lasts 8 * 0.04 = 0.32 s longer. Long tokens are 8 times further apart, so 0.32 s also contain about 190 of
+# them. Even if all those jobs start late, in the next period, they fit into its reserve.
 LONG_TOKEN_INTERVALS: Final = 8
 MAX_CLOCK_DRIFT: Final = 0.0005  # seconds per second, the most that NTP slews a clock
-MAX_KEYS: Final = 200  # the most rate limit keys that one transaction handles
+MAX_RELEASED: Final = 200  # how many earlier job ids `KeyState.released` keeps when one is added
 MAX_EXPIRED: Final = 1000  # the most expired jobs that one transaction handles
 MAX_GIVEN_BACK: Final = MAX_BURST  # the most expired tokens that a process remembers for one key
 # A token is postponed until after its commit if that commit would take more than this fraction of the token's valid time.
@@ -133,7 +135,11 @@ def _stored_rate(row: Any) -> Rate | None:
 
 
 def next_at_under(rate: Rate, row: Any) -> float:
-    """Return the time of a key's next token (`next_at`), converted from the limit stored in its row to `rate`."""
+    """
+    Return the time of a key's next token (`next_at`), converted from the limit stored in its row to `rate`.
+
+    For example, if the interval between starts drops from 60 s to 10 s, the next token is due 10 s after the last start.
+    """
     if (stored := _stored_rate(row)) is None or stored.interval == rate.interval:
         return float(row.next_at)
     last_start = row.next_at - stored.interval
@@ -143,7 +149,7 @@ def next_at_under(rate: Rate, row: Any) -> float:
     return float(last_start + rate.interval)
 
 
-def furthest(rate: Rate, now: float) -> float:
+def max_next_at(rate: Rate, now: float) -> float:
     """Return the latest `next_at` that is possible under `rate`. A later one means that the limit or clock changed."""
     return now + MAX_AHEAD_SECONDS + rate.burst * rate.interval
 
@@ -163,7 +169,7 @@ class KeyState:
     released: list[int]  # the ids of jobs that were moved to their queues, and still need a token
     now: float
     override: Override = None
-    is_ample: bool = False  # no token was taken in advance, so the limit is not being reached
+    is_ample: bool = False  # set by `adopt()` if the next token was already due, so the limit is not being reached
 
     def adopt(self, name: str, rate: Rate) -> None:
         """Apply the limit that this process declares, or its override, and record the key's display name."""
@@ -175,7 +181,7 @@ class KeyState:
         if self.next_at <= self.now:
             self.is_ample = True
         self.name = name
-        self.next_at = min(self.next_at, furthest(rate, self.now))
+        self.next_at = min(self.next_at, max_next_at(rate, self.now))
 
     def has_token(self, rate: Rate, ahead: float = 0.0) -> bool:
         """Return whether the next token is due soon enough to be taken. `ahead` allows that many seconds more."""
@@ -184,7 +190,9 @@ class KeyState:
     def tokens_expected(self, ahead: float) -> int:
         """Return an estimate, at least 1, of how many tokens can be taken."""
         rate = _stored_rate(self)
-        return MAX_BURST if rate is None else rate.tokens_within(_horizon(ahead), self.now, self.now) + 1
+        if rate is None:  # The key's limit is not known yet, so assume the largest burst.
+            return MAX_BURST
+        return rate.tokens_within(_horizon(ahead), next_at=self.now, now=self.now) + 1
 
     def is_too_late(self, rate: Rate, deadline: float | None) -> bool:
         """
@@ -198,14 +206,15 @@ class KeyState:
 
     def take(self, rate: Rate) -> Token:
         """Take the next token. If a high limit has room to spare, the token is *long*: it costs more and lasts longer."""
-        # Long tokens are safe only if all workers leave `rate.reserve` unused, which workers of 0.2.0 do not. Any id in
-        # `released` may mean that such a worker uses this key.
-        has_room = self.is_ample and not self.released and self.next_at < self.now + BATCH_SECONDS
-        is_long = has_room and rate.reserve > 0
+        # Long tokens are safe only if all workers leave `rate.reserve` unused, which workers of 0.2.0 do not. Those workers
+        # list the jobs that they promote in `released`.
+        may_have_old_workers = bool(self.released)
+        has_room = self.is_ample and self.next_at < self.now + BATCH_SECONDS
+        is_long = has_room and not may_have_old_workers and rate.reserve > 0
         valid_for = rate.allowance * USABLE_ALLOWANCE
         if is_long:
             valid_for += rate.reserve * LONG_TOKEN_INTERVALS
-        # `clock.lead` is the time until this transaction has committed. It must not use up much of `valid_for`.
+        # The job cannot start until the commit, `clock.lead` from now. If that uses up much of `valid_for`, delay the token.
         delay = clock.lead if clock.lead > valid_for * MAX_COMMIT_FRACTION else 0.0
         at = rate.token_at(self.next_at, self.now + delay)
         self.next_at = rate.advance(self.next_at, at, LONG_TOKEN_INTERVALS if is_long else 1)
@@ -223,13 +232,14 @@ class KeyState:
                 self.next_at -= interval
             else:
                 # Other jobs hold later tokens, which may be due up to MAX_AHEAD_SECONDS from now. To stay clear of them,
-                # refund only the part of this token's interval that lies beyond that time.
+                # refund only the part of this token's interval that lies beyond that time. For example, a token
+                # that is due now and has an interval of 60 s refunds 58.5 s.
                 used = max(0.0, self.now + MAX_AHEAD_SECONDS - token.at)
                 self.next_at -= max(0.0, interval - used)
         if self.wake_at is not None:
-            self.plan()
+            self.mark_awaited()
 
-    def plan(self) -> None:
+    def mark_awaited(self) -> None:
         """Record that jobs wait for this key, by setting `wake_at` to shortly before its next token."""
         rate = _stored_rate(self)
         due = self.now if rate is None else rate.token_at(self.next_at, self.now)
@@ -267,7 +277,14 @@ def _locked(statement: Statement, keys: Iterable[str]) -> dict[str, KeyState]:
 
 
 def save(states: Collection[KeyState], *, check_waiting: bool = False) -> None:
-    """Write the states of keys that this transaction has locked. Locks: rate_limits."""
+    """
+    Write the states of keys that this transaction has locked.
+
+    With `check_waiting`, the statement also looks for each key's parked jobs. If no due job waits any more, it stores NULL
+    as `wake_at`, whatever the state says.
+
+    Locks: rate_limits.
+    """
     if states:
         documents = [{name: getattr(state, name) for name in state.__slots__} for state in states]
         sent = time.monotonic()
@@ -285,9 +302,9 @@ def lock_expired() -> list[int]:
     return [id for (id,) in sql.LOCK_EXPIRED.tuples(limit=MAX_EXPIRED)]
 
 
-def unplanned(keys: Sequence[str]) -> list[str]:
+def not_marked_awaited(keys: Sequence[str]) -> list[str]:
     """Return the rate limit keys whose rows do not record that jobs wait for them."""
-    return [key for (key,) in sql.UNPLANNED.tuples(keys=list(keys))] if keys else []
+    return [key for (key,) in sql.NOT_MARKED_AWAITED.tuples(keys=list(keys))] if keys else []
 
 
 # --- Periodic cleanup of rate keys --------------------------------------------------------------------------
