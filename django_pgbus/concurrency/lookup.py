@@ -11,12 +11,12 @@ from django.core.exceptions import SynchronousOnlyOperation
 from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
 from django_pgbus.concurrency import lookup_sql
 from django_pgbus.concurrency.policy import Limit
-from django_pgbus.postgres.keys import stored
+from django_pgbus.postgres.keys import check_key, stored
 from django_pgbus.tasks import default_keys, results
 from django_pgbus.tasks.calls import suggest_awaiting
 from django_pgbus.tasks.middleware import TenantAware, installed
 from django_pgbus.tasks.rules import count_problem
-from django_pgbus.uniqueness.lookup import check_key, is_visible
+from django_pgbus.uniqueness.lookup import is_visible
 
 # The highest `limit` that `jobs()` accepts. It also bounds the search for a tenant's jobs; see `_tenant_params()`.
 MAX_JOBS: Final = 10_000

@@ -147,7 +147,7 @@ class SubscriptionWriter:
         self._declare = declare
         self.due_at = 0.0  # when to write the event subscriptions; infinite once they are written
 
-    def check_if_lost(self) -> None:
+    def write_again(self) -> None:
         """Schedule another write, because a failover may have lost the last one."""
         self.due_at = 0.0
 

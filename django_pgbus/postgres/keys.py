@@ -6,6 +6,8 @@ import hashlib
 import re
 from typing import Final
 
+from django_pgbus.exceptions import InvalidKey
+
 # Longer keys are hashed, because an index entry may use at most a third of a page.
 MAX_KEY_BYTES: Final = 255
 _UNUSABLE: Final = re.compile("[\x00\ud800-\udfff]")
@@ -21,6 +23,14 @@ def key_problem(key: object) -> str | None:
     if _UNUSABLE.search(key):
         return "contains a NUL byte or half of a surrogate pair, which PostgreSQL cannot store"
     return None
+
+
+def check_key(key: object) -> None:
+    """Raise InvalidKey if no job can have this key."""
+    if problem := key_problem(key):
+        raise InvalidKey(
+            f"The key {problem}. Pass the string that the task's key function returns, or the task's path."
+        )
 
 
 class StoredKey(str):

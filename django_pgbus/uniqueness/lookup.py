@@ -8,9 +8,8 @@ from asgiref.sync import sync_to_async
 from django.core.exceptions import SynchronousOnlyOperation
 
 from django_pgbus.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
-from django_pgbus.exceptions import InvalidKey
 from django_pgbus.jobs import operations
-from django_pgbus.postgres.keys import key_problem, stored
+from django_pgbus.postgres.keys import check_key, stored
 from django_pgbus.tasks import default_keys, results, tenant_keys
 from django_pgbus.tasks.calls import suggest_awaiting
 from django_pgbus.tasks.middleware import current_tenant
@@ -48,14 +47,6 @@ def holder(key: str) -> AnyTaskResult | None:
 async def aholder(key: str) -> AnyTaskResult | None:
     """Asynchronous version of `holder()`."""
     return await sync_to_async(holder, thread_sensitive=True)(key)
-
-
-def check_key(key: object) -> None:
-    """Raise InvalidKey if no job can have this key."""
-    if problem := key_problem(key):
-        raise InvalidKey(
-            f"The key {problem}. Pass the string that the task's key function returns, or the task's path."
-        )
 
 
 def is_visible(job: Any) -> bool:

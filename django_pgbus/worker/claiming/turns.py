@@ -201,13 +201,13 @@ class Turns:
         self._processes_ahead.cache_clear()
         self._must_announce = bool(self._queue_peers)
 
-    def place(self, queue: str | None) -> int:
+    def count_ahead(self, queue: str | None) -> int:
         """Return the number of idle processes that act on a queue's notifications before this one."""
         return len(self._processes_ahead(queue)) if self._waits_for_peers else 0
 
     def _acts_first(self, work: Work) -> bool:
         """Return whether no idle process acts on this work before this process does."""
-        return self.place(work.queue) == 0
+        return self.count_ahead(work.queue) == 0
 
     def _find_processes_ahead(self, queue: str | None) -> list[str]:
         """Return the processes that have an idle group for a queue, and act on its notifications before this one."""
@@ -232,7 +232,7 @@ class Turns:
 
     def _act_at(self, work: Work) -> float:
         """Return the monotonic time at which to act on a notification. Idle processes ahead of this one act first."""
-        count_ahead = self.place(work.queue)
+        count_ahead = self.count_ahead(work.queue)
         if count_ahead == 0:
             return self._defer_until  # This is normally in the past, which means at once.
         delay = DELAYS[min(count_ahead, len(DELAYS) - 1)]

@@ -284,9 +284,9 @@ class Consumer(ConnectedLoop):
         wait = min(next_job_in, next_read_in, retry_in)
         fast_poll = self._demand.fast_poll
         if fast_poll.is_open and self._may_claim_now:
-            place = min((self._turns.place(level.queue) for level in fast_poll.levels), default=0)
-            pause = fast_poll.pause(0 if self._demand.behind else place)
-            if not (fast_poll.is_busy or place):  # The pause is so short that only a due job cannot wait for its end.
+            ahead = min((self._turns.count_ahead(level.queue) for level in fast_poll.levels), default=0)
+            pause = fast_poll.pause(0 if self._demand.behind else ahead)
+            if not (fast_poll.is_busy or ahead):  # The pause is so short that only a due job cannot wait for its end.
                 return max(0.0, min(pause, next_job_in))
             wait = min(wait, pause)
         if self._requeuer.has_leftovers:
@@ -308,7 +308,7 @@ class Consumer(ConnectedLoop):
         for delivery in (*renewal.superseded, *renewal.discarded):
             self._stop_run(delivery)
         sweeps.find_levels()
-        self._subscriptions.check_if_lost()
+        self._subscriptions.write_again()
         self._claimer.forget()
         self._turns.forget()
         self._poller.poll_soon()
