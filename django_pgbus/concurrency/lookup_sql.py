@@ -16,8 +16,10 @@ def _safe_json(text: str) -> str:
     return f"replace({text}, chr(92) || 'u', chr(92) || '/u')::json"  # chr(92) is the backslash.
 
 
-# Whether `job` belongs to the tenant, which is '' for the public schema. The payload may have the tenant's name with or
-# without Unicode escapes, so both forms are compared. `middleware` is NULL in a project without tenants.
+# Whether `job` belongs to the tenant, which is '' for the public schema. The payload's context stores the tenant under the
+# name of its `middleware`, which is NULL in a project without tenants.
+# A stored name may contain Unicode escapes, which `_safe_json()` alters. So it is compared both with the plain `tenant` and
+# with the escaped `tenant_json`, altered in the same way. `#>> '{}'` converts a JSON string to text.
 _OF_TENANT = f"""(
     %(middleware)s::text IS NULL
     OR coalesce({_safe_json("job.payload")} -> 'context' ->> %(middleware)s::text, '')
@@ -52,9 +54,8 @@ def _parked(*, due: bool) -> str:
 
     The query reads as many jobs as the parameter `reach` allows, and returns up to `limit` that belong to the tenant.
     """
-    # A due job has a NULL `due_at`. To find the scheduled jobs, read the key's first rows and filter them after the LIMIT.
-    # This works because NULLs sort last. With `due_at IS NOT NULL` before the LIMIT, the planner might scan the scheduled
-    # jobs of all keys.
+    # A due job has a NULL `due_at`. Testing `due_at IS NOT NULL` before the LIMIT might make the planner scan the scheduled
+    # jobs of all keys, so that test comes after the LIMIT. The result is the same, because NULLs sort last.
     before_limit = "due_at IS NULL" if due else "true"
     after_limit = "true" if due else "due_at IS NOT NULL"
     return f"""

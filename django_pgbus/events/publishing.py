@@ -239,7 +239,7 @@ def _store(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], op
             case "ready":  # One row per level that got ready jobs.
                 lowest_positions[Level(queue, priority)] = position
             case "later":  # One row per level that got delayed jobs.
-                lowest_positions[Level(queue, priority)] = 0  # A delayed job has no position yet.
+                lowest_positions[Level(queue, priority)] = wake.NO_READY_JOBS
                 assert options.delay is not None
                 due_in[queue] = options.delay.total_seconds()
     if lowest_positions:

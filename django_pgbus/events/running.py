@@ -29,7 +29,7 @@ class RunnableHandler(Runnable):
     def __init__(self, path: str) -> None:
         try:
             handler, self.func = find_handler(path)
-        except ImportError:
+        except ImportError:  # The job may come from a release in which the handler has another name.
             if (renamed := names.handler_for(path)) is None:
                 raise
             handler, self.func = find_handler(renamed.stored_name)

@@ -248,6 +248,7 @@ COPIES = Statement(
 
 # Find the subscriptions whose pattern or handler path contains `text`, or whose pattern matches `text` as a topic. As in
 # `sql.PUBLISH`, the regular expression is evaluated only if the topic contains all literal words of the pattern.
+# Appending '.*.#' adds both wildcards to the topic's words, so that a pattern's wildcards pass that test.
 SUBSCRIPTIONS = Statement(
     sql="""
     SELECT known.pattern, known.handler, known.queue, known.priority, known.idempotent, known.created_at,
@@ -300,8 +301,11 @@ HANDLED = Statement(
 
 # --- Idempotency claims and event counts --------------------------------------------------------------------
 
-# Count, for each reason, the handler jobs that were skipped as duplicates. The result is a lower bound if a reason has more
-# than `limit` rows, which happens until the periodic sweep merges them. Returns one row of parallel arrays.
+# Count, for each reason, the handler jobs that were skipped as duplicates. Return one row of parallel arrays.
+# - 'completed': the handler had already handled the event.
+# - 'cached': the same, but the worker knew it without a query.
+# - 'owned': another job was handling the event.
+# Each count is spread over many rows until a sweep merges them. With more than `limit` rows, the sum is a lower bound.
 _SKIPPED = """
     SELECT array_agg(kind.reason) AS skip_reasons,
            array_agg(counted.amount) AS skip_amounts,

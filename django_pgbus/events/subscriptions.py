@@ -29,7 +29,8 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
     A renamed handler may keep its old path as an alias. If `declared` is None, the subscriptions under that path are
     removed, since the handler would otherwise receive each event twice.
 
-    This records no release. If a deployed release has one of the handlers, workers restore that release's subscriptions.
+    Workers derive the subscriptions from the recorded releases, and this function records none. So if a deployed release
+    has one of these handlers, workers later replace the patterns stored here with that release's.
 
     `lock_timeout` is a duration such as "250ms". If a subscription stays locked for longer, the database error is raised.
 
@@ -47,18 +48,19 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
 
     def transition() -> None:
         with transaction.atomic(using=database()):
-            sql.LOCK_WRITERS.tuples(lock_timeout=lock_timeout)
+            sql.LOCK_WRITERS.tuples(lock_timeout=lock_timeout)  # Only one transaction at a time may declare.
             alias_rows = _stored_under_aliases(by_name) if declared is None else []
             sql.LOCK_SUBSCRIPTIONS.tuples(
                 handlers=[*names, *(row.handler for row in alias_rows)], lock_timeout=lock_timeout
             )
+            # Delete the patterns that these handlers no longer declare.
             sql.DROP_OTHERS.count(handlers=names, patterns=[row.pattern for row in rows])
             if alias_rows:
                 sql.DROP.count(
                     handlers=[row.handler for row in alias_rows], patterns=[row.pattern for row in alias_rows]
                 )
             reconciling.write(rows)
-            sql.REBIND.count(handlers=names)
+            sql.REBIND.count(handlers=names)  # Forget that an operator had unsubscribed any of these handlers.
 
     retrying(transition)
     signals.subscriptions_declared.send_robust(sender=None, count=len(rows))
@@ -66,7 +68,7 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
 
 
 def _stored_under_aliases(current_names: Collection[str]) -> list[Any]:
-    """Return the subscriptions that are stored under the old path of a renamed handler, if that path still leads to it."""
+    """Return the subscriptions that are stored under an alias: an old path that still refers to a renamed handler."""
     return [row for row in stored() if row.handler not in current_names and loaded_handler_at(row.handler)]
 
 

@@ -48,8 +48,8 @@ class Bound:
     """
     A task's rule, such as a concurrency limit, bound to the key of one job. All fields are stored with the job.
 
-    A subclass adds the rule's *terms*: the settings that the task declared at enqueue. For example, the rule "two jobs at
-    a time per account" is bound to one job as the key "account:7" with the term `to=2`.
+    A subclass adds fields for the settings that the task declared at enqueue. For example, the rule "two jobs at a time
+    per account" is bound to one job with `key="account:7"` and `to=2`.
 
     `name` is the display name if the key is hashed or contains a secret, and otherwise empty.
     """
@@ -66,11 +66,11 @@ class Bound:
 
     @classmethod
     def parse(cls, key: str, name: str, terms: dict[str, Any]) -> Self | None:
-        """Return the rule that was stored with these values, or None if a term is missing or invalid."""
+        """Build the rule from `terms`, its fields as stored in a job's JSON. Return None if they are invalid."""
         raise NotImplementedError
 
     def describe(self, formats: Formats) -> str:
-        """Return the terms in the user's language, such as "100 per 1 min"."""
+        """Describe the rule in the user's language, such as "100 per 1 min"."""
         raise NotImplementedError
 
     def redeclared(self, rule: Any) -> Any:
@@ -86,7 +86,11 @@ class Bound:
         return self
 
     def strictest(self, declared: Sequence[Self]) -> Self:
-        """Return this rule with the strictest of the terms that the running releases declare, as during a deploy."""
+        """
+        Return this rule with the strictest settings among `declared`, such as the lowest limit. By default, it is unchanged.
+
+        `declared` has each running release's version of the rule. These can differ during a deploy.
+        """
         return self
 
     def for_backlog(self) -> Bound | None:
@@ -214,7 +218,7 @@ def texts_for(waits_for: str) -> Texts:
 @lru_cache(maxsize=4096)
 def read(text: str | None) -> Constraints:
     """
-    Parse a job's `constraints` column. Raise ValueError if it is invalid, or requires a feature that this release lacks.
+    Parse a job's `constraints` column. Raise ValueError if it is invalid or requires an unsupported feature.
 
     Unknown fields are ignored. If a newer version of django-pgbus adds a field that workers must not ignore, it also lists
     a required feature, which causes the ValueError here.

@@ -105,8 +105,10 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
     """
     Acquire what newly claimed jobs need before they run, and return those that must not run now.
 
-    `deliveries` are the jobs with constraints that the earlier features have let through. A worker skips this hook if
-    no job of a claim has a rule or is idempotent. The `taken` list of the result is ignored.
+    The features are called in turn, each with those jobs with constraints that no earlier feature has held back. The
+    caller works out which jobs may run, so the hook need not fill `PickedUp.taken`.
+
+    A worker skips this hook if no job of a claim has a rule or is idempotent.
     """
 
 
@@ -121,15 +123,20 @@ def on_rules_added(gained: Mapping[Delivery, Constraints]) -> None:
 
 @Hook
 def may_start(delivery: Delivery) -> bool:
-    """Return whether a job with rules, which `acquire` has let through, may still start. If not, it is requeued."""
+    """
+    Return whether a claimed job with rules may still start. If not, it is requeued.
+
+    For example, a circuit breaker may have opened after the `acquire` hook ran, while the job waited for a thread.
+    """
 
 
 @Hook
 def take_back(deliveries: Sequence[Delivery], worker: str) -> None:
     """
-    Give `worker` its leases back, where that is safe, for jobs that it still runs but whose leases it may have lost.
+    Restore any lost leases of jobs that `worker` is still running, where that is safe.
 
-    These jobs may start only once (`Delivery.at_most_once`), so no other worker could finish them.
+    These jobs may start only once (`Delivery.at_most_once`), such as Celery tasks without `acks_late`. No other worker
+    could finish them.
     """
 
 
@@ -143,8 +150,8 @@ def on_taken_away(ids: Collection[int]) -> None:
     """
     React to an operator's requeue of running jobs, in the same transaction.
 
-    The old worker may be just about to record a job's start, and the hook must prevent that. If the job may start only
-    once, the new run would find that record and fail.
+    A job that may start only once records its start, and a later run fails if it finds that record. The old worker may be
+    just about to write the record. The hook must prevent that, so that the requeued job can run.
     """
 
 
@@ -153,7 +160,7 @@ def on_returned(delivery: Delivery) -> None:
     """
     Record that a job with rules has done its work without an error.
 
-    Either its function has returned, or it has finished its work for now and has asked to wait.
+    Its function has returned or raised Snooze, or it is a workflow that suspends after finishing a step and failing none.
     The hook may run in an event loop, so it must not block.
     """
 
@@ -210,7 +217,11 @@ def successors(ids: Collection[int]) -> dict[int, int]:
 
 @Hook
 def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
-    """Store the snoozes of jobs that must be parked, pass the jobs to `end.end`, and return them."""
+    """
+    Park those snoozed jobs that will need a new concurrency slot, pass them to `end.end()`, and return them.
+
+    The caller stores the other snoozed jobs as delayed jobs.
+    """
 
 
 @Hook
@@ -218,8 +229,9 @@ def before_cancel_parked(queued: Sequence[EndedJob]) -> None:
     """
     Free the concurrency slots of the `queued` jobs, which the caller has just archived.
 
-    A cancellation archives the ready and delayed jobs, then the parked jobs, and then calls `on_end`. That is too late to
-    change slots, or any other table that precedes parked jobs in the lock order. So this hook runs after the first step.
+    A cancellation archives the ready and delayed jobs, calls this hook, archives the parked jobs, and calls `on_end`.
+    Freeing the slots in `on_end` could deadlock, because slots come before parked jobs in the lock order. The same goes for
+    any other table that comes before them.
     """
 
 

@@ -68,6 +68,7 @@ class RatePacer:
 
     def needs_thread(self, group: QueueGroup) -> bool:
         """Return whether a rate-limited job needs the next free thread of `group`. Any thread may call this."""
+        # Either a parked job could be claimed now, or the claimed jobs that wait for their tokens need all free threads.
         return self._backlogs[group].has_due or self.paced.count(group) >= max(1, group.free_threads())
 
     def room(self, group: QueueGroup) -> int:
@@ -75,19 +76,21 @@ class RatePacer:
         Return how many parked, rate-limited jobs to claim for `group` now.
 
         Claimed jobs wait for a thread in the group's buffer. A rate-limited job goes to the front of that buffer, so that it
-        starts on time. Even a full group of threads may take one such job for each ordinary job in its buffer.
+        starts on time. Prefetched ordinary jobs must not keep such jobs out. So a group of threads may exceed its capacity,
+        until its buffer holds as many rate-limited jobs as ordinary ones.
         """
         backlog = self._backlogs[group]
         is_any_due = backlog.next_due() == CLAIMABLE_NOW
         if not is_any_due:
             return 0
+        # The first ordinary job in the threads' buffer, and how many more rate-limited jobs may be put in front of it.
         next_buffered, room_at_front = group.threads.overtakable()
         if next_buffered and not backlog.precedes(next_buffered):
             return 0  # A rate-limited job would overtake a buffered job that should start first.
         room = group.capacity()
         if not group.has_children:
             room = max(room, room_at_front)
-        already_at_front = group.threads.buffered_first
+        already_at_front = group.threads.buffered_first  # the rate-limited jobs that are waiting for a thread
         if already_at_front > room:
             return 0  # The threads have enough to do. Waiting lets one later statement claim more jobs.
         return max(0, room - self._reserved(group))

@@ -80,7 +80,7 @@ def _groups_in(queues: str) -> tuple[QueueGroupSpec, ...]:
     """Parse the `--queues` text of a process. Return no groups if the text is not valid here."""
     try:
         return parse_queues(queues, threads=1)
-    except ValueError:  # The process only consumes streams, or a later release has written the text.
+    except ValueError:  # The process only consumes streams, or a newer pgbus version has written the text.
         return ()
 
 
@@ -268,8 +268,8 @@ class Turns:
         """
         Remove and return the work on which this process must act now.
 
-        Each item maps to the queue position of the job that this process can expect to claim. That is 0 if another process
-        has had time to claim the job.
+        Each item maps to the queue position of the notified job, so that a claim that misses the job can be repeated. It
+        maps to 0 if no particular job is expected, for example because another process has had time to claim it.
 
         is_active: whether this process takes turns with the others. If not, it does not wait for those ahead of it.
         """
@@ -323,12 +323,17 @@ class Turns:
             return
         for job in deliveries:
             taken = self._last_taken.get(job.level)
-            if taken and taken.first_position == job.position:
+            if taken and taken.first_position == job.position:  # No process ahead has claimed the notified job.
                 self._late_peers.update(self._processes_ahead(job.queue)[:MAX_LATE_PEERS])
                 return
 
     def on_emptied(self, levels: Iterable[Level], has_claimed: Callable[[Level, int], bool]) -> None:
-        """Record that a claim has emptied these levels, so that the next announcement can spare other processes a claim."""
+        """
+        Drop the deferred notifications of levels that a claim has emptied.
+
+        If this process has claimed a level's last notified job, its next announcement includes that job's position. The
+        other processes then drop their notifications too, instead of claiming from an empty level.
+        """
         if not self._waits_for_peers or not (self._deferred or self._last_taken):
             return
         for level in levels:
@@ -368,9 +373,9 @@ class Turns:
             elif not was_announced_idle:
                 continue  # The group is busy, and the other processes know that.
             elif full_groups := [one for one in (group, group.sibling) if one and one in behind]:
-                # The group had no room for all ready jobs, so it is announced as busy at once. If it holds
-                # several jobs, many more may be queued. `needs_all` then makes all processes claim at once, because one
-                # after another would be too slow.
+                # The group may have left ready jobs for lack of room. Omit it from `idle`, which announces it as busy now.
+                # If it holds several jobs, many more may be queued. `needs_all` then makes all processes claim at once,
+                # because one after another would be too slow.
                 needs_all |= any(one.running + one.threads.buffered > 1 for one in full_groups)
             else:  # The group still counts as idle during a short job.
                 counts_as_busy_at = self._busy_since.setdefault(number, now) + BUSY_SECONDS
