@@ -30,7 +30,7 @@ from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.calls import call_error
 
-# `autodiscover` is not used here. It is re-exported so that it can also be imported from this module.
+# `autodiscover` is re-exported so that it can also be imported from this module.
 from django_pgbus.tasks.lookup import autodiscover as autodiscover
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.policy import (

@@ -71,7 +71,8 @@ def handler_for(name: str) -> Handler | None:
     for handler in list(handlers.values()):
         if _remembered.get(handler.stored_name, handler.stored_name) == first:
             return handler
-    # No loaded handler shares the first name. Look at the path that the other release has declared.
+    # No loaded handler has the same first name. The dotted path that the other release recorded for `name` may still lead
+    # to the handler in this code, for example through an alias.
     declaration = known.view().names(HANDLERS.name).get(name)
     own_name = HANDLERS.resolve(name, declaration) if declaration else None
     return handler_named(own_name) if own_name else None

@@ -150,8 +150,8 @@ def set_due(waits_for: str, ids: Sequence[int], seconds: float | None) -> list[i
     """
     rows = sql.SET_DUE.rows(waits_for=waits_for, ids=list(ids), seconds=seconds) if ids else []
     if rows and seconds is not None:
-        # Tell the workers when to look. The position 0 means that no job has entered the queue yet.
-        positions = {Level(row.queue, row.priority): 0 for row in rows}
+        # Tell the workers when the jobs are due.
+        positions = {Level(row.queue, row.priority): wake.NO_READY_JOBS for row in rows}
         due_in = {row.queue: seconds for row in rows}
         wake.after_commit(positions, due_in)
     return [row.id for row in rows]

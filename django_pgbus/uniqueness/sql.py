@@ -135,7 +135,8 @@ RESERVE = Statement(
 
 # --- Replacing parked jobs (see `keep_last.py`) -------------------------------------------------------
 
-# Read the due, parked jobs that would get each key last (lowest priority, then newest), without locking.
+# Read the last due jobs that are parked for each key (lowest priority first, then newest), without locking. The caller
+# looks among them for jobs that a newer one replaces.
 NEWEST_WAITERS = Statement(
     sql="""
     SELECT newest.*
@@ -340,9 +341,9 @@ OLDEST = Statement(
     """
 )
 
-# Read keys together with the state of the job or unfinished batch that holds each key. The statement uses a single
-# snapshot, so it cannot miss a job that is moving between tables. That state is the column `place`, in which 'line' means
-# that the job is ready in its queue, and '' that the holder no longer exists.
+# Read keys, each with the state (`place`) of the job or unfinished batch that holds it. 'line' means that the job is ready
+# in its queue, and '' that the holder no longer exists. The statement uses a single snapshot, so it cannot miss a job that
+# is moving between tables.
 KEYS = Statement(
     sql="""
     SELECT held.key, held.name, held.strategy, held.queue, held.message_id, held.created_at,

@@ -172,7 +172,7 @@ class KeyState:
     is_ample: bool = False  # set by `adopt()` if the next token was already due, so the limit is not being reached
 
     def adopt(self, name: str, rate: Rate) -> None:
-        """Apply the limit that this process declares, or its override, and record the key's display name."""
+        """Make `rate` the key's limit and `name` its display name. If the limit has changed, adjust `next_at` to it."""
         if (self.starts, self.period, self.burst) != (rate.to, rate.seconds, rate.burst):
             self.next_at = next_at_under(rate, self)
             self.starts = rate.to
@@ -205,9 +205,14 @@ class KeyState:
         return deadline is not None and deadline <= start + DEADLINE_MARGIN_SECONDS
 
     def take(self, rate: Rate) -> Token:
-        """Take the next token. If a high limit has room to spare, the token is *long*: it costs more and lasts longer."""
-        # Long tokens are safe only if all workers leave `rate.reserve` unused, which workers of 0.2.0 do not. Those workers
-        # list the jobs that they promote in `released`.
+        """
+        Take the next token, and advance `next_at`.
+
+        Under a high limit, a token can expire before its job starts. While such a limit is not being reached, the token is
+        therefore *long*: it stays valid for longer, and counts as `LONG_TOKEN_INTERVALS` ordinary tokens.
+        """
+        # Long tokens keep to the limit only if all workers leave `rate.reserve` seconds of each period unused. Workers of
+        # pgbus 0.2.0 do not. They list each job that they promote in `released`, so an entry there may come from one.
         may_have_old_workers = bool(self.released)
         has_room = self.is_ample and self.next_at < self.now + BATCH_SECONDS
         is_long = has_room and not may_have_old_workers and rate.reserve > 0
@@ -243,6 +248,7 @@ class KeyState:
         """Record that jobs wait for this key, by setting `wake_at` to shortly before its next token."""
         rate = _stored_rate(self)
         due = self.now if rate is None else rate.token_at(self.next_at, self.now)
+        # A worker of pgbus 0.2.0 may share this key, and needs the time before the token to move a job to its queue.
         self.wake_at = max(self.now, due - OLD_WORKER_WAKE_SECONDS)
 
 

@@ -5,7 +5,7 @@ A group spends its free capacity in this order:
 
 1. one suspect (see `suspects.py`);
 2. the rate-limited jobs that may start and that precede its ready jobs;
-3. its ready jobs or, every other time, the jobs that an older worker has parked.
+3. its ready jobs or, every other time, the jobs that a worker with older code has parked because it cannot run them.
 
 In a process with children, each group has a *sibling* that serves the same queues with the other pool. One statement
 claims the ready jobs of both.
@@ -96,7 +96,7 @@ class Claims:
     # --- the kinds of jobs ------------------------------------------------------------------------------
 
     def _claim_before_ready(self, group: QueueGroup, levels: list[Level]) -> _Remaining:
-        """Claim the jobs that go before a group's ready jobs: a suspect, rate-limited jobs and parked jobs."""
+        """Claim what goes before a group's ready jobs: a suspect, rate-limited jobs, and jobs that older workers parked."""
         capacity = self._free_capacity(group)
         has_suspects = bool(group.suspects)
         if capacity and has_suspects and self.demand.suspects.may_claim():
@@ -160,8 +160,8 @@ class Claims:
         # A job may need a thread or a child process. The group's *sibling* serves the same queues with the other pool.
         if levels and group.sibling and not group.is_throttled:
             wanted[group.sibling] = Wanted(levels, min(limit, self._free_capacity(group.sibling)))
-        # The database learns what this worker supports from its first heartbeat. Until that is stored, the claim parks the
-        # jobs again, and a later poll finds them.
+        # A trigger parks a claimed job unless the worker has registered the features that the job requires. The first
+        # heartbeat registers them. If this claim comes before that, the jobs are parked again, and a later poll finds them.
         claimed = self._claim_from_queues(wanted, one_off_claimer)
         if sum(len(one.deliveries) for one in claimed.values()) == limit:
             self.demand.parked_keys[group].append(key)  # More jobs may be parked under this key.
@@ -195,7 +195,7 @@ class Claims:
         for group in together:
             if group in wanted:
                 levels, limit = wanted.pop(group)
-                # Another group's claim may have brought the process to that limit in the meantime.
+                # Read the capacity again: in a throttled process, another group's claim may have used it up.
                 siblings[group] = Wanted(levels, min(limit, self._free_capacity(group)))
         return siblings
 

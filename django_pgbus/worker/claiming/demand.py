@@ -87,8 +87,8 @@ class Demand:
 
     def on_limit_reached(self, group: QueueGroup) -> None:
         """Record that `group` may have left jobs for lack of capacity."""
-        # A group with a *sibling* (the group for the same queues in the other pool) reports every gain in capacity, which
-        # causes a claim. Other groups do not, so keep claiming for a while if a notification has named their queues.
+        # A notified job should start as soon as a thread is free. A group without a sibling does not report every thread
+        # that goes idle, so poll for a short while. A group with a sibling does, and that report causes the next claim.
         if group.sibling is None and any(group.serves(level.queue) for level in self.notified.pending):
             self.fast_poll.open()
 

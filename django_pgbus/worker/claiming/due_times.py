@@ -16,7 +16,8 @@ class DueTimes:
         self.soonest = float("inf")
         self._queues_to_read: set[str] = set()  # the queues whose due times must be read from the database
         self.read_at = float("inf")  # when to read them
-        self._unannounced_until: dict[str, float] = {}  # by queue: when the period that `own()` has started ends
+        # {queue: the time until which other processes may not know of its due jobs}. See `own()`.
+        self._unannounced_until: dict[str, float] = {}
 
     def add(self, queue: str, seconds: float) -> None:
         """Record that a job is due in `seconds`."""

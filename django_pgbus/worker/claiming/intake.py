@@ -51,7 +51,11 @@ class ContendedJobs:
         return taken
 
     def take_for_retry(self, group: QueueGroup) -> list[Delivery]:
-        """Remove and return the jobs of `group`. A suspect stays here until no other job is waiting for a thread."""
+        """
+        Remove and return the jobs of `group`.
+
+        A suspect stays here while other jobs wait for a thread. One of them could start beside it and cause a crash itself.
+        """
         return self.take(lambda owner, job: owner is group and not (job.level.suspect and group.threads.buffered))
 
 
@@ -159,9 +163,9 @@ class Intake:
 
 def _must_acquire_or_wait(delivery: Delivery) -> bool:
     """
-    Return whether a job has a rule, an event claim or a rate token to attend to before it starts.
+    Return whether a job must satisfy a rule, take an event claim or wait for its rate token before it starts.
 
-    Having constraints does not imply that. Those of most Celery jobs only list the features that a worker must support.
+    Some jobs with constraints need none of these. For most Celery jobs, the constraints only list required worker features.
     """
     bound = constraints.readable(delivery.constraints)
     return bool(bound.rules) or bound.idempotent or delivery.rate_token is not None
