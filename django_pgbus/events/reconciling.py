@@ -240,7 +240,7 @@ def _merged_rows(
     patterns -= unbound_patterns
     patterns |= {row.pattern for row in legacy_rows}
     idempotent = any(terms["idempotent"] for terms in all_terms) or any(row.idempotent for row in legacy_rows)
-    # A worker of 0.3.0 may know the handler only by its old name.
+    # Keep a renamed handler's old name while a worker of pgbus 0.3.0 runs, because that worker may know no other.
     old_names = {row.handler for row in legacy_rows} - {highest_ranked.name}
     name = min(old_names, default=highest_ranked.name)
     terms = highest_ranked.declaration.terms
@@ -290,9 +290,9 @@ def _may_come_back(releases: Iterable[known.Release]) -> bool:
 
     `releases` are the earlier releases that have the handler. There are two cases:
 
-    - `migrate` recorded one of them. The handler was in the deployed code and is now missing, so it was removed.
-    - Only workers recorded them. The handler may exist only in those workers' environment, where a newer `migrate` does
-      not see it. It is kept until all of `releases` are `GONE` (no longer in use).
+    - `migrate` recorded one of them. The handler was in the deployed code and has been removed, so return False.
+    - Only workers recorded them. The handler may exist only in those workers' environment, so its absence from a newer
+      `migrate` proves nothing. Return True until all of `releases` are `GONE` (no longer in use).
     """
     releases = list(releases)
     if any(release.is_migrated for release in releases):

@@ -274,7 +274,8 @@ SUBSCRIPTIONS = Statement(
 # `= ANY (ARRAY[value])` and `OFFSET 0` do not change any result. They make the planner look rows up by index. See
 # `Statement` for the reason.
 
-# Read idempotency claims without locking them. `holder` is the job that took the claim, if it is still in the same run.
+# Read idempotency claims without locking them. `holder` is the row of the job that took the claim, unless the job's
+# delivery number has changed since.
 #
 # - `remaining`: the seconds for which the claim is certain to stay valid.
 # - `silent`: the claim has expired. It is pending, and neither it nor its holder has a valid lease.
@@ -545,9 +546,9 @@ PURGE_CLAIMS = Statement(
     locks=("processed_events",),
 )
 
-# Delete old pending idempotency claims whose job no longer exists. This happens if the job was deleted manually, or was
-# requeued during its run and then discarded. Deleting is safe, because a new job for the same event and handler would take
-# over such a claim anyway.
+# Delete old pending idempotency claims whose job is no longer ready, running or delayed. Such a claim is left behind if the
+# job was deleted manually, or was requeued during its run and then cancelled. Deleting is safe, because a new job for the
+# same event and handler would take over the claim anyway.
 PURGE_ORPHANED = Statement(
     sql="""
     WITH orphaned AS (
@@ -587,5 +588,5 @@ PURGE_COUNTS = Statement(
 )
 
 _HAS_SUBSCRIPTIONS = "(SELECT min(id) FROM pgbus_subscriptions) IS NOT NULL"
-# SQL conditions by name. A sweep is skipped while the condition that its `needs` argument names is false.
+# The conditions under which the sweeps have work. A sweep with `needs="subscriptions"` runs only if a subscription exists.
 IN_USE = {"subscriptions": _HAS_SUBSCRIPTIONS, "subscriptions_in_deploy": f"{_HAS_SUBSCRIPTIONS} AND {IS_DEPLOYING}"}

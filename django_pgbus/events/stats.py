@@ -227,6 +227,7 @@ def counters() -> Counters:
         Skipped(reason=reason, number=Count(amount, more=rows_read > MAX_COUNT), last_at=last_at)
         for reason, amount, rows_read, last_at in by_reason
     ]
+    # If counting stopped at the limit, `running` and `silent` are both lower bounds: an unread pending claim may be either.
     is_lower_bound = row.pending > MAX_COUNT
     return Counters(
         running=Count.capped(row.pending - row.silent, MAX_COUNT, more=is_lower_bound),

@@ -41,7 +41,8 @@ MAX_RESCAN_ROWS: Final = 5000
 # duration, so that rescans take at most about 5% of the time.
 MIN_RESCAN_PAUSE_SECONDS: Final = 0.95
 RESCAN_PAUSE_FACTOR: Final = 20
-# The most checkpoints that may wait for older transactions to end. No more are saved until one has been used.
+# A `Checkpoint` saves the floors, which can become the bases once all older transactions have ended. A long transaction
+# makes checkpoints pile up, so no new one is saved while this many are waiting.
 MAX_CHECKPOINTS: Final = 8
 
 
@@ -131,7 +132,7 @@ class Floor:
         self.floor = min(self.floor, below)
 
     def reach(self) -> int:
-        """Return the position of the most recently claimed job, or the current start of the scan if that is higher."""
+        """Return how far the claims have advanced: the highest recently claimed position, or the floor if that is higher."""
         return max(self.floor, self._last_claimed()) if self.claimed else self.floor
 
     def _last_claimed(self) -> int:
@@ -149,8 +150,7 @@ class PollResult:
     due_in: dict[str, float]  # seconds until the next delayed message, per queue
     expired_leases: list[int]  # ids of jobs whose leases have expired
     free: set[Level]  # each (queue, priority, suspect flag) that may have a job to claim
-    # True if this poll searched the worker's queues for jobs. Only then does `free` list every queue and priority that
-    # has a ready job.
+    # True if this poll was a rescan. Only then does `free` list each of the worker's levels that has a ready job.
     looked: bool = False
     # True after a database failover or restart. The scan positions were then reset, and the other fields are empty.
     new_server: bool = False
@@ -178,8 +178,8 @@ class Claimer:
         # Ids of leased jobs at queue positions that are no longer scanned (at or below `Floor.base`). Each poll looks
         # them up by id to see whether their leases have expired.
         self._leased_below_base: dict[int, Level] = {}
-        self._last_position = 0  # the last position that the sequence had issued at the previous rescan
-        self._checkpointed_floors: dict[Level, int] = {}
+        self._last_position = 0  # the highest queue position that the database had issued at the previous rescan
+        self._checkpointed_floors: dict[Level, int] = {}  # the floors of the last checkpoint that was saved
         self.next_rescan = 0.0
 
     def lower(self, level: Level, position: int) -> None:
@@ -212,9 +212,9 @@ class Claimer:
 
     def requeue_lost(self, requeue: Callable[[list[Token]], object]) -> None:
         """
-        Do nothing. Only a `SplitClaimer` has to requeue jobs when the database's reply to a claim is lost.
+        Do nothing. If the database's reply to a claim is lost, the claimed jobs run once their leases have expired.
 
-        The jobs of this class's lost claims simply run once their leases have expired.
+        Only a `SplitClaimer` has to requeue such jobs, because its claims can write start marks for them.
         """
 
     def claim_for_pools(
@@ -325,6 +325,7 @@ class Claimer:
         pool_params = {}
         if self._skipped_tasks:
             statement = claim_sql.POLL_FOR_POOL
+            # Only a rescan searches the levels for jobs, so other polls send an empty array of tasks to skip.
             pool_params["skipped"] = self._skipped_tasks() if is_rescan else "{}"
         rows = statement.rows(
             **pool_params,

@@ -134,9 +134,11 @@ class Delivery:
     thread: int = field(default=0, metadata=LOCAL)
     # The process is stopping, so the job is to be requeued.
     hand_back: bool = field(default=False, metadata=FLAG_TO_CHILD)
+    # This delivery is over or is being settled, so the heartbeat must not report a lost lease if the job's row is gone.
     ended: bool = field(default=False, metadata=TO_WORKER)
     # The error raised while acquiring the job's concurrency slot or uniqueness key. The job then fails without running.
     not_picked_up: Exception | None = field(default=None, metadata=LOCAL)
+    # Monotonic time at which the run started, or 0.
     started_at: float = field(default=0.0, metadata=WITH_OUTCOME)
     # The rate limit token that was claimed together with the job. It is kept here until the `StartGate` below has it.
     rate_token: Any = field(default=None, metadata=LOCAL)
@@ -160,8 +162,8 @@ class Delivery:
     workflow: Any = field(default=None, repr=False, metadata=LOCAL)
     # The exception with which a workflow function, such as step() or sleep(), has ended this run.
     halt: BaseException | None = field(default=None, repr=False, metadata=LOCAL)
-    # The run has raised Snooze, or has finished a workflow step and then suspended. A circuit breaker counts either as a
-    # success. Set only for jobs with constraints.
+    # The job's function has raised Snooze, or a workflow has suspended after a run in which a step finished and none
+    # failed. A circuit breaker counts either as a success. Set only for jobs with constraints.
     waits_after_work: bool = field(default=False, metadata=WITH_OUTCOME)
     # This run has reached a call of on_cancel().
     has_compensations: bool = field(default=False, metadata=FLAG_TO_WORKER)

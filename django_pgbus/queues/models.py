@@ -247,8 +247,8 @@ class BlockedExecution(Work):
         default_permissions = ("view",)
         indexes = [
             # Lists the waiting jobs of each key in the order in which they get the slot or uniqueness key. Jobs that are
-            # due have a NULL `due_at`. The index's condition is always true. Its only purpose is to stop the planner
-            # from scanning this whole index for queries that filter only by id.
+            # due have a NULL `due_at`. The condition is true for every row, but PostgreSQL uses a partial index only if a
+            # query's WHERE clause implies the condition. A query that filters only by id therefore cannot scan this index.
             models.Index(
                 F("waits_for"),
                 F("key"),
@@ -295,7 +295,8 @@ class BlockedExecution(Work):
                 name="pgbus_blocked_turns",
                 condition=~Q(waits_for__in=["semaphore", "key", "rate", "feature"]),
             ),
-            # Counts the jobs of each queue. The condition is always true, and keeps other statements from using the index.
+            # For counting the parked jobs of each queue. The condition excludes no row. PostgreSQL uses a partial index only
+            # for statements that repeat its condition, so the planner cannot choose this one for any other statement.
             models.Index(
                 fields=["queue"], name="pgbus_blocked_queue", condition=Q(GreaterThan(Length("waits_for"), 0))
             ),

@@ -2,6 +2,8 @@
 
 from django_pgbus.postgres import Statement
 
+# An archived job (`job`) may be deleted only if the next three conditions are all true.
+
 # True unless the job is a child of a workflow that has yet to store the job's result.
 # - A child normally shares a `batch_id` with the workflow step that waits for it.
 # - Retrying a dead letter clears its `batch_id`, so such a child is looked up in the steps' lists of child ids instead.
@@ -84,8 +86,8 @@ PURGE_ARCHIVE = Statement(
 )
 
 # Deletes the dead letters that are older than `age`. A dead letter is kept in two cases:
-# - It has compensations (`on_cancel()` tasks) that do not yet record that it is dead (`is_dead`). Without that flag, they
-#   would not run after the deletion.
+# - It has compensations (`on_cancel()` tasks) whose `is_dead` flag is not set yet. After the deletion, only that flag shows
+#   that the job had failed, and so that its compensations must run.
 # - It still holds a concurrency slot, to block the later jobs of its key.
 PURGE_DEAD_LETTERS = Statement(
     sql="""

@@ -64,8 +64,8 @@ def record_unstarted(jobs: Iterable[Delivery]) -> None:
     for job in jobs:
         stored = constraints.readable(job.constraints)
         key = stored.get(KeepLastKey)
-        # The claim has added 1 to the delivery number, and parking will add 1 more. If the job had never started before
-        # this claim, store the number that its parked row will have.
+        # A job counts as never started while its delivery number equals `unstarted_delivery`. The claim has added 1 to the
+        # delivery number, and parking will add 1 more. If the two were equal before the claim, keep them equal.
         if key and key.unstarted_delivery == job.delivery - 1:
             renewed = replace(key, unstarted_delivery=job.delivery + 1)
             rules = tuple(renewed if rule is key else rule for rule in stored.rules)
@@ -78,7 +78,8 @@ def replace_after_commit(parked: Iterable[Delivery]) -> None:
     """
     Let the `keep_last` jobs among these replace older parked jobs, after the commit.
 
-    The caller must then promote the jobs of these keys, because other promotions skip the jobs that the replacement locks.
+    The caller must then promote the jobs of these keys. Replacing locks the parked jobs, so a promotion that runs at the
+    same time skips them, even if their key is free.
     """
     keys = (constraints.readable(job.constraints).get(KeepLastKey) for job in parked)
     collect(_replace_older, [key.key for key in keys if key])
@@ -100,7 +101,7 @@ def _as_waiter(row: Any) -> _Waiter | None:
     """Convert the row of a parked job, or return None if the job may neither replace another nor be replaced."""
     key = constraints.readable(row.constraints).get(KeepLastKey)
     if key is None or key.unstarted_delivery != row.delivery:
-        return None
+        return None  # The job does not use `keep_last`, or may have started before.
     if row.batch_id is not None or document.has_chain(row.payload):
         return None  # A batch, chain or workflow waits for this job's result, and may cancel the job.
     return _Waiter(

@@ -51,8 +51,8 @@ def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
         at_most=None if rule.at_most is None else as_timedelta(rule.at_most),
     )
     soonest_due = max(0.0, min(row.due_in for row in rows))
-    # Tell the workers when the first job is due. The position 0 means that no job is ready yet.
-    wake.after_commit({Level(first.queue, first.priority): 0}, {first.queue: soonest_due})
+    # Tell the workers when the first job is due.
+    wake.after_commit({Level(first.queue, first.priority): wake.NO_READY_JOBS}, {first.queue: soonest_due})
     by_key = {row.key: row for row in rows}
     outcomes: list[AdmissionResult] = []
     for key, job in zip(keys, jobs, strict=True):

@@ -51,7 +51,7 @@ class Rate(Rule):
     decorator = "limits_rate"
     example = "Rate(to=100, per=60)"
     phrase = "has a rate limit"
-    covers_backlog = True
+    covers_backlog = True  # The limit also applies to jobs that were enqueued before a deploy added it.
 
     to: int
     per: float | timedelta
@@ -71,10 +71,11 @@ class Rate(Rule):
     @property
     def reserve(self) -> float:
         """
-        Return the seconds that a high limit leaves unused in each period, so that jobs may start later than usual.
+        Return the seconds added to each period as room for late starts, or 0 up to `RESERVE_FROM` starts per second.
 
-        Under a high limit, a process takes so many tokens at once that some could expire before their jobs start. The
-        unused time makes it safe to issue tokens that last longer; see `tokens.LONG_TOKEN_INTERVALS`.
+        At higher rates, a process takes so many tokens at once that some could expire before their jobs start, so it may get
+        tokens that last longer. Their jobs can then start in the next period, whose reserve keeps them within the limit.
+        `tokens.LONG_TOKEN_INTERVALS` has an example.
         """
         starts_per_second = self.to / self.seconds
         growth = (starts_per_second - RESERVE_FROM) / (RESERVE_FULL_AT - RESERVE_FROM)
@@ -86,7 +87,12 @@ class Rate(Rule):
         return (self.seconds + self.allowance + self.reserve) / self.to
 
     def token_at(self, next_at: float, now: float) -> float:
-        """Return the start time for the next job, given the `next_at` timestamp stored for the rate limit key."""
+        """
+        Return the start time for the next job.
+
+        `next_at`, which is stored for each key, is when that job could start if all starts were evenly spaced. A burst may
+        run up to `burst - 1` intervals ahead of that time.
+        """
         return max(now, next_at - (self.burst - 1) * self.interval)
 
     def advance(self, next_at: float, now: float, tokens: int = 1) -> float:
@@ -99,7 +105,7 @@ class Rate(Rule):
         return max(0, math.floor((seconds - wait) / self.interval) + self.burst)
 
     def problem(self) -> str | None:
-        """Return why the terms are invalid, or None."""
+        """Return why the rule's arguments are invalid, or None."""
         if problem := count_problem("to", self.to, MAX_TO) or count_problem("burst", self.burst, MAX_BURST):
             return problem
         if (seconds := as_seconds(self.per)) is None:
@@ -142,7 +148,7 @@ class BoundRate(Bound):
         return None
 
     def describe(self, formats: Formats) -> str:
-        """Return the terms in the user's language."""
+        """Describe the rule in the user's language."""
         values = {
             "number": formats.number(self.to),
             "period": formats.period(self.per),
@@ -153,11 +159,11 @@ class BoundRate(Bound):
         return gettext("%(number)s per %(period)s") % values
 
     def redeclared(self, rule: Rate | None) -> BoundRate | None:
-        """Apply the task's current limit."""
+        """Return a copy with the limit that the task declares now, or None if its limit was removed."""
         return rule.bind(self.key, self.name) if rule else None
 
     def strictest(self, declared: Sequence[Self]) -> Self:
-        """Apply the slowest rate and the smallest burst."""
+        """Return a copy with the slowest rate and the smallest burst of the `declared` limits."""
         slowest = max(declared, key=lambda one: one.declared.interval)
         return replace(self, to=slowest.to, per=slowest.per, burst=min(one.burst for one in declared))
 
@@ -179,7 +185,7 @@ def is_paused(override: Override) -> bool:
 
 
 def overridden(declared: Rate, override: Override) -> Rate:
-    """Return the limit of a key that is not paused. The declared burst still applies, as far as the override allows."""
+    """Apply an override, if any, to the declared limit, capping `burst` at the new `to`. The key must not be paused."""
     if override is None:
         return declared
     starts, per = override

@@ -1,5 +1,5 @@
 """
-The parts of the consumer. Start at `Consumer._round()` in `worker/loops/consumer.py`, which calls them.
+The parts of the consumer, the thread that claims jobs. `Consumer._round()` in `worker/loops/consumer.py` calls them.
 
 The steps of a round:
 
@@ -13,7 +13,7 @@ The steps of a round:
 
 What the steps share:
 
-- `demand.py` has the reasons to claim, with the help of `turns.py`, `fast_poll.py` and `suspects.py`.
+- `demand.py` tracks whether a claim is needed, and in which levels. It uses `turns.py`, `fast_poll.py` and `suspects.py`.
 - `levels.py` has the known levels and the paused queues.
 - `due_times.py` has the times at which delayed jobs are due.
 - `idleness.py` says whether any work is left.
