@@ -193,8 +193,8 @@ AWAITED_KEYS = Statement(sql=awaited_keys("%(waits_for)s::text"))
 # returned rows are locked.
 #
 # The exception is a job whose slot an operator has taken away (`released`). It must not get the slot back ahead of the jobs
-# that were already waiting. If there is such a job, the released job `yields`: it is only postponed by RELEASED_RECHECK.
-# The check reads the key's next 1,000 due jobs, and ignores those in paused queues.
+# that were parked before it. While any of those still waits, the released job `yields`: it is postponed by RELEASED_RECHECK
+# instead of becoming due. The check reads the key's next 1,000 due jobs, and ignores those in paused queues.
 MAKE_DUE = Statement(
     sql=f"""
     WITH due AS MATERIALIZED (
@@ -283,7 +283,7 @@ FIND_DUE_QUEUES = Statement(
     """
 )
 
-# Lock the jobs that wait for one key, next to run first.
+# Lock the jobs that wait for one key. Those with a `due_at` come first, and the others follow by priority and id.
 NEXT_OF_KEY = Statement(
     sql="""
     SELECT blocked.id
@@ -555,8 +555,8 @@ ANY_WAITING = Statement(
     """
 )
 
-# A schedule with overlap="skip" enqueues nothing while a job that it tracks is unfinished. If it tracks `job`, this makes
-# it also track the jobs `ids`, which `job` has enqueued. One row lists them all, and its `job_id` is the first of them.
+# Makes each schedule that tracks `job` also track the jobs that `job` has enqueued (`ids`). A schedule with overlap="skip"
+# enqueues nothing while a tracked job is unfinished. One row lists all of `ids`, and its `job_id` is the first of them.
 TRACK_STARTED_JOBS = Statement(
     sql="""
     INSERT INTO pgbus_schedule_jobs (schedule_id, job_id, started_ids)
@@ -570,7 +570,8 @@ TRACK_STARTED_JOBS = Statement(
 
 # --- The statements that find the jobs to purge -------------------------------------------------------------
 
-# Counts the jobs of one queue. Parked jobs have no index on their queue, so only the first rows of that table are read.
+# Counts the jobs of one queue, reading at most `limit` + 1 rows of each table. Parked jobs are read from all queues and
+# then filtered, so their count may be too low if `parked_scanned` exceeds `limit`.
 CONTENTS = Statement(
     sql="""
     WITH queued AS (
@@ -605,8 +606,8 @@ CONTENTS = Statement(
     """
 )
 
-# Finds the next jobs that were ready or delayed at `seen_at`. Both tables are read in one snapshot and in id order, so a
-# job that moves between them is found exactly once.
+# Finds the next jobs to purge: those that were ready or delayed at `seen_at`, when they were counted for the operator. Both
+# tables are read in one snapshot and in id order, so a job that moves between them is found exactly once.
 #
 # A job that became ready after `seen_at` is included only if it was delayed before. Its row does not say which table it
 # came from, so the statement rules out the other possibilities. It skips such a job if it has:
@@ -649,7 +650,8 @@ NEXT_JOBS = Statement(
     """
 )
 
-# Locks those of the delayed jobs into which no debounced call was merged after `seen_at`. A merge updates `enqueued_at`.
+# Locks the delayed jobs that an operator saw at `seen_at` and wants to discard. A job is left out if a debounced call was
+# merged into it since then (which updates `enqueued_at`), because the operator has not seen that call.
 LOCK_DELAYED_AS_SEEN = Statement(
     sql="""
     SELECT delayed.id

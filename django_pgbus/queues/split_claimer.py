@@ -166,12 +166,12 @@ class SplitClaimer:
         """
         Claim jobs for each pool in `wanted`, in one statement.
 
-        start: a temporary claimer whose floors say where all pools start, for example just below newly promoted jobs.
+        start: a temporary claimer whose floors replace those of all pools, for example to scan only newly promoted jobs.
 
         Locks: messages (skipping), and the rows that the `StartMarks` lock (skipping).
         """
         began = time.monotonic()
-        is_serial = Pool.EITHER in wanted
+        is_serial = Pool.EITHER in wanted  # The queue group runs one sync job at a time, in a thread or in a child.
         pools = [Pool.EITHER] if is_serial else [Pool.THREADS, Pool.CHILDREN]
         child_pool = Pool.EITHER if is_serial else Pool.CHILDREN
         claimers = {pool: start or self._claimers[pool] for pool in pools}
@@ -226,7 +226,9 @@ class SplitClaimer:
             child_pool: [row for row in rows_by_id.values() if row.for_child],
         }
         limits = {pool: wanted[pool].limit for pool in wanted}
-        if summary.is_cut:  # The scan stopped at a job that needs a free child. Treat that like reaching the limit.
+        if summary.is_cut:
+            # The scan stopped early, at a job for which no child was free. Lower the limit to the number of claimed jobs,
+            # so that the short result is not mistaken for an empty queue.
             limits[child_pool] = len(rows_by_pool[child_pool])
         all_below_limit = all(len(rows_by_pool[pool]) < limits.get(pool, 0) for pool in claimers)
         claimed_positions = {row.position for row in rows}
@@ -272,10 +274,9 @@ class SplitClaimer:
         """Run the claim that only leases jobs, without recording their starts."""
         if statements_are_prepared():
             return self._with_task_names(claim_sql.CLAIM_FOR_POOLS, child_pool).rows(**params)
-        # Without prepared statements, as behind a pooler, every claim sends the task names anyway. Passing them as
-        # parameters keeps the SQL short enough for psycopg to cache the parsed text.
-        # A pool skips the tasks in two lists: `*_skipped`, normally written into the SQL, and `*_learned`, a parameter.
-        # Here all the names go into the second list, and the first stays empty.
+        # The names of the tasks to skip are normally written into the SQL (`*_skipped`), so that they are sent only once.
+        # Without prepared statements that saves nothing, so pass them all as parameters (`*_learned`). The SQL then stays
+        # short enough for psycopg to cache its parsed form.
         tasks = {"threads_learned": self._skipped[Pool.THREADS], "children_learned": self._skipped[child_pool]}
         return claim_sql.CLAIM_FOR_POOLS.rows(**params | tasks, threads_skipped="{}", children_skipped="{}")
 

@@ -9,7 +9,7 @@ The parameter `most` is the largest number of queues or levels to read.
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import PARKED_BY_QUEUE, PAUSED
 
-# The queue of each parked job.
+# The queue of each parked job. The condition excludes no row. It lets PostgreSQL use the partial index on `queue`.
 _PARKED = f"parked AS NOT MATERIALIZED (SELECT queue FROM pgbus_blocked_executions WHERE {PARKED_BY_QUEUE})"
 
 
@@ -285,8 +285,8 @@ RECENT_DEAD_LETTERS = Statement(
 
 # --- The read-only statements behind `stats.py` for delayed jobs --------------------------------------------
 
-# Finds the jobs that are delayed for a given reason. Searches only the jobs that are due first in each queue. Retries
-# are normally due within minutes, so they are among those.
+# Finds the jobs that are delayed for a given reason, such as 'retry'. It reads only each queue's earliest jobs, dividing
+# `budget` rows among at most `most` queues. That normally includes the retries, which are due within minutes.
 SOONEST = Statement(
     sql=f"""
     WITH RECURSIVE {distinct_queues("in_delayed", "pgbus_delayed")}, known AS (
@@ -319,9 +319,10 @@ SOONEST = Statement(
 # each queue could read the whole table. The statement therefore first finds a *bound*, a due time by which the page must
 # end. The n-th earliest job of any sample is such a bound, since more jobs can only make the n-th one earlier.
 #
-# For example, with n = 1,000 and 10 queues, which `in_delayed` lists:
+# For example, for a page that ends at job n = 1,000, with 10 queues (`in_delayed`):
 #
-# 1. `bound` samples the first 101 jobs (`share`) of each queue. The 1,000th earliest of them, if any, is the first bound.
+# 1. `bound` samples the first n / 10 + 1 = 101 jobs (`share`) of each queue. If it finds at least 1,000, the due time of
+#    the 1,000th is the first bound: no job of the page is due later than that.
 # 2. `bound` repeats this with 8 times the share, 808, to find an earlier bound. It reads only jobs up to the current bound.
 # 3. The next share would exceed n, so the recursion ends. The main query merges the jobs up to the last bound.
 #
@@ -379,8 +380,8 @@ DUE_FIRST = Statement(
     """
 )
 
-# Counts the overdue and the retrying jobs of each queue. Reads only the delayed jobs that are due first. Overdue jobs,
-# and retries due within minutes, are among those.
+# Counts the overdue and the retrying jobs of each queue. It reads only the queue's earliest delayed jobs, since overdue
+# jobs sort first and retries are normally due within minutes.
 # `of_queue` is the most jobs to count in one queue: an equal part of `budget`, the total of rows to read.
 DELAYS = Statement(
     sql=f"""

@@ -133,7 +133,9 @@ class KeepLastKey(BoundKey):
 
     strategy: str = "while_executing"
     on_conflict: str = "reject"
-    unstarted_delivery: int = 0  # If this equals the job's delivery number, the job has never started.
+    # The last delivery number at which the job had never started. A job may replace another, or be replaced, only while it
+    # still has this number. See `keep_last.py`.
+    unstarted_delivery: int = 0
 
 
 def until_executed(constraints: Constraints) -> BoundKey | None:

@@ -44,7 +44,7 @@ class Requeuer:
         try:
             yield
         except BaseException:  # A signal receiver may even raise SystemExit.
-            # A job with a start gate (`start`) has been passed to the timer for rate-limited jobs, which will start it.
+            # Leave out the rate-limited jobs that a timer is already set to start. Only those have a `start`.
             self.add(one for one in deliveries if one.start is None)
             raise
 
