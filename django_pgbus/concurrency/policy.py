@@ -211,7 +211,7 @@ class BoundLimit(Bound):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReleasingLimit(BoundLimit):
-    """The concurrency key of a job that gives up its slot until its retry. A worker of 0.5.0 keeps the slot instead."""
+    """The concurrency key of a job that gives up its slot until its retry. Under pgbus 0.5.0, the job keeps the slot."""
 
     on_retry: str = "release"
 
@@ -222,7 +222,8 @@ class OrderedLimit(BoundLimit):
     The concurrency key of an ordered job.
 
     The job gets the slot only if no parked job precedes it, not even a locked or paused one. It then keeps the slot until
-    it has ended: the trigger `pgbus_keep_ordered_slot` skips every earlier deletion, even by an older version of pgbus.
+    it has ended. Until then, the trigger `pgbus_keep_ordered_slot` makes a DELETE skip the slot's row, so that even
+    older pgbus versions cannot free the slot.
     """
 
     ordered = True

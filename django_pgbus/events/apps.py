@@ -20,7 +20,7 @@ def after_migrate(using: str, *, is_flush: bool) -> None:
     from django_pgbus.events import subscriptions
     from django_pgbus.postgres.schema_changes import run_with_retries
 
-    if is_flush:
+    if is_flush:  # The `flush` command also sends `post_migrate`, but stores no release. Use the loaded handlers.
         subscriptions.declare()
     else:
         run_with_retries(connections[using], "Storing the subscriptions", subscriptions.declare_for_migrate)

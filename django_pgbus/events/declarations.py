@@ -46,7 +46,12 @@ def is_ours(path: str) -> bool:
 
 
 def _declared() -> dict[str, Declaration]:
-    """Return the handlers that this process's code declares, by name."""
+    """
+    Return the handlers that this process's code declares, by name.
+
+    Leave out those that were imported only because `_resolve()` looked for another release's handler. Their module may
+    be a stale file from before a rollback, so they must not count as part of this release.
+    """
     return {
         handler.stored_name: Declaration(handler.target.__module__, terms_of(handler))
         for handler in list(handlers.values())

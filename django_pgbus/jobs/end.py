@@ -122,6 +122,7 @@ def complete_transactional(success: Success, *, may_commit: bool = False) -> boo
         return _archive_and_commit(run, params)
 
     def write(ordered: Sequence[Success]) -> dict[int, bool]:
+        """Archive the job. Return {its id: False}, for "not discarded", or {} if it has lost its lease."""
         ((archived,),) = outcome_sql.SUCCEED_ONE.tuples(**params)
         return {run.id: False} if archived else {}
 
@@ -335,7 +336,8 @@ def _success_needs_cleanup(stored: constraints.Constraints) -> bool:
     """Return whether an `on_end` hook may have work to do after a job with a non-NULL `constraints` column succeeds."""
     if stored.idempotent:
         return True
-    is_readable = bool(stored.requires or stored.rules or stored.on_failure)  # An invalid value is read as empty.
+    # The column is not NULL, so an empty `stored` means that this pgbus version did not understand its value.
+    is_readable = bool(stored.requires or stored.rules or stored.on_failure)
     if is_readable:
         return any(rule.needs_cleanup for rule in stored.rules)
     return True  # The job has constraints that this version cannot read, so it may hold a slot or a key.

@@ -41,7 +41,7 @@ def insert(jobs: Sequence[NewJob], allocation: Allocation | None = None) -> list
     """
     Insert jobs for `create()`, or for a hook that it has called. Jobs without rules take the cheapest statement.
 
-    The first job decides how all of them are inserted.
+    Only the first job is examined to choose the statement. `create()` says which jobs may be passed together.
     """
     first = jobs[0]
     if allocation is not None:
@@ -56,6 +56,7 @@ def insert(jobs: Sequence[NewJob], allocation: Allocation | None = None) -> list
         if has_id and not was_dead_letter and not first.constraints.rules:
             return [_insert_single(insert_sql.SEND_WITH_ID, first, id=first.id, constraints=first.constraints.text())]
     created = _insert_in_chunks(jobs) if is_plain else _admit(jobs)
+    # Jobs with ids may differ from each other, so a later one can be in a batch even if the first is not.
     if first.batch is not None or has_id:
         _count_batch_members(jobs, created)
     return created
@@ -135,5 +136,5 @@ def _insert_later(statement: Statement, first: NewJob, **more: Any) -> list[Enqu
     if positions:
         wake.after_commit({level: min(positions)})
     else:
-        wake.after_commit({level: 0}, due={first.queue: rows[0].due_in})  # A delayed job has no position yet.
+        wake.after_commit({level: wake.NO_READY_JOBS}, due={first.queue: rows[0].due_in})
     return [Enqueued(row.id, row.enqueued_at) for row in rows]

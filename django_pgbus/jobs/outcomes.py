@@ -162,7 +162,8 @@ class EndedJob:
     force: bool = False  # whether the job was cancelled with `force=True`
     parked_for: str = ""  # the `waits_for` value of a parked job; empty if it is unknown or the job was not parked
     outcome: StoredOutcome | None = None  # set if a worker is storing the outcome of a run
-    # True if the job was requeued before it ran. If its claim recorded a start in advance, that record must be undone.
+    # True if the job was requeued before it ran. A claim can mark a Celery task as started in advance, and that start
+    # mark must then be undone.
     unstarted: bool = False
     has_failure_task: bool = False  # whether the job was stored with an `on_failure` task
 

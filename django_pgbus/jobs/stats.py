@@ -3,7 +3,7 @@ Read-only queries that list and count jobs in every state. Filters and text sear
 
 Each function runs a fixed number of queries and reads a bounded number of rows. Pages are keyed by id, so they do not
 shift when jobs are added or removed. A *place* is the table that holds a job: `line` (ready or running), `delayed`,
-`parked` (waiting for a concurrency slot or uniqueness key), `dead` or `done`. Callers pass the places that the user has
+`parked` (waiting, for example for a concurrency slot), `dead` or `done`. Callers pass the places that the user has
 permission to see.
 """
 
@@ -54,6 +54,7 @@ class JobRow:
 
     since: when the job entered its current state; None for a delayed job.
     reason: why the job is delayed or was dead-lettered, or the note that was archived with it.
+    waits_for, key: what a parked job waits for, such as "semaphore" and its concurrency key; empty for other jobs.
     """
 
     id: int

@@ -38,7 +38,7 @@ class Debounce(Rule):
     at_most: float | timedelta | None = None
 
     def problem(self) -> str | None:
-        """Return why the terms are invalid, or None."""
+        """Return why the rule's arguments are invalid, or None."""
         if problem := _duration_error("wait", self.wait):
             return problem
         if self.at_most is None:

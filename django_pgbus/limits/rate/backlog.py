@@ -85,7 +85,9 @@ class Backlog:
                 break
             heapq.heappop(self._later)
             heapq.heappush(self._due.setdefault(Level(head.queue, head.priority), []), head)
-        while self._due:  # Forget levels with only stale entries, up to the first level that has a current one.
+        # Callers take a non-empty `_due` to mean that a job is due. So drop stale heads, which `update()` has replaced or
+        # removed, until a current head is found or `_due` is empty.
+        while self._due:
             level = next(iter(self._due))
             if self._oldest_or_forget(level) is not None:
                 break
@@ -119,7 +121,7 @@ class Backlog:
         by_order_and_age = sorted((self._claim_order(level), head.id, level) for level, head in self._due_levels())
         for order, _head_id, level in by_order_and_age:
             if level.queue in paused:
-                del self._due[level]  # The scan finds its heads again once the queue is resumed.
+                del self._due[level]  # `Scanner` reads the level's heads again once the queue is resumed.
             elif first_ready_order is None or order <= first_ready_order:
                 stop_id = first_ready_ids.get(level)
                 for head in self._peek(level, limit - len(chosen), stop_id):
@@ -147,6 +149,7 @@ class Backlog:
 
     def _claim_order(self, level: Level) -> tuple[int | None, int, int]:
         """Return a sort key for levels. The queue group claims from the level with the lowest value first."""
+        # Sort by the order of the group's queues, then by priority, then by which level has supplied the fewest jobs.
         return self._rank(level.queue), -level.priority, self._lead(level)
 
     def _due_levels(self) -> list[tuple[Level, Head]]:

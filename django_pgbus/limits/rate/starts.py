@@ -41,9 +41,9 @@ class _SwitchInterval:
         self._usual_interval = 0.0
 
     def shorten(self, user: object, *, wanted: bool) -> None:
-        """Record whether `user` needs the short interval. The usual one returns when no user does."""
+        """Record whether the caller, `user`, needs a short GIL switch interval. Restore the usual one if no caller does."""
         if wanted == (user in self._users):
-            return
+            return  # Nothing has changed.
         with self._lock:
             if not self._users:
                 self._usual_interval = sys.getswitchinterval()
@@ -129,7 +129,7 @@ class Start:
         return self.token is not None
 
     def _take_from_purse(self) -> bool:
-        """Set the earliest valid token aside, unless the job already has one. Return whether it has one now."""
+        """If the job has no token, give it the earliest valid one that its key's jobs share. Return whether it has one."""
         purse = self.purse
         with self._paced.lock:
             now = time.monotonic()
@@ -176,10 +176,10 @@ class Start:
                 del self._paced.purses[purse_key]
         if unspent:
             self._paced.unspent.extend(unspent)
-            self._paced.on_capacity()
+            self._paced.on_capacity()  # Wake the thread that claims jobs, which gives the tokens back.
 
     def refuse(self) -> None:
-        """Have the thread that claims jobs park the job again."""
+        """Pass a job that got no token to the thread that claims jobs, which parks it again."""
         self._paced.refused.append(self._delivery)
         self._paced.on_capacity()
 
