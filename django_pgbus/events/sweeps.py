@@ -60,6 +60,7 @@ def purge_counts() -> int:
 
 
 # The second argument is the interval in seconds. A sweep that handles its maximum number of rows runs again at once.
+# `needs` names an SQL condition; the sweep is skipped while it is false.
 SWEEPS: Final = (
     Sweep("reconcile subscriptions", 10, reconciling.reconcile, needs="subscriptions_in_deploy"),
     # An old release can also expire while no deploy is in progress, which ends its subscriptions.

@@ -96,9 +96,9 @@ def _ready_for(pool: str, condition: str = "") -> str:
     """
     Return the query that locks ready jobs for one pool, and passes over the tasks of the other pool.
 
-    Two parameters list those tasks: `<pool>_skipped` has the ones that the worker knew at its start, and `<pool>_learned`
-    the rest. The CASE hides them from the planner, whose choice must not depend on which tasks were frequent at the last
-    ANALYZE.
+    `pool` is "threads" or "children". Two parameters list the other pool's tasks: `<pool>_skipped` has those that the worker
+    knew at its start, and `<pool>_learned` the rest. The CASE hides both lists from the planner, so that the plan does not
+    depend on which tasks were frequent at the last ANALYZE.
     """
     return f"""
         SELECT free.*
@@ -150,8 +150,8 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
 
     - `is_cut`: whether `cut` has found a job.
     - `for_child`: whether the job was claimed for the children.
-    - `is_marked`: true if `more_tables` has recorded the job's start, false if it has only checked that the job may
-      start, or else NULL.
+    - `is_marked`: for a Celery task, true if this claim has recorded its start, and false if the claim has only checked
+      that it may start. Otherwise NULL.
     - `threads_ends`, `children_ends`: the position of the last ready job in each of that pool's levels. The caller always
       needs these to advance its floors, so an empty claim still returns one row, whose job columns are NULL.
 
@@ -202,9 +202,12 @@ def _poll(*, for_pool: bool) -> str:
         return f" AND {table}.task NOT IN (SELECT unnest(%(skipped)s::text[]))" if for_pool else ""
 
     return f"""
-    -- The server's identity (`queue`), the snapshot's xmin (`id`) and the last position issued (`number`).
-    -- The identity includes the sequence's OID, which changes when a dump is restored. `position` is a transaction id
-    -- taken after the snapshot, but only if `mark` asks for a checkpoint, so an idle worker uses no ids.
+    -- One row about the server. It borrows the columns of the job rows:
+    --   queue     the server's identity. It includes the sequence's OID, which changes when a dump is restored.
+    --   id        the snapshot's xmin
+    --   position  a transaction id taken after the snapshot, which the worker needs to advance its bases. It is taken
+    --             only if the parameter `mark` is true, so an idle worker uses no ids.
+    --   number    the last queue position issued
     SELECT 'snapshot' AS kind,
            concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
                      extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()),
@@ -309,7 +312,8 @@ def _poll(*, for_pool: bool) -> str:
            OR scanned.place = 1000
     ) AS live
     UNION ALL
-    -- The jobs below the base that the worker checks by id, with their state: 0 ready, 1 leased, 2 lease expired.
+    -- The jobs that were still leased when the base moved past them. No scan reaches them, so they are read by id, with
+    -- their state: 0 ready, 1 leased, 2 lease expired.
     SELECT 'held', queue, priority, suspect, id, position,
            CASE
                WHEN leased_until IS NULL THEN 0

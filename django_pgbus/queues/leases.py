@@ -95,14 +95,14 @@ def renew(held: HeldDeliveries, lease: float) -> RenewalResult:
     for delivery in deliveries:
         if delivery.id in renewed_ids:
             # Until the first renewal, `confirmed_at` is the time of the claim. Save that time before overwriting it.
+            # `claim_sent_at` starts as infinity, so only the first renewal changes it.
             delivery.claim_sent_at = min(delivery.claim_sent_at, delivery.confirmed_at)
             # Record the renewal before the `on_renewed` hooks run, since they may fail. The job's lease alone
             # decides who may run the job.
             delivery.confirmed_at = sent_at
     constrained = [d for d in deliveries if d.constraints is not None and d.id in renewed_ids]
-    # Run the `on_renewed` hooks before marking jobs as discarded or as having lost their lease. Each such job is
-    # returned to the caller only once, so the caller would never learn of it if a hook raised an exception
-    # afterwards.
+    # The hooks renew what else the jobs hold, such as slots. Run them before setting `discard` or `superseded` below. Only
+    # the call that sets such a flag returns the job, so if a hook raised afterwards, the caller would never learn of it.
     if constrained:
         for on_renewed in features.attributes("hooks", "on_renewed"):
             on_renewed(constrained)
@@ -130,7 +130,9 @@ def _mark_superseded(held: HeldDeliveries, not_renewed: list[Delivery]) -> list[
     return superseded
 
 
-# --- Let a worker process account for the leases that its supervisor renewed while a C call held the worker's GIL
+# --- Renewals by the supervisor -----------------------------------------------------------------------------
+# While a long C call holds a worker's GIL, its heartbeat thread cannot run, so the supervisor renews the leases instead.
+# The worker must count those renewals, or it would conclude that its leases have expired.
 
 
 def _no_renewals() -> tuple[float, float]:

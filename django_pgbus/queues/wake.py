@@ -44,7 +44,7 @@ BURST_JOBS: Final = 10
 # The bucket holds at most this multiple of BURST_JOBS, so that it drains quickly when a burst has ended.
 MAX_BURSTS_IN_BUCKET: Final = 1.5
 # A producer whose commits are further apart than this sends calm notifications, however busy other producers are. A busy
-# notification would let it skip almost none.
+# one would make workers poll for nothing: the next commit would probably come too late to skip its notification.
 MAX_BUSY_PAUSE_SECONDS: Final = 2 * COALESCE_SECONDS
 MAX_KEYS: Final = 10_000  # `Coalescer` starts afresh when it tracks this many levels and streams
 
@@ -170,6 +170,7 @@ class _NotifyWorkersHook(CommitHook):
         """Record the queues and priorities in `pgbus_levels`, and notify workers."""
         now = time.monotonic()
         due_in = {queue: max(0.0, at - now) for queue, at in self.soonest.items()}
+        # A long transaction always notifies, because workers may have scanned past its jobs' positions before the commit.
         is_short_transaction = now - self.began < COALESCE_SECONDS
         _register_and_notify(self.levels, due_in, coalesced=is_short_transaction)
 
@@ -256,8 +257,9 @@ def insert_and_notify(
 
     insert: takes `queue` and `priority`, and returns the job's `position`, which is NULL unless the job is ready.
     notifying: the usual follow-up, which notifies workers, such as NOTIFY_NEW. Its last column identifies the server.
-        It is not used while jobs arrive fast, or if the level must be registered first. `after_commit()` then notifies.
-    silent: the follow-up for those two cases. Pass it if `notifying` also reads something that the caller needs.
+        While jobs arrive fast, or if the level must first be written to `pgbus_levels`, `after_commit()` notifies instead.
+    silent: a follow-up without a NOTIFY, which replaces `notifying` in those two cases. Pass it only if the caller needs
+        something from the follow-up's row.
     """
     level = Level(params["queue"], params["priority"])
     now = time.monotonic()

@@ -7,7 +7,7 @@ Each key has one row in `pgbus_rate_limits`. Its timestamp `next_at` is the stat
 1. A job waits as a parked job, with `waits_for = 'rate'`. Each worker process remembers the first waiting job of each key
    in its queues, and when the key's next token is due (`backlog.py`, `scanner.py`).
 2. Shortly before that, a process with free capacity claims the job and its token in one transaction (`pacing.py`). The job
-   never waits in its queue, so it keeps its place, and a job that no worker claims holds up no other.
+   stays parked until then. It thus keeps its place among the key's jobs, and ties up no token if no worker claims it.
 3. The job's thread spends a token just before it calls the task (`starts.py`). If the token has expired, the thread gets
    another. Tokens that were not spent are given back, and a job that cannot start is parked again.
 
@@ -15,5 +15,6 @@ A job that reaches its queue another way, such as a retry, gets its token after 
 
 A job that expires spends no token. A sweep moves it to its queue after its deadline, and the worker that claims it ends it.
 
-Workers of 0.2.0 use the same rows. They move waiting jobs to their queues at `wake_at`, and list them in `released`.
+During an upgrade, workers of pgbus 0.2.0 may share a key's row. They do not claim parked jobs directly: at the row's
+`wake_at` time, they move the jobs to their queues and list the ids in its column `released`.
 """

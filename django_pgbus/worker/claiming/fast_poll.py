@@ -114,7 +114,7 @@ class FastPoll:
         self._busy_seconds = now - self._idle_at
 
     def start_claim(self) -> None:
-        """Record the start of a claim, and drop the levels whose window had ended before the previous claim started."""
+        """Record the start of a claim, and stop polling each level that has had one last claim after its window ended."""
         self.levels = {level: until for level, until in self.levels.items() if self._claim_started_at < until}
         self._claim_started_at = time.monotonic()
 

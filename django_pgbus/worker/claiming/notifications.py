@@ -56,7 +56,7 @@ class Notifications:
         return False
 
     def read(self) -> None:
-        """Apply the unread notifications. Those of an unknown form are ignored, as a later release may send them."""
+        """Apply the unread notifications. Those of an unknown form are ignored, as newer pgbus versions may send them."""
         if self.peers:
             self.demand.turns.set_peers(self.peers.pop())
         changed_limits: set[tuple[str, str]] = set()
@@ -109,7 +109,8 @@ class Notifications:
     def _on_rescheduled(self, queue: str, seconds: float) -> None:
         """Record that this process has delayed a job by `seconds`."""
         self.due_times.add(queue, seconds)
-        # Other processes learn of the job from their next poll. If it may be due sooner, this process must move it itself.
+        # Other processes learn of the job from their polls, every `plan.poll` seconds. If the job may be due before they
+        # know of it, this process must move it to its queue.
         if seconds < self.plan.poll * 2:
             self.due_times.own(queue, seconds + self.plan.poll)
 
