@@ -7,9 +7,10 @@ module may define `ready()` and `after_migrate()`.
 
 from __future__ import annotations
 
+import sys
 from contextlib import suppress
 from importlib.util import find_spec
-from typing import Any
+from typing import Any, Final
 
 import django
 from django.apps import AppConfig
@@ -18,7 +19,11 @@ from django.db.models.signals import post_migrate, pre_migrate, pre_save
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus import features
-from django_pgbus.conf import database, has_postgres, is_test_run
+from django_pgbus.conf import database, get_settings, has_postgres, is_test_run
+
+# These commands print unreadable settings as check E001. Other programs get an exception when they start, because
+# `runserver` and web servers need one to tell that the project cannot be loaded.
+COMMANDS_THAT_REPORT_SETTINGS: Final = ("check", "makemigrations", "migrate", "migrate_schemas", "pgbus", "runworker")
 
 
 class PgbusConfig(AppConfig):
@@ -28,6 +33,12 @@ class PgbusConfig(AppConfig):
     label = "pgbus"
     verbose_name = _("Background work")
     default_auto_field = "django.db.models.BigAutoField"
+
+    def __init__(self, app_name: str, app_module: Any) -> None:
+        super().__init__(app_name, app_module)
+        # This cannot wait for ready(), because any app's models may import tasks, which read the settings.
+        if "".join(sys.argv[1:2]) in COMMANDS_THAT_REPORT_SETTINGS:
+            _exit_if_settings_are_unreadable()
 
     def ready(self) -> None:
         """Register the system checks and connect the signal receivers, without querying the database."""
@@ -56,6 +67,16 @@ class PgbusConfig(AppConfig):
                 pre_save.connect(_reserve_ids, sender=model, dispatch_uid="pgbus.fixtures.id")
         pre_save.connect(_assign_position, sender=Message, dispatch_uid="pgbus.fixtures.position")
         pre_save.connect(_expect_silent_flush, sender=Release, dispatch_uid="pgbus.fixtures.flush")
+
+
+def _exit_if_settings_are_unreadable() -> None:
+    """Report E001 now if an invalid value would stop `django.setup()`, so that the system checks could not run."""
+    try:
+        get_settings()
+    except (TypeError, ValueError):
+        from django_pgbus.checks import check_settings
+
+        sys.exit("\n".join(str(error) for error in check_settings()))
 
 
 def _before_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:

@@ -303,7 +303,9 @@ def _cached() -> Settings:
         raise error.with_traceback(None) from None
 
 
-def _load(declared: dict[str, Any]) -> Settings:
+def _load(declared: object) -> Settings:
+    if not isinstance(declared, Mapping):
+        raise TypeError(f"must be a dict, not {type(declared).__name__}.")
     known = {f.name: f for f in fields(Settings)}
     return Settings(**{name: _read(known[name], value) for name, value in declared.items() if name in known})
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import inspect
+import os
 import re
+import subprocess
 import sys
 from datetime import timedelta
 from importlib.util import find_spec as real_find_spec
@@ -88,6 +90,34 @@ def test_unreadable_settings_are_reported(settings, declared, message):
     settings.PGBUS = declared
     assert list(said := found()) == ["pgbus.E001"]  # and nothing else, since the rest would build on them
     assert message in said["pgbus.E001"]
+
+
+def start_project(folder, declared, *arguments):
+    """Run Python in a project whose first app reads the settings while its models are imported."""
+    (folder / "early").mkdir()
+    (folder / "early/models.py").write_text("from django_pgbus.conf import get_settings\nget_settings()")
+    (folder / "invalid.py").write_text(f"INSTALLED_APPS = ['early', 'django_pgbus']\nPGBUS = {declared!r}")
+    environment = {**os.environ, "DJANGO_SETTINGS_MODULE": "invalid"}
+    command = [sys.executable, *arguments]
+    return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize(
+    ("command", "declared"),
+    [("check", {"IDEMPOTENCY_TTL": "30d"}), ("migrate", {"THREADS": 0}), ("runworker", ["nonsense"])],
+)
+def test_a_command_reports_settings_that_would_stop_django_from_starting(tmp_path, command, declared):
+    ended = start_project(tmp_path, declared, "-m", "django", command)
+    assert ended.returncode == 1
+    assert "pgbus.E001" in ended.stderr
+    assert "Traceback" not in ended.stderr
+
+
+@pytest.mark.ci
+def test_a_web_process_gets_an_exception_for_unreadable_settings(tmp_path):
+    ended = start_project(tmp_path, {"THREADS": 0}, "-c", "import django; django.setup()")
+    assert "ValueError" in ended.stderr
 
 
 @pytest.mark.parametrize("name", ["DATABASE", "LISTEN_DATABASE"])
