@@ -494,6 +494,9 @@ SUM_COUNTS = Statement(
 
 # --- retention ----------------------------------------------------------------------------------------
 
+# While more jobs than this wait for a newer worker, no claim is purged, because a job that was not checked may need it.
+MAX_PARKED_CHECKED = 10_000
+
 # Delete old completed claims. A claim is kept while a job or dead letter exists for the same event and handler, because
 # the handler could otherwise run again. OFFSET 0 makes PostgreSQL check the claims one by one, oldest first, until it
 # reaches the limit. With joins it would read all jobs and all claims.
@@ -506,12 +509,22 @@ SUM_COUNTS = Statement(
 #
 # `reached` is a deleted claim's completion time, in Unix seconds. The next call resumes there by passing it as `after`.
 PURGE_CLAIMS = Statement(
-    sql="""
-    WITH old AS (
+    sql=f"""
+    -- A handler's job is parked only to wait for a newer worker. No index finds parked jobs by event, so read them once.
+    WITH parked AS (
+        SELECT blocked.event_id
+        FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.waits_for = 'feature'
+        ORDER BY blocked.key, blocked.due_at, blocked.priority DESC, blocked.id
+        LIMIT {MAX_PARKED_CHECKED + 1}
+    ),
+    old AS (
         SELECT claim.event_id, claim.handler
         FROM pgbus_processed_events AS claim
         WHERE claim.completed_at < statement_timestamp() - %(age)s::interval
           AND claim.completed_at >= to_timestamp(%(after)s::float8)
+          AND (SELECT count(*) FROM parked) <= {MAX_PARKED_CHECKED}
+          AND claim.event_id NOT IN (SELECT event_id FROM parked WHERE event_id IS NOT NULL)
           AND NOT EXISTS (
               SELECT 1
               FROM pgbus_messages AS copy
