@@ -33,9 +33,9 @@ def each(
     """
     Call `func` with lists of up to `size` rows, in the order of their primary keys, and return the number of rows.
 
-    Each chunk is a step, so the job continues after its last finished chunk. With `atomic=True`, the database writes of
-    `func` happen exactly once. `func` may change or delete its rows. The loop reports the job's progress, and ends at
-    the highest key that matched when it began.
+    Each chunk is a step, so the job continues after its last finished chunk. With `atomic=True`, what `func` writes to
+    the pgbus database happens exactly once, but its writes to a second database can repeat. `func` may change or delete
+    its rows. The loop reports the job's progress, and ends at the highest key that matched when it began.
 
     Raises WorkflowError for a slice or another ordering, or if the chunks would exceed `MAX_WORKFLOW_STEPS`.
     """

@@ -53,7 +53,8 @@ def step(name: str, func: Callable[[], T], /, *, atomic: bool = False, max_attem
     Call `func` and store its value, or return the value that an earlier run of this job stored under `name`.
 
     `func` runs at least once: it runs again if it raises, or if the worker dies before the value is stored. With
-    `atomic=True`, it runs in the transaction that stores the value, so its database writes happen exactly once.
+    `atomic=True`, it runs in the transaction that stores the value, so its writes to the pgbus database happen exactly
+    once. Its writes to a second database can repeat.
 
     If `func` returns the result of enqueue(), or a list of them, the step's value is the job id, or the list of ids.
     If the workflow catches an exception of `func` and begins another step, the exception is stored, and replays raise it.
