@@ -164,7 +164,7 @@ class EndedJob:
     outcome: StoredOutcome | None = None  # set if a worker is storing the outcome of a run
     # True if the job was requeued before it ran. A claim can mark a Celery task as started in advance, and that start
     # mark must then be undone.
-    unstarted: bool = False
+    undo_start_mark: bool = False
     has_failure_task: bool = False  # whether the job was stored with an `on_failure` task
 
     @classmethod
@@ -234,7 +234,7 @@ class HeldMessage:
     started_at: float = 0.0
     # True if the run certainly never began, so that a requeue may undo the job's start mark. `started=False` is weaker:
     # the run may have begun without the supervisor learning of it.
-    unstarted: bool = False
+    never_ran: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

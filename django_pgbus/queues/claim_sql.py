@@ -15,6 +15,7 @@ from django_pgbus.queues.fragments import (
     lease_expired,
     levels_of,
 )
+from django_pgbus.queues.poll_rows import LEASE_EXPIRED, LEASED, READY
 
 # The start of every claim: it leases the jobs, and increments their delivery numbers and attempt counts.
 _LEASE = """UPDATE pgbus_messages AS message
@@ -37,14 +38,14 @@ _RETURN_CLAIMED = f"""\
               ) END AS server"""
 
 # Leases ready jobs to a worker. Locks only the rows that it returns: there is no sort above the inner LIMIT, and the
-# outer LIMIT stops the inner scans early. A suspect (a job whose previous worker crashed or stopped responding) starts
+# outer LIMIT stops the inner scans early. A suspect (a job whose previous worker crashed or paused responding) starts
 # as soon as it is claimed, so it is marked as started here. Its attempt then counts even if it crashes the process
 # before the first heartbeat.
 CLAIM = Statement(
     sql=f"""
     {_LEASE}
     WHERE message.ctid = ANY (ARRAY(
-        SELECT free.ctid
+        SELECT ready.ctid
         FROM unnest(%(queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[], %(floors)s::bigint[])
              AS level (queue, priority, suspect, floor)
         CROSS JOIN LATERAL (
@@ -58,7 +59,7 @@ CLAIM = Statement(
             ORDER BY candidate.position
             LIMIT %(limit)s::int
             FOR NO KEY UPDATE SKIP LOCKED
-        ) AS free
+        ) AS ready
         LIMIT %(limit)s::int
     ))
 {_RETURN_CLAIMED}
@@ -96,24 +97,24 @@ def _ready_for(pool: str, condition: str = "") -> str:
     """
     Return the query that locks ready jobs for one pool, and passes over the tasks of the other pool.
 
-    `pool` is "threads" or "children". Two parameters list the other pool's tasks: `<pool>_skipped` has those that the worker
-    knew at its start, and `<pool>_learned` the rest. The CASE hides both lists from the planner, so that the plan does not
-    depend on which tasks were frequent at the last ANALYZE.
+    `pool` is "threads" or "children". Two parameters list the tasks to skip: one that `with_task_sets()` inlines into the
+    SQL text, and one for the rest. The CASE hides both lists from the planner, so that the plan does not depend on which
+    tasks were frequent at the last ANALYZE.
     """
     return f"""
-        SELECT free.*
+        SELECT ready.*
         FROM {levels_of(pool)}
         CROSS JOIN LATERAL (
             SELECT ctid, id, task
             FROM pgbus_messages AS job
             WHERE {above_floor("job")}
               AND job.leased_until IS NULL
-              AND CASE WHEN %({pool}_skipped)s::jsonb ? job.task THEN false
-                       ELSE job.task NOT IN (SELECT unnest(%({pool}_learned)s::text[])) END {condition}
+              AND CASE WHEN %({pool}_skipped_inlined)s::jsonb ? job.task THEN false
+                       ELSE job.task NOT IN (SELECT unnest(%({pool}_skipped_not_inlined)s::text[])) END {condition}
             ORDER BY job.position
             LIMIT %({pool}_limit)s::int
             FOR NO KEY UPDATE SKIP LOCKED
-        ) AS free
+        ) AS ready
         LIMIT %({pool}_limit)s::int
     """
 
@@ -136,24 +137,24 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     """
     Return the SQL of one claim for a queue group's children and threads, each with its own levels, floors and limit.
 
-    - `offered` locks the candidates for the child processes. It is evaluated lazily, so it locks only the rows read.
-    - `cut` finds the first candidate that must stay in the queue: no child is free for it, and its task is not among
-      those that may be prefetched (`ahead_tasks`).
-    - `for_children` has the candidates before that one, or all of them if `cut` is empty.
+    - `candidates` locks the candidates for the child processes. It is evaluated lazily, so it locks only the rows read.
+    - `first_left` finds the first candidate that must stay in the queue: no child is free for it, and its task is not
+      in `prefetch_tasks`.
+    - `for_children` has the candidates before that one, or all of them if `first_left` is empty.
     - `for_threads` locks other jobs for the threads.
     - `claimed` leases the jobs of both pools.
 
-    For example, with two free children and five candidates that may not be prefetched, `cut` finds the third candidate,
+    For example, with two free children and five candidates that may not be prefetched, `first_left` is the third candidate,
     and the children get the first two.
 
     A row has the columns of CLAIM, and:
 
-    - `is_cut`: whether `cut` has found a job.
+    - `ran_out_of_children`: whether `first_left` has found a job.
     - `for_child`: whether the job was claimed for the children.
     - `is_marked`: for a Celery task, true if this claim has recorded its start, and false if the claim has only checked
       that it may start. Otherwise NULL.
-    - `threads_ends`, `children_ends`: the position of the last ready job in each of that pool's levels. The caller always
-      needs these to advance its floors, so an empty claim still returns one row, whose job columns are NULL.
+    - `threads_last_ready`, `children_last_ready`: the position of the last ready job in each of that pool's levels.
+      The caller always needs these to advance its floors, so an empty claim returns one row, whose job columns are NULL.
 
     The arguments let the Celery integration record job starts in the same statement. Both may read the CTEs above.
 
@@ -161,14 +162,14 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     is_marked: the SQL expression for the column of that name.
     """
     return f"""
-    WITH offered AS MATERIALIZED ({_ready_for("children")}),
-    cut AS (
-        SELECT place - 1 AS jobs
-        FROM (SELECT task, row_number() OVER (ROWS UNBOUNDED PRECEDING) AS place FROM offered) AS job
-        WHERE place > %(free_children)s::int AND task <> ALL (%(ahead_tasks)s::text[])
+    WITH candidates AS MATERIALIZED ({_ready_for("children")}),
+    first_left AS (
+        SELECT nth - 1 AS jobs_before
+        FROM (SELECT task, row_number() OVER (ROWS UNBOUNDED PRECEDING) AS nth FROM candidates) AS job
+        WHERE nth > %(children_free)s::int AND task <> ALL (%(prefetch_tasks)s::text[])
         LIMIT 1
     ),
-    for_children AS (SELECT * FROM offered LIMIT (SELECT jobs FROM cut)),
+    for_children AS (SELECT * FROM candidates LIMIT (SELECT jobs_before FROM first_left)),
     for_threads AS MATERIALIZED ({_ready_for("threads", "AND job.id NOT IN (SELECT id FROM for_children)")}),
     claimed AS (
         {_LEASE}
@@ -176,8 +177,9 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
         {_RETURN_CLAIMED}
     ) {more_tables}
     SELECT claimed.*, claimed.id IN (SELECT id FROM for_children) AS for_child, {is_marked} AS is_marked,
-           ends.*, EXISTS (SELECT FROM cut) AS is_cut
-    FROM (SELECT {_last_ready("threads")} AS threads_ends, {_last_ready("children")} AS children_ends OFFSET 0) AS ends
+           last_ready.*, EXISTS (SELECT FROM first_left) AS ran_out_of_children
+    FROM (SELECT {_last_ready("threads")} AS threads_last_ready,
+                 {_last_ready("children")} AS children_last_ready OFFSET 0) AS last_ready
     LEFT JOIN claimed ON true
     """
 
@@ -186,12 +188,19 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
 CLAIM_FOR_POOLS = Statement(sql=claim_for_pools(), locks=("messages",))
 
 
+def _job_state(table: str) -> str:
+    """Return the expression for the state of a job in `table`."""
+    return f"""CASE WHEN {table}.leased_until IS NULL THEN {READY}
+                    WHEN {lease_expired(table)} THEN {LEASE_EXPIRED}
+                    ELSE {LEASED} END"""
+
+
 def _poll(*, for_pool: bool) -> str:
     """
     Return the SQL of POLL or POLL_FOR_POOL.
 
-    Each branch of the UNION returns one kind of row. All must use the columns (kind, queue, priority, suspect, id,
-    position, number), so a column's meaning depends on `kind`. `poll_rows.py` gives the values their proper names.
+    Each branch of the UNION returns one kind of row, and all share the columns of the first branch. `poll_rows.py` turns
+    the rows into named values.
 
     Each level has two positions: claims scan above its *floor*, and no new job can appear at or below its *base*. A
     *rescan* is a poll that also searches above the base for jobs. The comment lines are not sent to the server.
@@ -202,20 +211,16 @@ def _poll(*, for_pool: bool) -> str:
         return f" AND {table}.task NOT IN (SELECT unnest(%(skipped)s::text[]))" if for_pool else ""
 
     return f"""
-    -- One row about the server. It borrows the columns of the job rows:
-    --   queue     the server's identity. It includes the sequence's OID, which changes when a dump is restored.
-    --   id        the snapshot's xmin
-    --   position  a transaction id taken after the snapshot, which the worker needs to advance its bases. It is taken
-    --             only if the parameter `mark` is true, so an idle worker uses no ids.
-    --   number    the last queue position issued
+    -- One row with the server's identity, the snapshot's xmin, a transaction id taken after the snapshot, and the last
+    -- queue position issued. The identity includes the sequence's OID, which changes when a dump is restored.
     SELECT 'snapshot' AS kind,
            concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
                      extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()),
-                     'pgbus_position'::regclass::oid) AS queue,
+                     'pgbus_position'::regclass::oid) AS queue_or_server,
            NULL::smallint AS priority,
            NULL::boolean AS suspect,
-           pg_snapshot_xmin(pg_current_snapshot())::text::bigint AS id,
-           CASE WHEN %(mark)s::boolean THEN pg_current_xact_id()::text::bigint END AS position,
+           pg_snapshot_xmin(pg_current_snapshot())::text::bigint AS id_or_xmin,
+           CASE WHEN %(take_xid)s::boolean THEN pg_current_xact_id()::text::bigint END AS position_or_xid,
            -- An unused sequence reports last_value 1, although it has not issued 1 yet.
            (SELECT last_value - CASE WHEN is_called THEN 0 ELSE 1 END FROM pgbus_position)::float8 AS number
     UNION ALL
@@ -238,7 +243,7 @@ def _poll(*, for_pool: bool) -> str:
         WHERE paused_at IS NOT NULL OR paused_until > statement_timestamp()
         ORDER BY queue
         LIMIT 10000
-    ) AS stopped
+    ) AS paused
     UNION ALL
     -- The seconds until each queue's next delayed job, and its next parked job, is due.
     SELECT 'due', mine.queue, NULL, NULL, NULL, NULL,
@@ -258,13 +263,9 @@ def _poll(*, for_pool: bool) -> str:
     SELECT 'feature', NULL, NULL, NULL, NULL, NULL, NULL
     FROM (SELECT key FROM pgbus_blocked_executions WHERE waits_for = 'feature' ORDER BY key LIMIT 1) AS parked
     UNION ALL
-    -- In a rescan, the jobs between each level's base and floor, with their state: 0 ready, 1 leased, 2 lease expired.
-    SELECT 'below', level.queue, level.priority, level.suspect, live.id, live.position,
-           CASE
-               WHEN live.leased_until IS NULL THEN 0
-               WHEN {lease_expired("live")} THEN 2
-               ELSE 1
-           END
+    -- In a rescan, the jobs between each level's base and floor, with their state.
+    SELECT 'below_floor', level.queue, level.priority, level.suspect, job.id, job.position,
+           {_job_state("job")}
     FROM unnest(%(level_queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[],
                 %(bases)s::bigint[], %(floors)s::bigint[])
          AS level (queue, priority, suspect, base, floor)
@@ -278,25 +279,25 @@ def _poll(*, for_pool: bool) -> str:
           AND message.position <= level.floor
         ORDER BY message.position
         LIMIT 5000
-    ) AS live
+    ) AS job
     UNION ALL
-    -- In a rescan, some of the first jobs above each level's floor, with their state: 0 ready, 1 leased, 2 lease expired.
-    SELECT 'above', level.queue, level.priority, level.suspect, live.id, live.position,
-           CASE WHEN live.leased_until IS NULL THEN 0 WHEN live.expired THEN 2 ELSE 1 END
+    -- In a rescan, some of the first jobs above each level's floor, with their state.
+    SELECT 'above_floor', level.queue, level.priority, level.suspect, job.id, job.position,
+           CASE WHEN job.leased_until IS NULL THEN {READY} WHEN job.expired THEN {LEASE_EXPIRED} ELSE {LEASED} END
     FROM unnest(%(level_queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[],
                 %(bases)s::bigint[], %(floors)s::bigint[])
          AS level (queue, priority, suspect, base, floor)
     CROSS JOIN LATERAL (
-        -- `place` numbers all scanned jobs. `nth` numbers the ready jobs and the leased jobs separately.
         SELECT id, position, leased_until, expired
         FROM (
-            SELECT id, position, leased_until, place,
+            SELECT id, position, leased_until, nth,
                    leased_until < statement_timestamp()
                        AND {LEASES_CAN_EXPIRE} AS expired,
-                   row_number() OVER (PARTITION BY leased_until IS NULL ORDER BY position) AS nth
+                   -- The ready jobs and the leased jobs are numbered separately.
+                   row_number() OVER (PARTITION BY leased_until IS NULL ORDER BY position) AS nth_of_kind
             FROM (
                 SELECT job.id, job.position, job.leased_until,
-                       row_number() OVER (ORDER BY job.position) AS place
+                       row_number() OVER (ORDER BY job.position) AS nth
                 FROM pgbus_messages AS job
                 WHERE job.queue = level.queue
                   AND job.priority = level.priority
@@ -307,22 +308,16 @@ def _poll(*, for_pool: bool) -> str:
             ) AS message
         ) AS scanned
         -- Return the first ready job, expired leases, and the row at the scan limit (more jobs may follow it).
-        WHERE (scanned.leased_until IS NULL AND scanned.nth = 1)
+        WHERE (scanned.leased_until IS NULL AND scanned.nth_of_kind = 1)
            OR scanned.expired
-           OR scanned.place = 1000
-    ) AS live
+           OR scanned.nth = 1000
+    ) AS job
     UNION ALL
-    -- The jobs that were still leased when the base moved past them. No scan reaches them, so they are read by id, with
-    -- their state: 0 ready, 1 leased, 2 lease expired.
-    SELECT 'held', queue, priority, suspect, id, position,
-           CASE
-               WHEN leased_until IS NULL THEN 0
-               WHEN leased_until < statement_timestamp()
-                    AND {LEASES_CAN_EXPIRE} THEN 2
-               ELSE 1
-           END
-    FROM pgbus_messages
-    WHERE id = ANY (%(held)s::bigint[])
+    -- The jobs that were still leased when the base moved past them. No scan reaches them, so they are read by id.
+    SELECT 'below_base', queue, priority, suspect, id, position,
+           {_job_state("job")}
+    FROM pgbus_messages AS job
+    WHERE id = ANY (%(below_base)s::bigint[])
     """
 
 

@@ -8,7 +8,7 @@ jobs that were running during a crash. The positions are:
 - `floor`: claims start above it. It is only a hint, since a slow transaction can commit a lower position later. Such
   rows are found through the producer's NOTIFY, which carries its lowest position, or by the rescan of (base, floor]
   that runs once a second.
-- `base`: no row can appear at or below it. To advance it, we save a checkpoint: the floors, with a transaction id taken
+- `base`: no row can appear at or below it. To advance it, we save the floors, with a transaction id taken
   afterwards. Once all older transactions have ended, the base can move up to those floors. The snapshot's xmax is not
   enough, because a running producer's id can be >= xmax.
 """
@@ -41,9 +41,9 @@ MAX_RESCAN_ROWS: Final = 5000
 # duration, so that rescans take at most about 5% of the time.
 MIN_RESCAN_PAUSE_SECONDS: Final = 0.95
 RESCAN_PAUSE_FACTOR: Final = 20
-# A `Checkpoint` saves the floors, which can become the bases once all older transactions have ended. A long transaction
-# makes checkpoints pile up, so no new one is saved while this many are waiting.
-MAX_CHECKPOINTS: Final = 8
+# Saved floors become the bases once all older transactions have ended. A long transaction makes them pile up, so no more
+# are saved while this many are waiting.
+MAX_SAVED_FLOORS: Final = 8
 
 
 class Pool(StrEnum):
@@ -67,8 +67,8 @@ class Children(NamedTuple):
     """What a claim needs to know about the child processes of a queue group."""
 
     free: int  # how many more jobs could start without waiting for a running job to end
-    ready: int  # like `free`, but counting only the child processes that are already up
-    ahead_tasks: Sequence[str] = ()  # the tasks whose jobs may be prefetched, that is, claimed when no child is free
+    free_and_up: int  # how many could start without waiting for a child process to start up, either
+    prefetch_tasks: Sequence[str] = ()  # the tasks whose jobs may be claimed when no child is free
 
 
 class Claimed(NamedTuple):
@@ -76,10 +76,10 @@ class Claimed(NamedTuple):
 
     deliveries: list[Delivery]
     has_more: bool  # the pool's limit may have left jobs behind
-    is_cut: bool = False  # the claim stopped at a job that needs a free child process, because there was none
+    ran_out_of_children: bool = False  # the claim stopped at a job for which no child process was free
 
 
-class Checkpoint(NamedTuple):
+class SavedFloors(NamedTuple):
     """The floors at one moment, and a transaction id that was taken afterwards."""
 
     floors: dict[Level, int]
@@ -149,13 +149,12 @@ class PollResult:
     paused: set[str]  # names of all paused queues, including those that never held a job
     due_in: dict[str, float]  # seconds until the next delayed message, per queue
     expired_leases: list[int]  # ids of jobs whose leases have expired
-    free: set[Level]  # each (queue, priority, suspect flag) that may have a job to claim
-    # True if this poll was a rescan. Only then does `free` list each of the worker's levels that has a ready job.
-    looked: bool = False
+    ready_levels: set[Level]  # the levels that may have a job to claim; complete only after a rescan
+    was_rescan: bool = False  # whether this poll also searched the queues for jobs
     # True after a database failover or restart. The scan positions were then reset, and the other fields are empty.
     new_server: bool = False
-    rates_awaited: bool = False  # some parked job waits for a rate limit
-    features_awaited: bool = False  # some parked job waits for a worker that supports its features
+    has_rate_limited_jobs: bool = False  # some parked job waits for a rate limit
+    has_unsupported_jobs: bool = False  # some parked job waits for a worker that supports its features
 
 
 class Claimer:
@@ -174,12 +173,12 @@ class Claimer:
     def forget(self) -> None:
         """Make claims scan from the head of each queue again. After a reconnect, the saved positions may be invalid."""
         self.floors: dict[Level, Floor] = {}
-        self._checkpoints: deque[Checkpoint] = deque()
+        self._saved_floors: deque[SavedFloors] = deque()
         # Ids of leased jobs at queue positions that are no longer scanned (at or below `Floor.base`). Each poll looks
         # them up by id to see whether their leases have expired.
         self._leased_below_base: dict[int, Level] = {}
         self._last_position = 0  # the highest queue position that the database had issued at the previous rescan
-        self._checkpointed_floors: dict[Level, int] = {}  # the floors of the last checkpoint that was saved
+        self._last_saved_floors: dict[Level, int] = {}
         self.next_rescan = 0.0
 
     def lower(self, level: Level, position: int) -> None:
@@ -223,17 +222,17 @@ class Claimer:
         children: Children,
         worker: UUID,
         lease: float,
-        start: Claimer | None = None,
+        scan_from: Claimer | None = None,
     ) -> dict[Pool, Claimed]:
         """
         Claim jobs for the thread pool, which is the only pool here, so `children` is ignored.
 
-        start: a temporary claimer whose floors say where this scan starts, for example just below newly promoted jobs.
+        scan_from: a temporary claimer whose floors say where this scan starts, for example just below newly promoted jobs.
 
         Locks: messages (skipping).
         """
         levels, limit = wanted[Pool.THREADS]
-        deliveries = (start or self).claim(levels, limit, worker, lease)
+        deliveries = (scan_from or self).claim(levels, limit, worker, lease)
         return {Pool.THREADS: Claimed(deliveries, has_more=len(deliveries) >= limit)}
 
     def claim(self, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
@@ -294,15 +293,16 @@ class Claimer:
                 deliveries.sort(key=attrgetter("position"))  # RETURNING yields rows in page order.
                 self.floors[level].record_claim(began, deliveries[-1].position)
                 claimed += deliveries
-        # Move the start of later scans forward, but only as far as this claim has read. A claim that returned `limit`
-        # jobs stopped at the last of them, and did not read the later entries of `levels`.
-        stopped_at = claimed[-1] if len(claimed) >= limit else None
+        self._raise_floors(levels, began, stopped_at=claimed[-1] if len(claimed) >= limit else None)
+        return claimed
+
+    def _raise_floors(self, levels: Sequence[Level], began: float, stopped_at: Delivery | None) -> None:
+        """Advance the floors as far as a claim has read. `stopped_at` is the job at which it reached its limit, if any."""
         for level in levels:
             if stopped_at is not None and level == stopped_at.level:
-                self.floors[level].rise(began, stopped_at.position)
-                break
-            self.floors[level].rise(began, float("inf"))
-        return claimed
+                self.floors[level].rise(began, read_up_to=stopped_at.position)
+                break  # The claim has not read the later levels.
+            self.floors[level].rise(began, read_up_to=float("inf"))
 
     def poll(self, levels: Sequence[Level], queues: Sequence[str], lease: float) -> PollResult:
         """
@@ -317,10 +317,30 @@ class Claimer:
             self.floors.setdefault(level, Floor())
         # How far the claims have advanced in each level. The rescan looks for missed jobs up to these positions.
         reached = {level: self.floors[level].reach() for level in rescanned}
-        # A checkpoint saves these positions with a new transaction id. Once all older transactions have ended, no new job
-        # can appear at or below them, so they become the bases.
-        floors_have_moved = is_rescan and reached != self._checkpointed_floors
-        save_checkpoint = floors_have_moved and len(self._checkpoints) < MAX_CHECKPOINTS
+        floors_have_moved = is_rescan and reached != self._last_saved_floors
+        saves_floors = floors_have_moved and len(self._saved_floors) < MAX_SAVED_FLOORS
+        found = self._send_poll(queues, reached, lease, is_rescan=is_rescan, take_xid=saves_floors)
+        if self._is_new_server(found.snapshot):
+            self.forget()
+            return PollResult(
+                levels={}, paused=set(), due_in={}, expired_leases=[], ready_levels=set(), new_server=True
+            )
+        polled = _result_of(found)
+        self._leased_below_base = {job.id: job.level for job in found.below_base if job.state != READY}
+        if rescanned:
+            self._move_floors(found, reached, polled.ready_levels)
+        if saves_floors and found.snapshot.xid is not None:
+            self._saved_floors.append(SavedFloors(reached, found.snapshot.xid))
+            self._last_saved_floors = reached
+        if is_rescan:
+            polled.was_rescan = True
+            self._schedule_rescan(last_duration=time.monotonic() - began)
+        return polled
+
+    def _send_poll(
+        self, queues: Sequence[str], reached: dict[Level, int], lease: float, *, is_rescan: bool, take_xid: bool
+    ) -> PollRows:
+        """Run the poll's statement. `reached` has the levels to rescan, each with the position that claims have reached."""
         statement = claim_sql.POLL
         pool_params = {}
         if self._skipped_tasks:
@@ -329,34 +349,23 @@ class Claimer:
             pool_params["skipped"] = self._skipped_tasks() if is_rescan else "{}"
         rows = statement.rows(
             **pool_params,
-            mark=save_checkpoint,  # asks for the transaction id that a checkpoint needs
+            take_xid=take_xid,
             queues=list(queues),
-            level_queues=[level.queue for level in rescanned],
-            priorities=[level.priority for level in rescanned],
-            suspects=[level.suspect for level in rescanned],
-            bases=[self.floors[level].base for level in rescanned],
-            floors=[reached[level] for level in rescanned],
-            held=list(self._leased_below_base),
+            level_queues=[level.queue for level in reached],
+            priorities=[level.priority for level in reached],
+            suspects=[level.suspect for level in reached],
+            bases=[self.floors[level].base for level in reached],
+            floors=list(reached.values()),
+            below_base=list(self._leased_below_base),
             lease=f"{lease} seconds",
         )
-        found = poll_rows.parse(rows)
-        if self._is_new_server(found.snapshot):
-            self.forget()
-            return PollResult(levels={}, paused=set(), due_in={}, expired_leases=[], free=set(), new_server=True)
-        polled = _result_of(found)
-        self._leased_below_base = {job.id: job.level for job in found.below_base if job.state != READY}
-        if rescanned:
-            self._move_floors(found, reached, polled.free)
-        if save_checkpoint and found.snapshot.xid is not None:
-            self._checkpoints.append(Checkpoint(reached, found.snapshot.xid))
-            self._checkpointed_floors = reached
-        if is_rescan:
-            polled.looked = True
-            took = time.monotonic() - began
-            pause = max(MIN_RESCAN_PAUSE_SECONDS, RESCAN_PAUSE_FACTOR * took)
-            jitter = random.uniform(0.95, 1.05)  # noqa: S311
-            self.next_rescan = time.monotonic() + pause * jitter
-        return polled
+        return poll_rows.parse(rows)
+
+    def _schedule_rescan(self, last_duration: float) -> None:
+        """Set the time of the next rescan. The longer the last one took, the longer the pause."""
+        pause = max(MIN_RESCAN_PAUSE_SECONDS, RESCAN_PAUSE_FACTOR * last_duration)
+        jitter = random.uniform(0.95, 1.05)  # noqa: S311
+        self.next_rescan = time.monotonic() + pause * jitter
 
     def rescan_soon(self) -> None:
         """Make the next poll search all of this worker's queues for ready jobs and expired leases."""
@@ -380,12 +389,11 @@ class Claimer:
         sequence_went_back = snapshot.last_position < highest_seen
         return identity_changed or sequence_went_back
 
-    def _move_floors(self, found: PollRows, reached: dict[Level, int], free: set[Level]) -> None:
+    def _move_floors(self, found: PollRows, reached: dict[Level, int], ready_levels: set[Level]) -> None:
         """
         After a rescan, update each level's floor and its base, the position at or below which no new job can appear.
 
         reached: for each rescanned level, the position up to which the poll has searched for missed jobs.
-        free: the levels that may have a ready job.
         """
         safe_bases = self._pop_safe_bases(found.snapshot.xmin)
         for level, read_up_to in reached.items():
@@ -400,7 +408,7 @@ class Claimer:
                 self._keep_track_of(job)
             # If the level has no ready job, move the floor past the dead rows that other workers left. Move it only to the
             # last position issued before the previous rescan, so that jobs committed since then are not skipped.
-            if level not in free:
+            if level not in ready_levels:
                 floor.floor = max(floor.floor, self._last_position)
         self._last_position = found.snapshot.last_position
 
@@ -417,12 +425,11 @@ class Claimer:
         """
         Return, for each queue and priority, a position at or below which no new job can appear.
 
-        A checkpoint pairs scan positions with a transaction id taken after them. This removes the checkpoints whose
-        older transactions have all ended, and returns the positions of the newest one.
+        Remove the saved floors whose older transactions have all ended, and return the newest of them.
         """
         safe_bases: dict[Level, int] = {}
-        while self._checkpoints and self._checkpoints[0].xid <= xmin:
-            safe_bases = self._checkpoints.popleft().floors
+        while self._saved_floors and self._saved_floors[0].xid <= xmin:
+            safe_bases = self._saved_floors.popleft().floors
         return safe_bases
 
 
@@ -430,16 +437,16 @@ def _result_of(found: PollRows) -> PollResult:
     """Summarize the rows of a poll: which levels may have ready jobs, and which leases have expired."""
     below_floor = [job for jobs in found.below_floor.values() for job in jobs]
     all_jobs = found.above_floor + found.below_base + below_floor
-    free = {job.level for job in below_floor if job.state == READY}
+    ready_levels = {job.level for job in below_floor if job.state == READY}
     # Above the floor, a job with a valid lease counts too. The poll returns such a job only if the scan hit its row limit
     # at that job, so ready jobs may follow it.
-    free |= {job.level for job in found.above_floor if job.state != LEASE_EXPIRED}
+    ready_levels |= {job.level for job in found.above_floor if job.state != LEASE_EXPIRED}
     return PollResult(
         levels=found.levels,
         paused=found.paused,
         due_in=found.due_in,
         expired_leases=[job.id for job in all_jobs if job.state == LEASE_EXPIRED],
-        free=free,
-        rates_awaited=found.rates_awaited,
-        features_awaited=found.features_awaited,
+        ready_levels=ready_levels,
+        has_rate_limited_jobs=found.has_rate_limited_jobs,
+        has_unsupported_jobs=found.has_unsupported_jobs,
     )

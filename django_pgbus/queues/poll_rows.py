@@ -50,8 +50,8 @@ class PollRows:
     levels: dict[Level, bool] = field(default_factory=dict)  # whether each level is paused
     paused: set[str] = field(default_factory=set)
     due_in: dict[str, float] = field(default_factory=dict)  # seconds until each queue's next job is due
-    rates_awaited: bool = False  # some parked job waits for a rate limit
-    features_awaited: bool = False  # some parked job waits for a worker with newer code
+    has_rate_limited_jobs: bool = False  # some parked job waits for a rate limit
+    has_unsupported_jobs: bool = False  # some parked job waits for a worker with newer code
     below_floor: defaultdict[Level, list[SeenJob]] = field(default_factory=lambda: defaultdict(list))  # in queue order
     above_floor: list[SeenJob] = field(default_factory=list)
     below_base: list[SeenJob] = field(default_factory=list)  # the jobs that were looked up by id
@@ -61,35 +61,38 @@ def parse(rows: Sequence[Any]) -> PollRows:
     """Sort the rows by kind, and name their values. The meaning of the column `number` depends on the kind."""
     found = PollRows(next(_snapshot(row) for row in rows if row.kind == "snapshot"))
     for row in rows:
+        queue = row.queue_or_server
         match row.kind:
             case "level":
                 is_paused = bool(row.number)
-                found.levels[Level(row.queue, row.priority, row.suspect)] = is_paused
+                found.levels[Level(queue, row.priority, row.suspect)] = is_paused
             case "paused":
-                found.paused.add(row.queue)
+                found.paused.add(queue)
             case "due":  # A queue can have two rows: one for its delayed jobs and one for its parked jobs.
                 seconds = row.number
-                found.due_in[row.queue] = min(seconds, found.due_in.get(row.queue, seconds))
+                found.due_in[queue] = min(seconds, found.due_in.get(queue, seconds))
             case "rate":
-                found.rates_awaited = True
+                found.has_rate_limited_jobs = True
             case "feature":
-                found.features_awaited = True
-            case "below":
+                found.has_unsupported_jobs = True
+            case "below_floor":
                 job = _job(row)
                 found.below_floor[job.level].append(job)
-            case "above":
+            case "above_floor":
                 found.above_floor.append(_job(row))
-            case "held":
+            case "below_base":
                 found.below_base.append(_job(row))
     return found
 
 
 def _snapshot(row: Any) -> Snapshot:
-    """Read the "snapshot" row. It borrows the columns of the job rows, so their names do not describe its values."""
-    return Snapshot(server=row.queue, xmin=row.id, xid=row.position, last_position=int(row.number))
+    """Read the row that describes the server."""
+    return Snapshot(
+        server=row.queue_or_server, xmin=row.id_or_xmin, xid=row.position_or_xid, last_position=int(row.number)
+    )
 
 
 def _job(row: Any) -> SeenJob:
     """Read a row that describes a job."""
-    state = int(row.number)
-    return SeenJob(row.id, Level(row.queue, row.priority, row.suspect), row.position, state)
+    level = Level(row.queue_or_server, row.priority, row.suspect)
+    return SeenJob(id=row.id_or_xmin, level=level, position=row.position_or_xid, state=int(row.number))

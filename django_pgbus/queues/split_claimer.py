@@ -15,6 +15,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
+from itertools import takewhile
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -33,7 +34,7 @@ class StartMarks(NamedTuple):
     The Celery integration supplies them. Both statements take the claim's parameters.
 
     claim: extends `claim_sql.claim_for_pools()` to record the starts. It records none if it claims more jobs than there
-        are ready child processes.
+        are child processes free and up.
     find: returns the fencing token of each job that this worker has leased and whose start `claim` may have recorded.
     task_sets: further parameters of both statements, each a fixed set of task names.
     """
@@ -61,14 +62,20 @@ def _tasks_of_other_pool(pool: Pool, needs_child: Mapping[str, bool]) -> list[st
 
 def _last_ready_positions(row: Any, pool: Pool, levels: list[Level]) -> dict[Level, int]:
     """Return {level: position of its last ready job, of any task}, omitting empty levels. `row` is any row of the claim."""
-    # Each `*_ends` column is an array with one such position, or NULL, for each of the pool's levels.
-    positions = row.threads_ends if pool is Pool.THREADS else row.children_ends
+    positions = row.threads_last_ready if pool is Pool.THREADS else row.children_last_ready
     return {level: position for level, position in zip(levels, positions, strict=True) if position is not None}
 
 
 def _took_last_jobs(deliveries: list[Delivery], last_ready: Mapping[Level, int]) -> bool:
     """Return whether the claimed jobs include the last ready job of every level."""
     return {job.position for job in deliveries}.issuperset(last_ready.values())
+
+
+def _levels_read_to_end(levels: list[Level], claimed: Claimed) -> list[Level]:
+    """Return the levels before the one in which the claim stopped at its limit, or all if it has left no jobs."""
+    if not claimed.has_more:
+        return levels
+    return [*takewhile(lambda level: level != claimed.deliveries[-1].level, levels)]
 
 
 class SplitClaimer:
@@ -94,12 +101,14 @@ class SplitClaimer:
         server = LastServer()
         self._claimers = {pool: Claimer(partial(self._skipped_by, pool), server) for pool in Pool if pool in pools}
 
-        # The tasks that are known now are written into the SQL text. Those learned later are sent as a parameter.
-        self._known_at_start = needs_child.copy()
+        # The names of the tasks that are known now are *inlined*: written into the SQL text. Tasks that become known later
+        # are sent as a parameter.
+        self._inlined_tasks = needs_child.copy()
         self._statements: dict[tuple[Statement, Pool], Statement] = {}  # the cache of `_with_task_names()`
-        self._skipped: dict[Pool, str] = {}  # an SQL array of the tasks that each pool passes over
-        self._skipped_since_start: dict[Pool, str] = {}  # like `_skipped`, without the tasks in `_known_at_start`
-        self._known_task_count = -1  # the size of `needs_child` when `_skipped` was built; -1 until then
+        # The tasks that each pool skips, as SQL arrays.
+        self._skipped: dict[Pool, str] = {}
+        self._skipped_not_inlined: dict[Pool, str] = {}
+        self._known_task_count = -1  # the size of `needs_child` when those arrays were built; -1 until then
 
         # A claim is *lost* if its reply never arrived. All jobs of a claim have the same `claimed_at`, so a leased job
         # comes from a lost claim if no answered claim has returned its `claimed_at`.
@@ -113,20 +122,20 @@ class SplitClaimer:
         return self._skipped[pool]
 
     def _refresh_skipped_tasks(self) -> None:
-        """Rebuild `_skipped` and `_skipped_since_start` if more tasks have become known."""
+        """Rebuild `_skipped` and `_skipped_not_inlined` if more tasks have become known."""
         if self._known_task_count != len(self._needs_child):
             known = self._needs_child.copy()
-            learned = {task: known[task] for task in known if task not in self._known_at_start}
+            not_inlined = {task: known[task] for task in known if task not in self._inlined_tasks}
             self._skipped = {pool: texts(_tasks_of_other_pool(pool, known)) for pool in Pool}
-            self._skipped_since_start = {pool: texts(_tasks_of_other_pool(pool, learned)) for pool in Pool}
+            self._skipped_not_inlined = {pool: texts(_tasks_of_other_pool(pool, not_inlined)) for pool in Pool}
             self._known_task_count = len(known)
 
     def _with_task_names(self, statement: Statement, child_pool: Pool) -> Statement:
         """Return the statement with the initially known task names written into its SQL, to save sending them."""
         if (statement, child_pool) not in self._statements:
             task_sets = {
-                "threads_skipped": _tasks_of_other_pool(Pool.THREADS, self._known_at_start),
-                "children_skipped": _tasks_of_other_pool(child_pool, self._known_at_start),
+                "threads_skipped_inlined": _tasks_of_other_pool(Pool.THREADS, self._inlined_tasks),
+                "children_skipped_inlined": _tasks_of_other_pool(child_pool, self._inlined_tasks),
                 **(self._start_statements.task_sets if self._start_statements else {}),
             }
             self._statements[statement, child_pool] = claim_sql.with_task_sets(statement, task_sets)
@@ -161,12 +170,12 @@ class SplitClaimer:
         children: Children,
         worker: UUID,
         lease: float,
-        start: Claimer | None = None,
+        scan_from: Claimer | None = None,
     ) -> dict[Pool, Claimed]:
         """
         Claim jobs for each pool in `wanted`, in one statement.
 
-        start: a temporary claimer whose floors replace those of all pools, for example to scan only newly promoted jobs.
+        scan_from: a temporary claimer whose floors replace those of all pools, for example to scan only promoted jobs.
 
         Locks: messages (skipping), and the rows that the `StartMarks` lock (skipping).
         """
@@ -174,20 +183,20 @@ class SplitClaimer:
         is_serial = Pool.EITHER in wanted  # The queue group runs one sync job at a time, in a thread or in a child.
         pools = [Pool.EITHER] if is_serial else [Pool.THREADS, Pool.CHILDREN]
         child_pool = Pool.EITHER if is_serial else Pool.CHILDREN
-        claimers = {pool: start or self._claimers[pool] for pool in pools}
+        claimers = {pool: scan_from or self._claimers[pool] for pool in pools}
         params: dict[str, Any] = {
             "worker": worker,
             "lease": f"{lease} seconds",
-            "free_children": children.free,
-            "ready_children": children.ready,
-            "ahead_tasks": texts(children.ahead_tasks),
+            "children_free": children.free,
+            "children_free_and_up": children.free_and_up,
+            "prefetch_tasks": texts(children.prefetch_tasks),
         }
         self._refresh_skipped_tasks()
         params |= self._pool_params("threads", Pool.THREADS, wanted, claimers)
         params |= self._pool_params("children", child_pool, wanted, claimers)
         # For Celery jobs that go to a child, the claim can also record the start, which saves each run a statement.
-        has_ready_child_or_prefetches = children.ready > 0 or bool(children.ahead_tasks)
-        may_record_starts = child_pool in wanted and has_ready_child_or_prefetches
+        has_child_or_prefetches = children.free_and_up > 0 or bool(children.prefetch_tasks)
+        may_record_starts = child_pool in wanted and has_child_or_prefetches
         rows = self._send(params, lease, child_pool, may_record_starts=may_record_starts)
         claimed = self._read_claim(rows, wanted, claimers, child_pool, began, lease)
         if rows[0].id is not None:  # An empty claim returns one row without a job.
@@ -202,7 +211,7 @@ class SplitClaimer:
         claimer = claimers.get(pool) or Claimer()  # For an unused pool, a blank claimer supplies the empty arrays.
         params = claimer.level_arrays(levels)
         params["limit"] = limit
-        params["learned"] = self._skipped_since_start[pool]  # the tasks to skip, besides those in the SQL text
+        params["skipped_not_inlined"] = self._skipped_not_inlined[pool]
         return {f"{prefix}_{name}": value for name, value in params.items()}
 
     def _read_claim(
@@ -226,18 +235,17 @@ class SplitClaimer:
             child_pool: [row for row in rows_by_id.values() if row.for_child],
         }
         limits = {pool: wanted[pool].limit for pool in wanted}
-        if summary.is_cut:
-            # The scan stopped early, at a job for which no child was free. Lower the limit to the number of claimed jobs,
-            # so that the short result is not mistaken for an empty queue.
+        if summary.ran_out_of_children:
+            # Count the limit as reached, so that the short result is not mistaken for an empty queue.
             limits[child_pool] = len(rows_by_pool[child_pool])
         all_below_limit = all(len(rows_by_pool[pool]) < limits.get(pool, 0) for pool in claimers)
         claimed_positions = {row.position for row in rows}
 
         result = {}
         for pool, limit in limits.items():
-            is_cut = pool is child_pool and summary.is_cut
-            if is_cut and not rows_by_pool[pool]:
-                result[pool] = Claimed([], has_more=True, is_cut=True)
+            ran_out_of_children = pool is child_pool and summary.ran_out_of_children
+            if ran_out_of_children and not rows_by_pool[pool]:
+                result[pool] = Claimed([], has_more=True, ran_out_of_children=True)
                 continue
             levels = wanted[pool].levels
             deliveries = claimers[pool].read_claim(rows_by_pool[pool], levels, limit, began, lease)
@@ -245,18 +253,14 @@ class SplitClaimer:
                 start_marks.note(job, is_marked=rows_by_id[job.id].is_marked)
             last_ready = _last_ready_positions(summary, pool, levels)
             has_more = len(deliveries) >= limit and not _took_last_jobs(deliveries, last_ready)
-            result[pool] = Claimed(deliveries, has_more, is_cut)
+            result[pool] = Claimed(deliveries, has_more, ran_out_of_children)
 
+            # If all pools had room and none took a level's last job, its row was locked. Keep the floor below it.
+            locked_positions = set(last_ready.values()) - claimed_positions if all_below_limit else set()
             # Let this pool's floors pass the jobs that it has skipped, so that later claims do not reread them. For example,
             # if the threads took position 5 and skipped the children's 6 to 9, record 9 as claimed for the threads.
-            for level in levels:
-                if has_more and level == deliveries[-1].level:
-                    break  # The claim reached its limit here, so it has not read this level or later ones to the end.
-                if level not in last_ready:
-                    continue
-                # If all pools had room and none took the level's last job, its row was locked. Keep the floor below it.
-                was_locked = all_below_limit and last_ready[level] not in claimed_positions
-                if not was_locked:
+            for level in _levels_read_to_end(levels, result[pool]):
+                if level in last_ready and last_ready[level] not in locked_positions:
                     claimers[pool].floors[level].record_claim(began, last_ready[level])
         return result
 
@@ -274,11 +278,15 @@ class SplitClaimer:
         """Run the claim that only leases jobs, without recording their starts."""
         if statements_are_prepared():
             return self._with_task_names(claim_sql.CLAIM_FOR_POOLS, child_pool).rows(**params)
-        # The names of the tasks to skip are normally written into the SQL (`*_skipped`), so that they are sent only once.
-        # Without prepared statements that saves nothing, so pass them all as parameters (`*_learned`). The SQL then stays
-        # short enough for psycopg to cache its parsed form.
-        tasks = {"threads_learned": self._skipped[Pool.THREADS], "children_learned": self._skipped[child_pool]}
-        return claim_sql.CLAIM_FOR_POOLS.rows(**params | tasks, threads_skipped="{}", children_skipped="{}")
+        # Inlining the task names saves nothing without prepared statements, so send them all as parameters. The SQL then
+        # stays short enough for psycopg to cache its parsed form.
+        skipped = {
+            "threads_skipped_inlined": "{}",
+            "children_skipped_inlined": "{}",
+            "threads_skipped_not_inlined": self._skipped[Pool.THREADS],
+            "children_skipped_not_inlined": self._skipped[child_pool],
+        }
+        return claim_sql.CLAIM_FOR_POOLS.rows(**params | skipped)
 
     def requeue_lost(self, requeue: Callable[[list[Token]], object]) -> None:
         """
@@ -323,7 +331,7 @@ class SplitClaimer:
 
         first, *others = self._claimers
         polled = poll_for(first)
-        if not polled.looked:  # This poll has not searched for jobs, and its other results hold for all pools.
+        if not polled.was_rescan:  # Only the results of a rescan differ between the pools.
             return polled
         for pool in others:
             self._claimers[pool].rescan_soon()
@@ -332,6 +340,6 @@ class SplitClaimer:
                 return other_result
             # The first pool schedules the rescans of all pools, so it must wait for the one with the longest pause.
             self._claimers[first].postpone_rescan(self._claimers[pool].next_rescan)
-            polled.free |= other_result.free
+            polled.ready_levels |= other_result.ready_levels
             polled.expired_leases += other_result.expired_leases
         return polled

@@ -125,7 +125,7 @@ class ChildShelf(Shelf):
     ready_children = 0
 
     def offer_children(self, reserved):
-        return claimer.Children(free=self.size, ready=self.ready_children)
+        return claimer.Children(free=self.size, free_and_up=self.ready_children)
 
 
 @pytest.fixture

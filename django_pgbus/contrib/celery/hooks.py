@@ -69,7 +69,7 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
                 batches[job.id] = job.batch  # The report keeps the batch open until it has continued the canvas.
         if job.state == "succeeded" or not job.constrained or job.event is not None:
             continue
-        if job.unstarted:
+        if job.undo_start_mark:
             sql.UNDO_START.count(id=job.id, delivery=job.delivery)
         if run and FEATURE not in constraints.readable(run.constraints).requires:
             continue

@@ -123,7 +123,7 @@ CLAIM_AND_START = Statement(
             OFFSET 0
         ) AS job
         WHERE job.task_id IS NOT NULL
-          AND (NOT job.is_once OR (SELECT count(*) FROM for_children) <= %(ready_children)s::int)
+          AND (NOT job.is_once OR (SELECT count(*) FROM for_children) <= %(children_free_and_up)s::int)
           -- A plain 0 would let a plan that was made for an empty table read the whole index of revocations.
           AND NOT EXISTS (SELECT FROM pgbus_celery_ids WHERE task_id = job.task_id AND job_id = (SELECT 0) OFFSET 0)
     ), marked AS (

@@ -104,8 +104,8 @@ class Claims:
                 # A buffered job could start beside the suspect and cause a crash itself, so let the buffer empty first.
                 return _Remaining(ready=None, has_suspects=True, has_parked=False)
             claimed = self._claim_suspect(group)
-            # More suspects may follow a claimed one. `is_cut` means that a suspect stayed queued for lack of a free child.
-            has_suspects = bool(claimed.deliveries) or claimed.is_cut
+            # More suspects may follow a claimed one.
+            has_suspects = bool(claimed.deliveries) or claimed.ran_out_of_children
             if claimed.deliveries and self.demand.suspects.admit(claimed.deliveries[0]):
                 capacity -= 1
 
@@ -202,13 +202,13 @@ class Claims:
     # --- from the statement to the queue group ----------------------------------------------------------
 
     def _claim_from_queues(
-        self, wanted: dict[QueueGroup, Wanted], start: Claimer | None = None
+        self, wanted: dict[QueueGroup, Wanted], scan_from: Claimer | None = None
     ) -> dict[QueueGroup, Claimed]:
         """
         Claim in one statement for one group, or for the thread group and the child group of the same queues.
 
-        The jobs go to the intake. A group without levels or room is left out. If `start` is given, the scan begins at that
-        claimer's floors instead of the usual ones.
+        The jobs go to the intake. A group without levels or room is left out. If `scan_from` is given, the scan begins at
+        that claimer's floors instead of the usual ones.
         """
         groups = [group for group, (levels, limit) in wanted.items() if levels and limit]
         if not groups:
@@ -216,7 +216,7 @@ class Claims:
         by_pool = {group.pool: wanted[group] for group in groups}
         children = self._children_of(groups)
         with self.idleness.sending_claim():
-            claimed = self.claimer.claim_for_pools(by_pool, children, self.worker, self.lease, start)
+            claimed = self.claimer.claim_for_pools(by_pool, children, self.worker, self.lease, scan_from)
         for group in groups:
             group.after_claim(claimed[group.pool])
         self._pass_on({group: claimed[group.pool].deliveries for group in groups})
@@ -227,7 +227,7 @@ class Claims:
         for group in groups:
             if children := group.offer_children(self.intake.reserved(group)):
                 return children
-        return Children(free=0, ready=0)
+        return Children(free=0, free_and_up=0)
 
     def _pass_on(self, claimed: dict[QueueGroup, list[Delivery]]) -> None:
         """Pass each group's claimed jobs to the intake. If that fails for one group, requeue those of the later groups."""

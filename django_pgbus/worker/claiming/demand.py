@@ -32,7 +32,7 @@ class Demand:
     suspects: SuspectGate
     notified: NotifiedJobs = field(default_factory=NotifiedJobs)  # the levels that need one claim
     fast_poll: FastPoll = field(default_factory=FastPoll)  # the levels that need repeated claims
-    behind: set[QueueGroup] = field(default_factory=set)  # the groups whose last claim may have left jobs
+    backlogged: set[QueueGroup] = field(default_factory=set)  # the groups whose last claim may have left jobs
     # An older worker parks a job that it cannot run, under a key that names the job's queue and requirements (see
     # queues/requirements.py). These are the keys whose jobs each queue group can run.
     parked_keys: dict[QueueGroup, list[str]] = field(default_factory=dict)
@@ -55,7 +55,7 @@ class Demand:
         levels = self._levels_to_claim()
         # Assume that each group leaves jobs behind, until `on_emptied()` says otherwise. If this claim fails, the next one
         # then reads all levels of these groups.
-        self.behind.update(levels.keys())
+        self.backlogged.update(levels.keys())
         return levels
 
     def _levels_to_claim(self) -> dict[QueueGroup, list[Level]]:
@@ -68,7 +68,7 @@ class Demand:
         notified_or_deferred = notified.union(self.turns.levels())
         levels = {}
         for group in self.groups:
-            if group in self.behind:
+            if group in self.backlogged:
                 levels[group] = group.levels()
             elif any(group.serves(level.queue) for level in notified) or self.pacer.room(group):
                 levels[group] = group.levels(notified_or_deferred)
@@ -81,8 +81,8 @@ class Demand:
 
     def on_emptied(self, group: QueueGroup, levels: list[Level]) -> None:
         """Record that a claim for `group` has left no job in these levels."""
-        self.behind.discard(group)
-        if group.sibling not in self.behind:  # The other pool's group for the same queues has left no job either.
+        self.backlogged.discard(group)
+        if group.sibling not in self.backlogged:  # The other pool's group for the same queues has left no job either.
             self.turns.on_emptied(levels, self.claimer.has_claimed)
 
     def on_limit_reached(self, group: QueueGroup) -> None:

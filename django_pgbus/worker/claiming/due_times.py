@@ -16,7 +16,7 @@ class DueTimes:
         self.soonest = float("inf")
         self._queues_to_read: set[str] = set()  # the queues whose due times must be read from the database
         self.read_at = float("inf")  # when to read them
-        # {queue: the time until which other processes may not know of its due jobs}. See `own()`.
+        # {queue: the time until which other processes may not know of its due jobs}.
         self._unannounced_until: dict[str, float] = {}
 
     def add(self, queue: str, seconds: float) -> None:
@@ -32,27 +32,27 @@ class DueTimes:
         self.soonest = min(self._due_at.values(), default=float("inf"))
         self._unannounced_until = {queue: until for queue, until in self._unannounced_until.items() if until > now}
 
-    def own(self, queue: str, seconds: float) -> None:
+    def mark_unannounced(self, queue: str, seconds: float) -> None:
         """
-        Make this process responsible for moving a queue's due jobs, until the first poll after `seconds` have passed.
+        Record that other processes may not know of a queue's due jobs, until the first poll after `seconds` have passed.
 
         Normally a process lets the idle processes ahead of it move a due job. They cannot if they do not know of the job,
         for example because this process has delayed it since their last poll.
         """
         self._unannounced_until[queue] = max(time.monotonic() + seconds, self._unannounced_until.get(queue, 0.0))
 
-    def is_own(self, queue: str) -> bool:
+    def is_unannounced(self, queue: str) -> bool:
         """Return whether this process must move a queue's due jobs at once, because other processes may not know of them."""
         return queue in self._unannounced_until
 
-    def read_in(self, queues: Iterable[str], seconds: float) -> None:
+    def schedule_read(self, queues: Iterable[str], seconds: float) -> None:
         """Have `take()` read these queues' next due times from the database, in `seconds` at the latest."""
         self._queues_to_read.update(queues)
         self.read_at = min(self.read_at, time.monotonic() + seconds)
 
     def take(self) -> dict[str, float]:
         """Remove and return {queue: due time} for the queues that have a due job."""
-        if time.monotonic() >= self.read_at:  # `read_in()` has asked for fresh due times.
+        if time.monotonic() >= self.read_at:  # `schedule_read()` has asked for fresh due times.
             queues = sorted(self._queues_to_read)
             self._queues_to_read = set()
             self.read_at = float("inf")

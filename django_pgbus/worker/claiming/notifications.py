@@ -112,7 +112,7 @@ class Notifications:
         # Other processes learn of the job from their polls, every `plan.poll` seconds. If the job may be due before they
         # know of it, this process must move it to its queue.
         if seconds < self.plan.poll * 2:
-            self.due_times.own(queue, seconds + self.plan.poll)
+            self.due_times.mark_unannounced(queue, seconds + self.plan.poll)
 
     def _rescan_soon(self) -> None:
         """Have the consumer search the database for both ready and rate-limited jobs."""

@@ -350,11 +350,11 @@ class Turns:
             n not in self._announced_idle and self._is_idle(n) for n in range(len(self._groups))
         )
 
-    def announce(self, behind: Container[QueueGroup]) -> float:
+    def announce(self, backlogged: Container[QueueGroup]) -> float:
         """
         Tell the other processes if a group has become idle or busy. Return the seconds until the next call is due.
 
-        `behind` has the groups that may have left jobs in their queues for lack of room. To limit notifications, other
+        `backlogged` has the groups that may have left jobs in their queues for lack of room. To limit notifications, other
         groups are announced as busy only after BUSY_SECONDS, and no group is announced as idle again before `_rejoin_at`.
         """
         now = time.monotonic()
@@ -372,7 +372,7 @@ class Turns:
                     next_at = min(next_at, self._rejoin_at)
             elif not was_announced_idle:
                 continue  # The group is busy, and the other processes know that.
-            elif full_groups := [one for one in (group, group.sibling) if one and one in behind]:
+            elif full_groups := [one for one in (group, group.sibling) if one and one in backlogged]:
                 # The group may have left ready jobs for lack of room. Omit it from `idle`, which announces it as busy now.
                 # If it holds several jobs, many more may be queued. `needs_all` then makes all processes claim at once,
                 # because one after another would be too slow.

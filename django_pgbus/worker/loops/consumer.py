@@ -172,7 +172,7 @@ class Consumer(ConnectedLoop):
         else:
             self._subscriptions.write_if_due()
             wait = self._round() if self._groups else self._round_without_queues()
-        next_turn_in = self._turns.announce(self._demand.behind)
+        next_turn_in = self._turns.announce(self._demand.backlogged)
         if self._notifications.unread and not self._draining:
             return 0.0  # A notification may have been left for a turn that this round has used up.
         return min(wait, next_turn_in, self._cancellations.seconds_until_due())
@@ -239,7 +239,7 @@ class Consumer(ConnectedLoop):
         """
         due_queues = set()
         for queue, due_at in self._due_times.take().items():
-            if self._due_times.is_own(queue):  # No other process knows of the job, so there is none to wait for.
+            if self._due_times.is_unannounced(queue):  # There is no other process to wait for.
                 due_queues.add(queue)
             else:
                 self._turns.add(Due(queue), since=due_at)
@@ -259,11 +259,11 @@ class Consumer(ConnectedLoop):
     def _move_due(self, queues: list[str]) -> None:
         """Move the due jobs of these queues into them, and have this round's claim read their levels."""
         moved = recover.move_due(queues)
-        self._due_times.read_in(queues, POLL_AFTER_MOVE_SECONDS)
+        self._due_times.schedule_read(queues, POLL_AFTER_MOVE_SECONDS)
         if len(moved) >= MAX_JOBS_PER_MOVE:  # More delayed jobs may be due.
             for queue in queues:
                 self._due_times.add(queue, 0.0)
-                self._due_times.own(queue, 0.0)
+                self._due_times.mark_unannounced(queue, 0.0)
         if self._plan.burst or not self._is_listening():  # Only a poll finds the parked jobs that have become ready.
             self._poller.poll_soon(within=POLL_AFTER_MOVE_SECONDS)
         levels = {Level(queue, priority, suspect) for queue, priority, suspect, _ in moved}
@@ -285,7 +285,7 @@ class Consumer(ConnectedLoop):
         fast_poll = self._demand.fast_poll
         if fast_poll.is_open and self._may_claim_now:
             ahead = min((self._turns.count_ahead(level.queue) for level in fast_poll.levels), default=0)
-            pause = fast_poll.pause(0 if self._demand.behind else ahead)
+            pause = fast_poll.pause(0 if self._demand.backlogged else ahead)
             if not (fast_poll.is_busy or ahead):  # The pause is so short that only a due job cannot wait for its end.
                 return max(0.0, min(pause, next_job_in))
             wait = min(wait, pause)

@@ -1,7 +1,7 @@
 """
 The queue group that runs jobs in the process pool. Its sibling serves the same queues with threads and coroutines.
 
-It claims ahead into the buffer that every group has, but only for the tasks that it has run lately and that may run again.
+It prefetches into the buffer that every group has, but only for the tasks that it has run lately and that may run again.
 Any other job stays in its queue until a child is free, and so do the jobs behind it.
 """
 
@@ -23,7 +23,7 @@ from django_pgbus.worker.pools.processes import NotStarted, ProcessPool
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.pools.template import Starter
 
-MAX_AHEAD_TASKS: Final = 50  # Each claim sends their names.
+MAX_PREFETCH_TASKS: Final = 50  # Each claim sends their names.
 
 
 class ChildGroup(QueueGroup):
@@ -31,8 +31,8 @@ class ChildGroup(QueueGroup):
 
     has_children = True
     cannot_start = False  # The latest job has found no child that could start.
-    _ahead_tasks: tuple[str, ...] = ()  # If two threads add a task at once, the next run adds the lost one.
-    _claims_ahead = False  # The latest claim that met any job has met only those of `_ahead_tasks`.
+    _prefetch_tasks: tuple[str, ...] = ()  # If two threads add a task at once, the next run adds the lost one.
+    _prefetches = False  # The latest claim that met any job has met only those of `_prefetch_tasks`.
 
     def attach(self, sibling: QueueGroup | None, starter: Starter) -> None:
         """Complete the group. Call this before it gets a job."""
@@ -50,16 +50,16 @@ class ChildGroup(QueueGroup):
         buffered = self.threads.buffered
         return Children(
             free=self.spec.threads - self.threads.busy - buffered - reserved,
-            ready=self.children.ready - buffered,
-            ahead_tasks=self._ahead_tasks if self.buffer_size() else (),
+            free_and_up=self.children.ready - buffered,
+            prefetch_tasks=self._prefetch_tasks if self.buffer_size() else (),
         )
 
     def after_claim(self, claimed: Claimed) -> None:
-        """Stop claiming ahead among jobs that need a free child, because such claims would return nothing."""
-        if claimed.is_cut:
-            self._claims_ahead = False
+        """Stop prefetching among jobs that need a free child, because such claims would return nothing."""
+        if claimed.ran_out_of_children:
+            self._prefetches = False
         elif claimed.deliveries:
-            self._claims_ahead = all(job.task in self._ahead_tasks for job in claimed.deliveries)
+            self._prefetches = all(job.task in self._prefetch_tasks for job in claimed.deliveries)
 
     def close_idle_connections(self) -> None:
         """End the idle children, whose connections may be persistent."""
@@ -68,7 +68,7 @@ class ChildGroup(QueueGroup):
     def buffer_size(self) -> int:
         """Return how many claimed jobs may wait for a child."""
         # A single child keeps the order of its jobs. A claim of rate-limited jobs cannot tell which of them may run again.
-        if not self._claims_ahead or self.spec.threads == 1 or self.is_pacing:
+        if not self._prefetches or self.spec.threads == 1 or self.is_pacing:
             return 0
         # Children go on working during a claim, so topping up the buffer would take one small claim after another.
         size = super().buffer_size()
@@ -82,8 +82,8 @@ class ChildGroup(QueueGroup):
         try:
             runnable = known(delivery)
             assert runnable is not None
-            if not runnable.policy.at_most_once and delivery.task not in self._ahead_tasks:
-                self._ahead_tasks = (delivery.task, *self._ahead_tasks)[:MAX_AHEAD_TASKS]
+            if not runnable.policy.at_most_once and delivery.task not in self._prefetch_tasks:
+                self._prefetch_tasks = (delivery.task, *self._prefetch_tasks)[:MAX_PREFETCH_TASKS]
             outcome = outcome_if_skipped(delivery) or self._run_in_child(delivery, runnable)
         except BaseException as error:
             outcome = self._executor.outcome_after_internal_error(JobRun.unprepared(self._executor, delivery), error)

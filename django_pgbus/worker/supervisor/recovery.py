@@ -184,7 +184,7 @@ class DatabaseRepairs:
                     started=job.started,
                     suspect=job.suspect,
                     running=job.running,
-                    unstarted=job.unstarted,
+                    never_ran=job.unstarted,
                 )
                 for job in held
             ]
@@ -198,7 +198,7 @@ class DatabaseRepairs:
                 (job.id, job.delivery) if job.claimed_at is None else (job.id, job.delivery, job.claimed_at)
                 for job in held
             ),
-            unstarted={job.id for job in held if job.unstarted},
+            undo_start_marks={job.id for job in held if job.unstarted},
         )
 
     def fail_timed_out(self, held: HeldJob, timed_out: TimedOut, worker: uuid.UUID) -> None:
@@ -220,7 +220,7 @@ class DatabaseRepairs:
         self._connect()
         jobs = queue.held_by(worker)
         # A job of a reported claim may have run, and been dropped because its outcome could not be stored.
-        recover.requeue(jobs, unstarted={id for id, _, claimed_at in jobs if claimed_at > last_claimed_at})
+        recover.requeue(jobs, undo_start_marks={id for id, _, claimed_at in jobs if claimed_at > last_claimed_at})
 
     def release_ranges(self, worker: uuid.UUID, *, stopped: bool) -> None:
         """Expire the process's leases on stream entries, so that other workers can take them over."""

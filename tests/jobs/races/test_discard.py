@@ -201,7 +201,7 @@ def test_a_rescan_never_shows_a_marked_job_as_free():
     lifecycle.discard([id])
     expire_leases(id)
     line = Claimer()
-    assert line.poll([DEFAULT], ["default"], LEASE).free == set()
+    assert line.poll([DEFAULT], ["default"], LEASE).ready_levels == set()
 
 
 @pytest.mark.ci

@@ -48,7 +48,7 @@ def test_a_late_commit_is_found_by_its_notification(late):
 
 def test_a_late_commit_is_found_by_a_rescan(late, clock):
     line, id = late
-    assert look(line, clock).free == {DEFAULT}
+    assert look(line, clock).ready_levels == {DEFAULT}
     assert claim_one(line=line).id == id
 
 
@@ -67,7 +67,7 @@ def test_a_late_commit_is_found_by_a_rescan_after_the_worker_was_idle(clock):
         assert line.floors[DEFAULT].floor >= 2
         producer.commit()
     assert claim(line) == []
-    assert look(line, clock).free == {DEFAULT}
+    assert look(line, clock).ready_levels == {DEFAULT}
     assert claim_one(line=line).id == id
 
 

@@ -69,7 +69,7 @@ def test_the_low_water_mark_advances_once_no_older_transaction_is_open(line):
 
 
 @pytest.mark.parametrize("ending", ["commit", "roll_back"])
-@fails_if(without_code(" and self._checkpoints[0].xid <= xmin", ""))
+@fails_if(without_code(" and self._saved_floors[0].xid <= xmin", ""))
 def test_no_job_is_lost_if_the_older_transaction_takes_the_lower_position(line, ending):
     with sessions() as a:
         a.open()
@@ -109,7 +109,7 @@ def test_no_job_is_lost_if_the_newer_transaction_takes_the_lower_position(line, 
         assert claim_one(line=line).id == ids[second]
 
 
-def test_a_checkpoint_is_kept_while_newer_transactions_overlap(line):
+def test_saved_floors_are_kept_while_newer_transactions_overlap(line):
     """A mark that a newer one replaced would never be proven while each look meets an open transaction."""
     put()
     reached = work_off(line)
