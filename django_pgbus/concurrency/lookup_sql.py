@@ -28,7 +28,7 @@ _OF_TENANT = f"""(
 
 # The job that holds `slot`, from whichever table it is in. A job that is parked for a slot is left to `_parked()`.
 # With `<>` in place of IS DISTINCT FROM, the planner could scan a whole partial index instead of using the primary key.
-_HOLDER = f"""
+_SLOT_HOLDER = f"""
     SELECT {_COLUMNS},
            CASE WHEN leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
            CASE WHEN leased_until IS NOT NULL THEN claimed_at END AS started_at,
@@ -89,7 +89,7 @@ JOBS_OF_KEY = Statement(
             ORDER BY ordinal
             LIMIT %(reach)s::int
         ) AS slot
-        CROSS JOIN LATERAL ({_HOLDER}) AS job
+        CROSS JOIN LATERAL ({_SLOT_HOLDER}) AS job
         WHERE {_OF_TENANT}
         ORDER BY slot.ordinal
         LIMIT %(limit)s::int

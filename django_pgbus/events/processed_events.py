@@ -1,4 +1,4 @@
-"""Take, renew, complete and release idempotency claims."""
+"""Take, renew, complete and release event claims."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from django_pgbus.events import names, sql
 from django_pgbus.queues.message import Delivery, token_arrays
 from django_pgbus.tasks import tenant_keys
 
-# Identifies an idempotency claim: (event id, the handler's name before any rename). With tenants, "@schema" follows
+# Identifies an event claim: (event id, the handler's name before any rename). With tenants, "@schema" follows
 # the name.
 Key = tuple[UUID, str]
 
@@ -26,7 +26,7 @@ CACHE_TTL_SECONDS: Final = 300.0
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EventClaim:
     """
-    The state of an idempotency claim: the row that records that a handler is handling, or has handled, an event.
+    The state of an event claim: the row that records that a handler is handling, or has handled, an event.
 
     message, delivery: the id of the job that holds the claim, and the number that identifies its run.
     age: seconds since the claim was completed or, if it is pending, since it was taken.
@@ -98,7 +98,7 @@ completed: Final = CompletedCache()
 
 
 def key_of(delivery: Delivery) -> Key:
-    """Return the (event id, handler name) pair that identifies the idempotency claim that this job needs."""
+    """Return the (event id, handler name) pair that identifies the event claim that this job needs."""
     event, name = _key_without_tenant(delivery)
     tenant = tenant_keys.owner(tenant_keys.tenant_of(delivery.payload))
     return event, f"{name}@{tenant}" if tenant else name
@@ -139,7 +139,7 @@ def find(keys: Iterable[Key]) -> dict[Key, EventClaim]:
 
 def take(deliveries: Sequence[Delivery]) -> set[int]:
     """
-    Take the idempotency claims for handlers that are about to run, and return the ids of the jobs that got theirs.
+    Take the event claims for handlers that are about to run, and return the ids of the jobs that got theirs.
 
     An expired claim is taken over by only one job. If several of the jobs request the same claim, the first gets it.
 
@@ -150,7 +150,7 @@ def take(deliveries: Sequence[Delivery]) -> set[int]:
 
 def complete(deliveries: Sequence[Delivery]) -> set[int]:
     """
-    Mark the idempotency claims of these jobs as completed, and return the ids of the jobs that still held their claim.
+    Mark the event claims of these jobs as completed, and return the ids of the jobs that still held their claim.
 
     Locks: processed_events.
     """
@@ -173,7 +173,7 @@ def release(pairs: Sequence[tuple[int, int]]) -> set[int]:
 
 def renew_leases(deliveries: Sequence[Delivery]) -> None:
     """
-    Extend the leases on the idempotency claims of running handlers. The heartbeat calls this after it renews their jobs.
+    Extend the leases on the event claims of running handlers. The heartbeat calls this after it renews their jobs.
 
     Handlers that have already returned are skipped, because their claims are about to be completed or released.
 

@@ -131,13 +131,13 @@ def move_to_queues(ids: list[int]) -> list[ReadyRow]:
     return sql.PROMOTE.rows(ids=ids, ordinals=nulls, durations=nulls, constraints=nulls) if ids else []
 
 
-def of_key(waits_for: str, key: str, limit: int) -> list[int]:
+def lock_parked(waits_for: str, key: str, limit: int) -> list[int]:
     """
-    Lock the jobs that wait for a key, and return their ids, next to run first.
+    Lock the jobs that wait for a key, and return their ids: those with a `due_at` first, then by priority and id.
 
     Locks: blocked_executions (SKIP LOCKED).
     """
-    return [id for (id,) in sql.NEXT_OF_KEY.tuples(waits_for=waits_for, key=key, limit=limit)]
+    return [id for (id,) in sql.LOCK_PARKED_OF_KEY.tuples(waits_for=waits_for, key=key, limit=limit)]
 
 
 def set_due(waits_for: str, ids: Sequence[int], seconds: float | None) -> list[int]:
@@ -168,12 +168,12 @@ def preview_discard(waits_for: str, keys: Sequence[str]) -> list[int]:
     """
     Return the ids of the jobs that would be discarded, among the first `MAX_COUNT` that wait for these keys.
 
-    As in `discardable()`, workflows that have stored a step are left out.
+    As in `lock_discardable()`, workflows that have stored a step are left out.
     """
-    return [id for (id,) in sql.DISCARDABLE_OF_KEYS.tuples(waits_for=waits_for, keys=list(keys), limit=MAX_COUNT)]
+    return [id for (id,) in sql.PREVIEW_DISCARD.tuples(waits_for=waits_for, keys=list(keys), limit=MAX_COUNT)]
 
 
-def discardable(waits_for: str, key: str, up_to: int, limit: int, seen_at: str | None = None) -> list[int]:
+def lock_discardable(waits_for: str, key: str, up_to: int, limit: int, seen_at: str | None = None) -> list[int]:
     """
     Lock the jobs that wait for a key, except workflows that have stored a step, and return their ids.
 
@@ -182,7 +182,7 @@ def discardable(waits_for: str, key: str, up_to: int, limit: int, seen_at: str |
 
     Locks: blocked_executions (SKIP LOCKED).
     """
-    rows = sql.PARKED_OF_KEY.tuples(waits_for=waits_for, key=key, up_to=up_to, seen_at=seen_at, limit=limit)
+    rows = sql.LOCK_DISCARDABLE.tuples(waits_for=waits_for, key=key, up_to=up_to, seen_at=seen_at, limit=limit)
     return [id for (id,) in rows]
 
 

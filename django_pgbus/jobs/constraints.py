@@ -171,20 +171,20 @@ class Constraints:
             {"limit": {"key": "account:7", ...}}
             [["ordered"], {"limit": {"key": "account:7", ...}}]
         """
-        members: dict[str, Any] = {
+        document: dict[str, Any] = {
             rule.option: {field.name: getattr(rule, field.name) for field in fields(rule)} for rule in self.rules
         }
         if self.idempotent:
-            members["idempotent"] = True
+            document["idempotent"] = True
         requires = self.requires.union(*(rule.requires for rule in self.rules))
         if self.on_failure:
-            members["on_failure"] = self.on_failure._asdict()
+            document["on_failure"] = self.on_failure._asdict()
             # If the job is discarded, this flag stays set until its `on_failure` task has been enqueued.
-            members["on_failure_pending"] = True
+            document["on_failure_pending"] = True
             requires |= {requirements.ON_FAILURE}
         if requires:
-            return json.dumps([sorted(requires), members])
-        return json.dumps(members) if members else None
+            return json.dumps([sorted(requires), document])
+        return json.dumps(document) if document else None
 
 
 NO_CONSTRAINTS = Constraints()
@@ -225,45 +225,45 @@ def read(text: str | None) -> Constraints:
     """
     if text is None:
         return NO_CONSTRAINTS
-    members = json.loads(text)
+    document = json.loads(text)
     requires: frozenset[str] = frozenset()
-    match members:
+    match document:
         case [list(names), dict(inner)]:  # [required features, constraints]
-            members = inner
+            document = inner
             requires = frozenset(map(str, names))
             if missing := requires - requirements.supported():
                 raise ValueError(f"The job requires {', '.join(sorted(missing))}, which this pgbus lacks. Upgrade it.")
-    if not isinstance(members, dict):
-        raise ValueError(f"The job's stored constraints must be a JSON object, got {type(members).__name__}.")
-    on_failure = _parse_failure_task(members.get("on_failure"))
+    if not isinstance(document, dict):
+        raise ValueError(f"The job's stored constraints must be a JSON object, got {type(document).__name__}.")
+    on_failure = _parse_failure_task(document.get("on_failure"))
     if on_failure:
         requires -= {requirements.ON_FAILURE}  # `Constraints.text()` derives this feature from `on_failure`.
     return Constraints(
         rules=tuple(
-            _parse(kind, stored_rule) for kind in kinds() if (stored_rule := members.get(kind.option)) is not None
+            _parse(kind, stored_rule) for kind in kinds() if (stored_rule := document.get(kind.option)) is not None
         ),
-        idempotent=members.get("idempotent") is True,
+        idempotent=document.get("idempotent") is True,
         requires=requires,
         on_failure=on_failure,
     )
 
 
-def _parse(kind: type[Bound], member: Any) -> Bound:
+def _parse(kind: type[Bound], stored: Any) -> Bound:
     """Build a rule of the class `kind` from its stored JSON, or raise ValueError."""
-    match member:
+    match stored:
         case {"key": str(key), "name": str(name)} if key_problem(key) is None:
-            if rule := kind.parse(key, name, member):
+            if rule := kind.parse(key, name, stored):
                 return rule
     raise ValueError(f"The job's stored {kind.option!r} constraint has a missing or invalid field.")
 
 
-def _parse_failure_task(member: Any) -> FailureTask | None:
+def _parse_failure_task(stored: Any) -> FailureTask | None:
     """Build the job's `on_failure` task, if it has one, from its stored JSON, or raise ValueError."""
-    match member:
+    match stored:
         case None:
             return None
         case {"task": str(), "queue": str(), "priority": int(), "backend": str(), "due_in": float(), "options": dict()}:
-            return FailureTask(*map(member.get, FailureTask._fields))
+            return FailureTask(*map(stored.get, FailureTask._fields))
     raise ValueError("The job's stored 'on_failure' task has a missing or invalid field.")
 
 

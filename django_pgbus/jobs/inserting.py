@@ -64,10 +64,10 @@ def insert(jobs: Sequence[NewJob], allocation: Allocation | None = None) -> list
 
 def _insert_allocated(job: NewJob, allocation: Allocation) -> list[AdmissionResult]:
     """Insert one job with a feature's own statement."""
-    more = {"constraints": job.constraints.text(), **allocation.params}
+    params = {"constraints": job.constraints.text(), **allocation.params}
     if job.due is None:
-        return [_insert_single(allocation.send, job, **more)]
-    return [*_insert_later(allocation.send_later, job, payload=job.payload, **more)]
+        return [_insert_single(allocation.send, job, **params)]
+    return [*_insert_later(allocation.send_later, job, payload=job.payload, **params)]
 
 
 def _insert_in_chunks(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
@@ -95,22 +95,22 @@ def _count_batch_members(jobs: Sequence[NewJob], created: Sequence[AdmissionResu
         hooks.members_added(members)
 
 
-def _insert_single(statement: Statement, job: NewJob, **more: Any) -> Enqueued:
-    """Insert one ready job and notify the workers. `more` has the statement's additional parameters."""
-    more.update(queue=job.queue, priority=job.priority, task=job.task, backend=job.backend, payload=job.payload)
-    row, _ = wake.insert_and_notify(statement, level_sql.NOTIFY_NEW, **more)
+def _insert_single(statement: Statement, job: NewJob, **params: Any) -> Enqueued:
+    """Insert one ready job and notify the workers. `params` are passed on to the statement."""
+    params.update(queue=job.queue, priority=job.priority, task=job.task, backend=job.backend, payload=job.payload)
+    row, _ = wake.insert_and_notify(statement, level_sql.NOTIFY_NEW, **params)
     return Enqueued(row.id, from_microseconds(microseconds_of_binary(row.enqueued_at)))
 
 
 def _insert_plain(jobs: Sequence[NewJob]) -> list[Enqueued]:
     """Insert jobs without constraints in one statement. The jobs must differ only in their payloads."""
     first = jobs[0]
-    more = {"batch": first.batch, "payloads": json_texts([job.payload for job in jobs])}
+    params = {"batch": first.batch, "payloads": json_texts([job.payload for job in jobs])}
     if first.due is not None:
-        return _insert_later(insert_sql.SEND_LATER, first, **more)
+        return _insert_later(insert_sql.SEND_LATER, first, **params)
     ready = sorted(
         insert_sql.SEND_MANY.tuples(
-            queue=first.queue, priority=first.priority, task=first.task, backend=first.backend, **more
+            queue=first.queue, priority=first.priority, task=first.task, backend=first.backend, **params
         )
     )
     lowest_position = min(position for _id, position, _enqueued_at in ready)
@@ -118,8 +118,8 @@ def _insert_plain(jobs: Sequence[NewJob]) -> list[Enqueued]:
     return [Enqueued(id, from_microseconds(enqueued_at)) for id, _position, enqueued_at in ready]
 
 
-def _insert_later(statement: Statement, first: NewJob, **more: Any) -> list[Enqueued]:
-    """Insert jobs with the task, queue and due time of `first`. `more` has their payloads and other parameters."""
+def _insert_later(statement: Statement, first: NewJob, **params: Any) -> list[Enqueued]:
+    """Insert jobs with the task, queue and due time of `first`. `params` has their payloads and other parameters."""
     level = Level(first.queue, first.priority)
     due = first.due
     rows = statement.rows(
@@ -129,7 +129,7 @@ def _insert_later(statement: Statement, first: NewJob, **more: Any) -> list[Enqu
         backend=first.backend,
         due_at=due if isinstance(due, datetime) else None,
         due_in=due if isinstance(due, timedelta) else None,
-        **more,
+        **params,
     )
     # Jobs that are already due have gone straight to their queue, and have a position.
     positions = [row.position for row in rows if row.position is not None]

@@ -92,19 +92,19 @@ PARK = Statement(
     ), holders AS (
         SELECT removed.id AS dropped_id, holder.id AS holder_id, holder.task AS holder_task
         FROM removed
-        CROSS JOIN LATERAL (SELECT message_id FROM pgbus_uniqueness_keys WHERE key = removed.key OFFSET 0) AS held
+        CROSS JOIN LATERAL (SELECT message_id FROM pgbus_uniqueness_keys WHERE key = removed.key OFFSET 0) AS key_row
         CROSS JOIN LATERAL (
-            SELECT id, task FROM pgbus_messages WHERE id = held.message_id
+            SELECT id, task FROM pgbus_messages WHERE id = key_row.message_id
             UNION ALL
-            SELECT id, task FROM pgbus_delayed WHERE id = held.message_id
+            SELECT id, task FROM pgbus_delayed WHERE id = key_row.message_id
             UNION ALL
-            SELECT id, task FROM pgbus_blocked_executions WHERE id = held.message_id
+            SELECT id, task FROM pgbus_blocked_executions WHERE id = key_row.message_id
             LIMIT 1
         ) AS holder
         WHERE removed.drop_reason <> ''
     ), archived AS (
         INSERT INTO pgbus_archive ({JOB}, outcome, note, worker)
-        SELECT {JOB}, 'discarded', coalesce('Job ' || holder_id || ' held its key.', drop_reason), worker
+        SELECT {JOB}, 'discarded', coalesce('Job ' || holder_id || '{DROPPED_NOTE_END}', drop_reason), worker
         FROM removed
         LEFT JOIN holders ON dropped_id = removed.id
         WHERE discarded
@@ -123,20 +123,20 @@ PARK = Statement(
 # - `constraints`: new constraints for a job whose task no longer declares a limit, or NULL to keep the stored ones.
 PROMOTE = Statement(
     sql=f"""
-    WITH gone AS (
+    WITH unparked AS (
         DELETE FROM pgbus_blocked_executions AS blocked
         WHERE blocked.id = ANY (%(ids)s::bigint[])
         RETURNING {job("blocked")}, blocked.suspect, blocked.key, array_position(%(ids)s::bigint[], blocked.id) AS nth
     ), slot AS (
         INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration, ordered)
         SELECT id, key, (%(ordinals)s::int[])[nth], (%(durations)s::float8[])[nth], {is_ordered("constraints")} IS TRUE
-        FROM gone
+        FROM unparked
         WHERE (%(ordinals)s::int[])[nth] IS NOT NULL
         ON CONFLICT DO NOTHING -- above READ COMMITTED, a conflict then raises a serialization failure (40001)
     )
     INSERT INTO pgbus_messages ({JOB}, suspect)
     SELECT {job(constraints="coalesce((%(constraints)s::text[])[nth]::json, constraints)")}, suspect
-    FROM gone
+    FROM unparked
     ORDER BY nth
     RETURNING id, queue, priority, suspect, position
     """,
@@ -152,7 +152,7 @@ def awaited_keys(waits_for: str) -> str:
     `pgbus_blocked_awaited`, so that PostgreSQL can use that index.
     """
     return f"""
-    WITH RECURSIVE waited AS (
+    WITH RECURSIVE awaited AS (
         (
             SELECT blocked.key, 1 AS nth
             FROM pgbus_blocked_executions AS blocked
@@ -164,23 +164,23 @@ def awaited_keys(waits_for: str) -> str:
             LIMIT 1
         )
         UNION ALL
-        SELECT following.key, waited.nth + 1
-        FROM waited
+        SELECT following.key, awaited.nth + 1
+        FROM awaited
         CROSS JOIN LATERAL (
             SELECT blocked.key
             FROM pgbus_blocked_executions AS blocked
             WHERE blocked.waits_for = {waits_for}
-              AND blocked.key COLLATE "C" > waited.key
+              AND blocked.key COLLATE "C" > awaited.key
               AND blocked.due_at IS NULL
               AND length(blocked.key) > 0
             ORDER BY blocked.key COLLATE "C"
             LIMIT 1
         ) AS following
-        WHERE waited.nth < %(limit)s::int
+        WHERE awaited.nth < %(limit)s::int
     )
-    SELECT waited.key
-    FROM waited
-    ORDER BY waited.key COLLATE "C"
+    SELECT awaited.key
+    FROM awaited
+    ORDER BY awaited.key COLLATE "C"
     LIMIT %(limit)s::int
     """
 
@@ -193,7 +193,7 @@ AWAITED_KEYS = Statement(sql=awaited_keys("%(waits_for)s::text"))
 # returned rows are locked.
 #
 # The exception is a job whose slot an operator has taken away (`released`). It must not get the slot back ahead of the jobs
-# that were parked before it. While any of those still waits, the released job `yields`: it is postponed by RELEASED_RECHECK
+# that were parked before it. While any of those still waits, the released job is postponed by RELEASED_RECHECK
 # instead of becoming due. The check reads the key's next 1,000 due jobs, and ignores those in paused queues.
 MAKE_DUE = Statement(
     sql=f"""
@@ -209,7 +209,7 @@ MAKE_DUE = Statement(
                        LIMIT 1000
                    ) AS ahead
                    WHERE ahead.parked_at < candidate.parked_at AND NOT {queue_paused("ahead.queue")}
-               ) END AS yields
+               ) END AS is_postponed
         FROM unnest(%(queues)s::text[]) AS wanted (queue)
         CROSS JOIN LATERAL (
             SELECT waiting.id, waiting.key, waiting.released, waiting.parked_at
@@ -224,9 +224,9 @@ MAKE_DUE = Statement(
     )
     UPDATE pgbus_blocked_executions AS blocked
     SET (due_at, parked_at) = (
-        SELECT CASE WHEN yields THEN statement_timestamp() + {RELEASED_RECHECK} END,
-               CASE WHEN yields THEN blocked.parked_at ELSE blocked.due_at END
-        FROM (SELECT blocked.id = ANY (ARRAY(SELECT id FROM due WHERE yields)) AS yields) AS job
+        SELECT CASE WHEN is_postponed THEN statement_timestamp() + {RELEASED_RECHECK} END,
+               CASE WHEN is_postponed THEN blocked.parked_at ELSE blocked.due_at END
+        FROM (SELECT blocked.id = ANY (ARRAY(SELECT id FROM due WHERE is_postponed)) AS is_postponed) AS job
     )
     WHERE blocked.id = ANY (ARRAY(SELECT id FROM due))
     RETURNING blocked.waits_for, blocked.key
@@ -257,7 +257,7 @@ MAKE_DUE_NOW = Statement(
 # List the queues that have parked jobs with a due time, by a loose index scan.
 FIND_DUE_QUEUES = Statement(
     sql="""
-    WITH RECURSIVE used AS (
+    WITH RECURSIVE found AS (
         (
             SELECT queue
             FROM pgbus_blocked_executions
@@ -267,24 +267,24 @@ FIND_DUE_QUEUES = Statement(
         )
         UNION ALL
         SELECT following.queue
-        FROM used
+        FROM found
         CROSS JOIN LATERAL (
             SELECT blocked.queue
             FROM pgbus_blocked_executions AS blocked
-            WHERE blocked.queue > used.queue
+            WHERE blocked.queue > found.queue
               AND blocked.due_at IS NOT NULL
             ORDER BY blocked.queue
             LIMIT 1
         ) AS following
     )
     SELECT queue
-    FROM used
+    FROM found
     LIMIT 10000
     """
 )
 
 # Lock the jobs that wait for one key. Those with a `due_at` come first, and the others follow by priority and id.
-NEXT_OF_KEY = Statement(
+LOCK_PARKED_OF_KEY = Statement(
     sql="""
     SELECT blocked.id
     FROM pgbus_blocked_executions AS blocked
@@ -320,7 +320,7 @@ SET_DUE = Statement(
 # `seen_at` exclude jobs that began to wait after the operator saw the confirmation page. Workflows that have stored a step
 # are left out. The descending order puts due jobs (`due_at` is NULL) first, so that repeated calls need not scan past
 # the same sleeping workflows to find them.
-PARKED_OF_KEY = Statement(
+LOCK_DISCARDABLE = Statement(
     sql=f"""
     SELECT blocked.id
     FROM pgbus_blocked_executions AS blocked
@@ -337,7 +337,7 @@ PARKED_OF_KEY = Statement(
 )
 
 # List the first jobs that wait for these keys, except workflows that have stored a step.
-DISCARDABLE_OF_KEYS = Statement(
+PREVIEW_DISCARD = Statement(
     sql=f"""
     SELECT blocked.id
     FROM (
@@ -401,14 +401,14 @@ DISCARD_PARKED = Statement(
         WHERE blocked.id = ANY (%(ids)s::bigint[])
         ORDER BY blocked.id
         FOR UPDATE OF blocked
-    ), gone AS (
+    ), unparked AS (
         DELETE FROM pgbus_blocked_executions AS blocked
         WHERE blocked.id = ANY (ARRAY(SELECT id FROM locked_jobs))
         RETURNING {job("blocked")}
     )
     INSERT INTO pgbus_archive ({JOB}, outcome)
     SELECT {JOB}, 'discarded'
-    FROM gone
+    FROM unparked
     RETURNING id, batch_id,
               {IS_PARENT},
               {HAS_COMPENSATIONS}, {HAS_FAILURE_TASK}
@@ -515,7 +515,7 @@ FREE_BATCH_KEYS = Statement(
     sql="""
     WITH page AS MATERIALIZED (
         SELECT key, strategy FROM pgbus_uniqueness_keys WHERE key > %(after)s::text ORDER BY key LIMIT %(limit)s::int
-    ), mine AS (
+    ), orphaned AS (
         SELECT held.key
         FROM pgbus_uniqueness_keys AS held
         WHERE held.key = ANY (ARRAY(SELECT key FROM page WHERE strategy = 'until_finished'))
@@ -530,7 +530,7 @@ FREE_BATCH_KEYS = Statement(
         FOR UPDATE OF held SKIP LOCKED
     ), freed AS (
         DELETE FROM pgbus_uniqueness_keys AS held
-        WHERE held.key = ANY (ARRAY(SELECT key FROM mine))
+        WHERE held.key = ANY (ARRAY(SELECT key FROM orphaned))
         RETURNING held.key
     )
     SELECT (SELECT CASE WHEN count(*) = %(limit)s::int THEN max(key) ELSE '' END FROM page) AS after,
@@ -564,6 +564,21 @@ TRACK_STARTED_JOBS = Statement(
     FROM pgbus_schedule_jobs
     WHERE job_id = %(job)s::bigint
     ON CONFLICT DO NOTHING
+    """
+)
+
+# For a scan in ascending id order (`reporting/scan.py`): finds where the id range that begins at `start` must end to have
+# at most `rows` jobs from each table in `places`. Returns the first id after the range, or NULL if all remaining jobs fit.
+END_OF_RANGE = Statement(
+    sql="""
+    SELECT least(
+        (SELECT id FROM pgbus_dead_letters WHERE 'dead' = ANY (%(places)s::text[]) AND id >= %(start)s::bigint
+         ORDER BY id LIMIT 1 OFFSET %(rows)s::int),
+        (SELECT id FROM pgbus_delayed WHERE 'delayed' = ANY (%(places)s::text[]) AND id >= %(start)s::bigint
+         ORDER BY id LIMIT 1 OFFSET %(rows)s::int),
+        (SELECT id FROM pgbus_blocked_executions WHERE 'parked' = ANY (%(places)s::text[]) AND id >= %(start)s::bigint
+         ORDER BY id LIMIT 1 OFFSET %(rows)s::int)
+    ) AS id
     """
 )
 
@@ -606,19 +621,24 @@ CONTENTS = Statement(
     """
 )
 
+
+def _no_failure_since_seen(alias: str) -> str:
+    """Return the condition that a job has not failed since `seen_at`. A job that has failed may have been running then."""
+    last_failed_at = f"({alias}.errors -> -1 ->> 'failed_at')::timestamptz"
+    return f"({last_failed_at} > %(seen_at)s::timestamptz) IS NOT TRUE"
+
+
+# Whether a job that became ready after `seen_at` was delayed until then. Its row does not say which table it came from,
+# so the other states are ruled out.
+_WAS_NOT_PARKED = "message.constraints IS NULL"
+_WAS_NOT_RUNNING = "message.claimed_at IS NULL"
+_WAS_NOT_DEAD = "(message.attempts > 0 OR message.errors IS NULL)"  # A retried dead letter has errors but no attempts.
+_WAS_DELAYED = f"({_WAS_NOT_PARKED} AND {_WAS_NOT_RUNNING} AND {_WAS_NOT_DEAD} AND {_no_failure_since_seen('message')})"
+
 # Finds the next jobs to purge: those that were ready or delayed at `seen_at`, when they were counted for the operator. Both
 # tables are read in one snapshot and in id order, so a job that moves between them is found exactly once.
-#
-# A job that became ready after `seen_at` is included only if it was delayed before. Its row does not say which table it
-# came from, so the statement rules out the other possibilities. It skips such a job if it has:
-#
-# - constraints, because it may have been parked;
-# - `claimed_at`, because it was running;
-# - errors but no attempts, because it was a dead letter.
-#
-# A job that has failed since `seen_at` may have been running then, so it is not included either.
-NEXT_JOBS = Statement(
-    sql="""
+FIND_PURGEABLE = Statement(
+    sql=f"""
     (
         SELECT message.id
         FROM pgbus_messages AS message
@@ -626,11 +646,7 @@ NEXT_JOBS = Statement(
           AND message.id > %(after)s::bigint
           AND message.enqueued_at <= %(seen_at)s::timestamptz
           AND message.leased_until IS NULL
-          AND (message.ready_at <= %(seen_at)s::timestamptz
-               OR (message.constraints IS NULL
-                   AND message.claimed_at IS NULL
-                   AND (message.attempts > 0 OR message.errors IS NULL)
-                   AND ((message.errors -> -1 ->> 'failed_at')::timestamptz > %(seen_at)s::timestamptz) IS NOT TRUE))
+          AND (message.ready_at <= %(seen_at)s::timestamptz OR {_WAS_DELAYED})
         ORDER BY message.id
         LIMIT %(limit)s::int
     )
@@ -641,7 +657,7 @@ NEXT_JOBS = Statement(
         WHERE delayed.queue = %(queue)s::text
           AND delayed.id > %(after)s::bigint
           AND delayed.enqueued_at <= %(seen_at)s::timestamptz
-          AND ((delayed.errors -> -1 ->> 'failed_at')::timestamptz > %(seen_at)s::timestamptz) IS NOT TRUE
+          AND {_no_failure_since_seen("delayed")}
         ORDER BY delayed.id
         LIMIT %(limit)s::int
     )
@@ -670,21 +686,6 @@ LOCK_DELAYED_AS_SEEN = Statement(
 #
 # All job ids come from one sequence, so the primary keys order jobs across all tables. A page continues below the last id
 # of the previous page, so every page costs the same. One statement finds the ids of a page, and another reads those rows.
-
-# Finds where a page of jobs that begins at the id `start` must end, so that it has at most `rows` jobs from each table in
-# `places`. Returns the first id after the page, or NULL if all remaining jobs fit.
-END_OF_RANGE = Statement(
-    sql="""
-    SELECT least(
-        (SELECT id FROM pgbus_dead_letters WHERE 'dead' = ANY (%(places)s::text[]) AND id >= %(start)s::bigint
-         ORDER BY id LIMIT 1 OFFSET %(rows)s::int),
-        (SELECT id FROM pgbus_delayed WHERE 'delayed' = ANY (%(places)s::text[]) AND id >= %(start)s::bigint
-         ORDER BY id LIMIT 1 OFFSET %(rows)s::int),
-        (SELECT id FROM pgbus_blocked_executions WHERE 'parked' = ANY (%(places)s::text[]) AND id >= %(start)s::bigint
-         ORDER BY id LIMIT 1 OFFSET %(rows)s::int)
-    ) AS id
-    """
-)
 
 # The ids of the newest jobs. A single statement has one snapshot, so a job that moves between tables is found once.
 # `places` names the tables to read: 'line' is `pgbus_messages`, and 'done' is the archive.
@@ -739,7 +740,7 @@ NEWEST = Statement(
     """
 )
 
-# Lists the jobs and batches that wait for or hold these keys. The four branches return, with their value of `how`:
+# Lists the jobs and batches that wait for or hold these keys. The four branches return, with their value of `role`:
 #
 # - 'parked': the waiting jobs that are due, next to run first. ORDER BY has `due_at` only to match the index.
 # - 'parked': the waiting jobs that are not due yet.
@@ -748,7 +749,7 @@ NEWEST = Statement(
 AT_KEYS = Statement(
     sql="""
     (
-        SELECT 'parked' AS how, candidate.id
+        SELECT 'parked' AS role, due.id
         FROM unnest(%(keys)s::text[]) AS wanted (key)
         CROSS JOIN (VALUES ('semaphore'), ('key'), ('rate')) AS kind (waits_for)
         CROSS JOIN LATERAL (
@@ -759,7 +760,7 @@ AT_KEYS = Statement(
               AND blocked.due_at IS NULL
             ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
             LIMIT %(limit)s::int
-        ) AS candidate
+        ) AS due
         LIMIT %(limit)s::int
     )
     UNION ALL
@@ -860,6 +861,7 @@ JOBS = Statement(
 )
 
 # All stored data of one job, from whichever table holds it. Columns that this table lacks are empty.
+# `since` is when the job became ready or was parked.
 ONE_JOB = Statement(
     sql=f"""
     SELECT 'line' AS place, CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state, message.id,
@@ -882,14 +884,14 @@ ONE_JOB = Statement(
     FROM pgbus_delayed AS delayed
     WHERE delayed.id = %(id)s::bigint
     UNION ALL
-    SELECT 'parked' AS place, 'parked' AS state, blocked.id, blocked.queue, blocked.priority, blocked.task,
-           blocked.backend, blocked.delivery, blocked.attempts, blocked.batch_id, blocked.event_id, blocked.topic,
-           blocked.enqueued_at, blocked.payload::text, blocked.constraints::text, blocked.errors::text, 0 AS position,
-           blocked.suspect, false AS discard_requested, NULL AS leased_until, NULL AS worker,
-           blocked.parked_at AS since, blocked.due_at, '' AS reason, blocked.waits_for, blocked.key, blocked.semaphore,
+    SELECT 'parked' AS place, 'parked' AS state, parked.id, parked.queue, parked.priority, parked.task,
+           parked.backend, parked.delivery, parked.attempts, parked.batch_id, parked.event_id, parked.topic,
+           parked.enqueued_at, parked.payload::text, parked.constraints::text, parked.errors::text, 0 AS position,
+           parked.suspect, false AS discard_requested, NULL AS leased_until, NULL AS worker,
+           parked.parked_at AS since, parked.due_at, '' AS reason, parked.waits_for, parked.key, parked.semaphore,
            NULL AS result, NULL AS started_at, NULL AS ended_at, statement_timestamp() AS now
-    FROM pgbus_blocked_executions AS blocked
-    WHERE blocked.id = %(id)s::bigint
+    FROM pgbus_blocked_executions AS parked
+    WHERE parked.id = %(id)s::bigint
     UNION ALL
     SELECT 'done' AS place, archived.outcome AS state, archived.id, archived.queue, archived.priority, archived.task,
            archived.backend, archived.delivery, archived.attempts, archived.batch_id, archived.event_id, archived.topic,

@@ -52,7 +52,6 @@ class JobRow:
     """
     The fields that describe the status of a job in any table.
 
-    since: when the job entered its current state; None for a delayed job.
     reason: why the job is delayed or was dead-lettered, or the note that was archived with it.
     waits_for, key: what a parked job waits for, such as "semaphore" and its concurrency key; empty for other jobs.
     """
@@ -68,7 +67,7 @@ class JobRow:
     event_id: UUID | None
     topic: str | None
     enqueued_at: datetime
-    since: datetime | None
+    since: datetime | None  # Each subclass defines which time this is.
     due_at: datetime | None
     reason: str
     waits_for: str
@@ -85,6 +84,7 @@ class ListedJob(JobRow):
     """
     One row of a job list.
 
+    since: when the job entered its current state; None for a delayed job.
     exception, traceback: the class path and the end of the traceback of the last failed attempt; None for an archived job.
     own_max_attempts: the attempt limit that `using()` set, if the job is delayed and has failed before.
     """
@@ -105,6 +105,8 @@ class JobDetails(JobRow):
 
     `payload`, `constraints`, `errors` and `result` are raw JSON. The repr omits the arguments. `now` is the database's
     current time.
+
+    `since` is when a ready or running job became ready, or when a parked job began to wait. It is None for other jobs.
     """
 
     backend: str

@@ -53,7 +53,7 @@ TAKE = Statement(
 HOLD = Statement(
     sql="""
     INSERT INTO pgbus_uniqueness_keys (key, name, message_id, strategy, queue)
-    VALUES (%(key)s::text, %(name)s::text, %(holder)s::bigint, 'until_finished', '')
+    VALUES (%(key)s::text, %(name)s::text, %(batch)s::bigint, 'until_finished', '')
     ON CONFLICT (key) DO NOTHING
     RETURNING key
     """
@@ -105,7 +105,7 @@ MARK_STOPPING = Statement(
 # `while_executing` keys.
 FREE = Statement(
     sql="""
-    WITH mine AS (
+    WITH locked_keys AS (
         SELECT held.key
         FROM pgbus_uniqueness_keys AS held
         WHERE held.message_id = ANY (%(ids)s::bigint[] || %(waiting)s::bigint[])
@@ -114,7 +114,7 @@ FREE = Statement(
         FOR UPDATE OF held
     )
     DELETE FROM pgbus_uniqueness_keys AS held
-    WHERE held.key = ANY (ARRAY(SELECT key FROM mine))
+    WHERE held.key = ANY (ARRAY(SELECT key FROM locked_keys))
     RETURNING held.key
     """,
     locks=("uniqueness_keys",),
@@ -169,14 +169,14 @@ LOCK_WAITERS = Statement(
 # Archive parked jobs that LOCK_WAITERS has locked. Each one's note names the job that replaces it.
 ARCHIVE_REPLACED = Statement(
     sql=f"""
-    WITH gone AS (
+    WITH unparked AS (
         DELETE FROM pgbus_blocked_executions AS blocked
         WHERE blocked.id = ANY (%(ids)s::bigint[])
         RETURNING {job("blocked")}
     )
     INSERT INTO pgbus_archive ({JOB}, outcome, note)
     SELECT {JOB}, 'discarded', (%(notes)s::text[])[array_position(%(ids)s::bigint[], id)]
-    FROM gone
+    FROM unparked
     """,
     locks=("blocked_executions",),
     again=("blocked_executions",),
@@ -217,19 +217,17 @@ FIND_EXPIRED = Statement(
 )
 
 # Free the keys that FIND_EXPIRED found. The caller has already locked the jobs, so their leases cannot be renewed.
-#
-# - `silent` lists each key with the unresponsive run (job id and delivery number) that held it.
-# - `mine` locks the keys that those runs still hold. As a safeguard, it leaves out a key whose run still has a lease.
+# A key is freed only if the same run (job id and delivery number) still holds it and, as a safeguard, has no lease.
 REVOKE = Statement(
     sql="""
-    WITH mine AS (
+    WITH locked_keys AS (
         SELECT held.key
         FROM pgbus_uniqueness_keys AS held
-        JOIN unnest(%(keys)s::text[], %(ids)s::bigint[], %(deliveries)s::int[]) AS silent (key, message_id, delivery)
-          ON silent.key = held.key
+        JOIN unnest(%(keys)s::text[], %(ids)s::bigint[], %(deliveries)s::int[]) AS expired (key, message_id, delivery)
+          ON expired.key = held.key
         WHERE held.key = ANY (%(keys)s::text[])
-          AND held.message_id = ANY (ARRAY[silent.message_id])
-          AND held.delivery IS NOT DISTINCT FROM silent.delivery
+          AND held.message_id = ANY (ARRAY[expired.message_id])
+          AND held.delivery IS NOT DISTINCT FROM expired.delivery
           AND held.strategy = 'while_executing'
           AND NOT EXISTS (
               SELECT 1
@@ -243,7 +241,7 @@ REVOKE = Statement(
         FOR UPDATE OF held SKIP LOCKED
     )
     DELETE FROM pgbus_uniqueness_keys AS held
-    WHERE held.key = ANY (ARRAY(SELECT key FROM mine))
+    WHERE held.key = ANY (ARRAY(SELECT key FROM locked_keys))
     RETURNING held.key
     """,
     locks=("uniqueness_keys",),
@@ -255,12 +253,12 @@ REVOKE = Statement(
 # job that is moving between tables. An `until_finished` key is never flagged, because a batch holds it and not a job.
 UNOWNED = Statement(
     sql="""
-    SELECT looked.key,
-           looked.strategy <> 'until_finished'
-           AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = looked.message_id OFFSET 0)
-           AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = looked.message_id OFFSET 0)
+    SELECT page.key,
+           page.strategy <> 'until_finished'
+           AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = page.message_id OFFSET 0)
+           AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = page.message_id OFFSET 0)
            AND NOT EXISTS (
-               SELECT 1 FROM pgbus_blocked_executions AS blocked WHERE blocked.id = looked.message_id OFFSET 0
+               SELECT 1 FROM pgbus_blocked_executions AS blocked WHERE blocked.id = page.message_id OFFSET 0
            )
            AS unowned
     FROM (
@@ -269,8 +267,8 @@ UNOWNED = Statement(
         WHERE held.key > %(after)s::text
         ORDER BY held.key
         LIMIT %(limit)s::int
-    ) AS looked
-    ORDER BY looked.key
+    ) AS page
+    ORDER BY page.key
     """
 )
 
@@ -337,7 +335,7 @@ OLDEST = Statement(
     SELECT held.key
     FROM pgbus_uniqueness_keys AS held
     ORDER BY held.created_at, held.key
-    LIMIT %(most)s::int
+    LIMIT %(limit)s::int
     """
 )
 

@@ -57,7 +57,7 @@ EXEMPT = (
     "contrib.celery.receiving_sql.REMAINING",
     "contrib.celery.sql.WAITING",
     "jobs.sql.CONTENTS",
-    "jobs.sql.NEXT_JOBS",
+    "jobs.sql.FIND_PURGEABLE",
     "testing.sql.*",
     # Pausing a rate key goes through all slots once, and so does a sweep during the pause.
     "limits.rate.sql.SLOTS_OF_PAUSED",
@@ -162,7 +162,7 @@ def test_the_estimated_cost_of_a_promotion_does_not_grow_with_the_backlog(caller
 
     def cost(shape):
         caller.do(fill, "pgbus_blocked_executions", shape)
-        return caller.do(explained, sql, {"keys": ["second"], "limits": [2], "at_once": 10})[0]["Total Cost"]
+        return caller.do(explained, sql, {"keys": ["second"], "limits": [2], "max_per_key": 10})[0]["Total Cost"]
 
     assert 2 * cost(THREE_KEYS) > cost(ONE_KEY)
 

@@ -84,7 +84,7 @@ def test_many_keys_are_promoted_a_batch_at_a_time(monkeypatch, counted):
     with skipping_promotion_check():
         ids = [enqueue(one, f"key-{number}") for number in range(5)]
     monkeypatch.setattr(slots_module, "MAX_KEYS_PER_PROMOTION", 2)
-    locked = counted("LOCK_FREE", "keys")
+    locked = counted("TRY_LOCK_SEMAPHORES", "keys")
     assert promoting.promote_parked([f"key-{number}" for number in range(5)]) == 5
     assert max(locked) == 2
     assert {state(id) for id in ids} == {"ready"}

@@ -172,7 +172,7 @@ def test_the_sweep_promotes_a_due_job_that_no_promotion_check_saw():
     assert state(later) == "ready"
 
 
-@fails_if(without("LOCK_FREE", "SKIP LOCKED"))
+@fails_if(without("TRY_LOCK_SEMAPHORES", "SKIP LOCKED"))
 def test_the_sweep_is_correct_when_two_run_it():
     SemaphoreFactory(key="a", capacity=2)
     with skipping_promotion_check():
@@ -191,7 +191,7 @@ def test_the_sweep_is_correct_when_two_run_it():
 
 def every_job_decides_at_once(monkeypatch):
     """if enqueueing took the slot"""
-    monkeypatch.setattr(admission.Candidate, "needs_slot", property(lambda self: self.limit))
+    monkeypatch.setattr(admission.Candidate, "refusing_limit", property(lambda self: self.limit))
 
 
 @fails_if(every_job_decides_at_once)
@@ -207,7 +207,7 @@ def test_an_enqueue_waits_for_no_callers_transaction():
     assert state(first) == "parked"
 
 
-@fails_if(without("LOCK_FREE", "SKIP LOCKED"), without_promotion_check)
+@fails_if(without("TRY_LOCK_SEMAPHORES", "SKIP LOCKED"), without_promotion_check)
 def test_a_completion_waits_for_no_callers_transaction():
     """
     The caller holds the semaphore, since it had to be decided at once whether its job is let in.

@@ -59,7 +59,7 @@ def park(task, *args, number=1):
 # --- promote against promote --------------------------------------------------------------------------
 
 
-@fails_if(without("LOCK_FREE", "FOR UPDATE SKIP LOCKED"), without("LOCK_FREE", "SKIP LOCKED"))
+@fails_if(without("TRY_LOCK_SEMAPHORES", "FOR UPDATE SKIP LOCKED"), without("TRY_LOCK_SEMAPHORES", "SKIP LOCKED"))
 def test_one_of_two_concurrent_promotions_skips_the_key():
     """Without the lock both hand out the same place; without SKIP LOCKED the second waits for the first's commit."""
     SemaphoreFactory(key="a", capacity=1)
@@ -118,7 +118,7 @@ def test_a_discard_that_races_with_a_promotion_retries_and_frees_the_slot():
     assert (state(first), slots("a")) == ("discarded", {second: 1})
 
 
-@fails_if(without("PARKED_OF_KEY", "SKIP LOCKED"))
+@fails_if(without("LOCK_DISCARDABLE", "SKIP LOCKED"))
 def test_discard_parked_skips_a_job_that_is_being_promoted():
     first, *others = park(one, "a", number=3)
     with sessions(2) as (worker, person):
@@ -158,11 +158,11 @@ def test_two_movers_of_due_parked_jobs_skip_each_others_rows():
 
 def counted_with_the_lock(monkeypatch):
     """if slots were counted before the lock is had"""
-    real = sql.HELD
+    real = sql.SLOTS_IN_USE
 
     def lock(**params):
         early = real.rows(keys=params["keys"])
-        monkeypatch.setattr(sql, "HELD", type("Held", (), {"rows": staticmethod(lambda keys: early)})())
+        monkeypatch.setattr(sql, "SLOTS_IN_USE", type("Held", (), {"rows": staticmethod(lambda keys: early)})())
         return lock_real.tuples(**params)
 
     lock_real = sql.LOCK
@@ -389,7 +389,7 @@ def test_a_semaphore_that_is_used_meanwhile_stays():
     assert Semaphore.objects.exists()
 
 
-@fails_if(without("LOCK_FREE", "SKIP LOCKED"))
+@fails_if(without("TRY_LOCK_SEMAPHORES", "SKIP LOCKED"))
 def test_the_sweep_of_semaphores_waits_for_no_caller():
     SemaphoreFactory(key="a", capacity=1)
     with sessions(2) as (caller, sweeper):
@@ -442,15 +442,15 @@ def test_a_repeatable_read_connection_never_hands_out_a_slot_twice(number):
     SemaphoreFactory(key="a", capacity=number)
     ids = park(one if number == 1 else two, "a", number=4)
     with sessions() as other, repeatable_read_session() as strict, pytest.MonkeyPatch.context() as patch:
-        real = sql.LOCK_FREE
+        real = sql.TRY_LOCK_SEMAPHORES
 
         class Meanwhile:
             def tuples(self, **params):
-                patch.setattr(sql, "LOCK_FREE", real)
+                patch.setattr(sql, "TRY_LOCK_SEMAPHORES", real)
                 assert other.do(promoting.promote_parked, ["a"]) == number
                 return real.tuples(**params)
 
-        patch.setattr(sql, "LOCK_FREE", Meanwhile())
+        patch.setattr(sql, "TRY_LOCK_SEMAPHORES", Meanwhile())
         assert outcome_of(strict.begin(promoting.promote_parked, ["a"])) == 0
     assert slots("a") == {id: place for place, id in enumerate(ids[:number], start=1)}
     assert parked() == ids[number:]

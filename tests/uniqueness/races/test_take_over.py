@@ -257,7 +257,7 @@ def test_a_holder_without_a_lease_of_its_delivery_holds_nothing(gone):
         without("uniqueness.FIND_EXPIRED", "AND held.strategy = 'while_executing'"),
         without(
             "uniqueness.REVOKE",
-            "AND held.delivery IS NOT DISTINCT FROM silent.delivery",
+            "AND held.delivery IS NOT DISTINCT FROM expired.delivery",
             "AND held.strategy = 'while_executing'",
         ),
     ),
