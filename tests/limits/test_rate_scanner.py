@@ -18,7 +18,7 @@ from tests.support.sessions import execute, sessions
 
 pytestmark = pytest.mark.django_db(transaction=True)
 KEYS = [f"k{n:02}" for n in range(30)]
-LAST = KEYS[-1]  # The rotation needs longest to reach it.
+LAST = KEYS[-1]  # The slow scan needs longest to reach it.
 
 
 class Process:
@@ -34,7 +34,7 @@ class Process:
         """Do the work of one second, and return the keys that are due."""
         self.read.clear()
         self.scanner.on_poll(any_waiting=True, paused=paused)
-        self.scanner._next_rotation = 0.0
+        self.scanner._next_slow_step = 0.0
         while not self.scanner.next_due():
             self.scanner.read_if_due()
         return {head.key for head in self.backlog.choose(100, {}, paused)}
@@ -43,7 +43,7 @@ class Process:
 @pytest.fixture
 def process(monkeypatch):
     """A process that knows that one job must wait an hour under each key."""
-    monkeypatch.setattr(scanner, "KEYS_PER_ROTATION", 2)
+    monkeypatch.setattr(scanner, "KEYS_PER_SLOW_STEP", 2)
     monkeypatch.setattr(scanner, "KEYS_PER_PAGE", 7)
     monkeypatch.setattr(scanner, "SLACK_SECONDS", 0.0)
     enqueue_many(hourly, [([key], {}) for key in KEYS] * 2)
@@ -55,7 +55,7 @@ def process(monkeypatch):
     return process
 
 
-def test_keys_that_are_not_due_are_left_to_the_rotation(process):
+def test_keys_that_are_not_due_are_left_to_the_slow_scan(process):
     process.scanner.on_parked()
     process.tick()
     assert process.read == set(KEYS[:2])
@@ -128,16 +128,16 @@ def test_a_failed_read_is_repeated(process, monkeypatch):
     assert process.tick() == {"new"}
 
 
-def test_the_rotation_finds_a_key_whose_wake_time_is_wrong(process):
+def test_the_slow_scan_finds_a_key_whose_wake_time_is_wrong(process):
     execute("UPDATE pgbus_rate_limits SET next_at = now() - interval '1 minute' WHERE key = %s", [LAST])
     assert [process.tick() for _ in KEYS[::2]][-1] == {LAST}
 
 
-def test_an_override_that_left_no_other_trace_is_found_before_the_rotation_reaches_it(process, monkeypatch):
+def test_an_override_that_left_no_other_trace_is_found_before_the_slow_scan_reaches_it(process, monkeypatch):
     monkeypatch.setattr(tokens, "wake_now", lambda keys: None)  # as in 0.3.0
     let_pass(10)
     set_rate_limit(LAST, 1000, per=1)
     execute("SELECT pg_stat_force_next_flush()")
     assert process.tick() == set()
-    process.scanner._next_count = 0.0
+    process.scanner._next_write_count = 0.0
     assert process.tick() == {LAST}

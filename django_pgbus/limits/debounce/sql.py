@@ -2,8 +2,9 @@
 
 from django_pgbus.postgres import Statement
 
-_FIRST_CALL = "coalesce(waiting.first_call_at, waiting.enqueued_at)"
-_LATEST_CALL = "greatest(waiting.enqueued_at, excluded.enqueued_at)"
+_FIRST_CALL_AT = "coalesce(waiting.first_call_at, waiting.enqueued_at)"
+_LAST_CALL_AT = "greatest(waiting.enqueued_at, excluded.enqueued_at)"
+_MAX_DUE_AT = f"{_FIRST_CALL_AT} + %(at_most)s::interval"  # NULL without `at_most`
 
 # Inserts one delayed job per key, or updates the job that already waits with that key. The keys must be distinct. They
 # are taken in ascending order, so two callers that pass many keys cannot deadlock.
@@ -11,17 +12,6 @@ _LATEST_CALL = "greatest(waiting.enqueued_at, excluded.enqueued_at)"
 # An updated row stays locked until the caller's transaction ends. Workers skip locked rows when they move due jobs to
 # their queues, so the job cannot run before the caller's changes are visible. If a worker has moved the job first, nothing
 # conflicts and a new job is inserted.
-#
-# Overlapping transactions could keep the row locked forever. The first call after `at_most` therefore also retires the
-# key by appending the job's id, so that later calls insert a new job.
-#
-# `enqueued_at` is the time of the latest call, so an admin action that an operator confirmed before that call treats the
-# job as new and skips it.
-#
-# greatest() keeps a call that has waited for the lock from moving the due time back. least() ignores a NULL `at_most`.
-#
-# If the job can expire, its payload starts with `{"options":{"due_in":5`, the seconds from `enqueued_at` to the due time
-# (see formats/document.py). regexp_replace() updates that number.
 DEBOUNCE = Statement(
     sql=f"""
     WITH asked AS (
@@ -40,20 +30,25 @@ DEBOUNCE = Statement(
             task = excluded.task,
             backend = excluded.backend,
             constraints = excluded.constraints,
-            first_call_at = {_FIRST_CALL},
-            enqueued_at = {_LATEST_CALL},
+            first_call_at = {_FIRST_CALL_AT},
+            -- An admin action that was confirmed before this call then treats the job as new, and skips it.
+            enqueued_at = {_LAST_CALL_AT},
             (due_at, payload) = (
-                SELECT moved.due_at,
+                SELECT postponed.due_at,
+                       -- If the job can expire, its payload starts with the option `due_in`: the seconds from
+                       -- `enqueued_at` to the due time (see formats/document.py). Update that number.
                        regexp_replace(
                            excluded.payload::text,
                            '^[{{]"options":[{{]"due_in":[^,]+',
-                           '{{"options":{{"due_in":' || extract(epoch FROM moved.due_at - {_LATEST_CALL})
+                           '{{"options":{{"due_in":' || extract(epoch FROM postponed.due_at - {_LAST_CALL_AT})
                        )::json
-                FROM least(greatest(waiting.due_at, excluded.due_at), {_FIRST_CALL} + %(at_most)s::interval)
-                     AS moved (due_at)
+                -- greatest() keeps a call that has waited for the lock from moving the due time back.
+                FROM least(greatest(waiting.due_at, excluded.due_at), {_MAX_DUE_AT}) AS postponed (due_at)
             ),
+            -- Overlapping transactions could keep the row locked forever. So once `at_most` has passed, append the id
+            -- to the key. Later calls then find no conflict, and insert a new job.
             debounce_key = CASE
-                WHEN {_FIRST_CALL} + %(at_most)s::interval <= statement_timestamp()
+                WHEN {_MAX_DUE_AT} <= statement_timestamp()
                 THEN waiting.debounce_key || '/' || waiting.id
                 ELSE waiting.debounce_key
             END

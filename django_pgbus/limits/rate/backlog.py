@@ -33,14 +33,14 @@ class Backlog:
         lead: Callable[[Level], int] = lambda level: 0,
         accepts: Callable[[str], bool] = lambda task: True,
     ) -> None:
-        self._rank = rank
+        self._queue_rank = rank
         self._lead = lead
         self._accepts = accepts
         self._heads: dict[str, list[Head]] = {}  # by key
         self._head_count = 0
         # Each head is also in one of these heaps. A stale entry, which is no longer in `_heads`, is dropped once it
         # reaches the top of its heap.
-        self._later: list[tuple[float, Head]] = []  # (due time, head), soonest first
+        self._not_yet_due: list[tuple[float, Head]] = []  # (due time, head), soonest first
         self._due: dict[Level, list[Head]] = {}  # oldest job first
 
     @property
@@ -56,14 +56,16 @@ class Backlog:
         """Replace what is known about these keys."""
         for key, found in heads.items():
             self._head_count -= len(self._heads.pop(key, ()))
-            if served := [head for head in found if self._rank(head.queue) is not None and self._accepts(head.task)]:
+            if served := [
+                head for head in found if self._queue_rank(head.queue) is not None and self._accepts(head.task)
+            ]:
                 self._heads[key] = served
                 self._head_count += len(served)
                 for head in served:
-                    heapq.heappush(self._later, (head.due, head))
-        entries = len(self._later) + sum(map(len, self._due.values()))
+                    heapq.heappush(self._not_yet_due, (head.due, head))
+        entries = len(self._not_yet_due) + sum(map(len, self._due.values()))
         if entries > 2 * self._head_count + KEYS_PER_PAGE:  # Most entries are stale, so rebuild the heaps.
-            self._later = sorted((head.due, head) for of_key in self._heads.values() for head in of_key)
+            self._not_yet_due = sorted((head.due, head) for of_key in self._heads.values() for head in of_key)
             self._due = {}
 
     def next_due(self) -> float:
@@ -71,19 +73,19 @@ class Backlog:
         self._update_heaps()
         if self._due:
             return 0.0
-        if not self._later:
+        if not self._not_yet_due:
             return NEVER
-        soonest, _ = self._later[0]
+        soonest, _ = self._not_yet_due[0]
         return soonest
 
     def _update_heaps(self) -> None:
         """Move the heads whose time has come to `_due`. Leave `_due` empty if all of its entries are stale."""
         now = time.monotonic()
-        while self._later:
-            due, head = self._later[0]
+        while self._not_yet_due:
+            due, head = self._not_yet_due[0]
             if due > now and self._is_current(head):
                 break
-            heapq.heappop(self._later)
+            heapq.heappop(self._not_yet_due)
             heapq.heappush(self._due.setdefault(Level(head.queue, head.priority), []), head)
         # Callers take a non-empty `_due` to mean that a job is due. So drop stale heads, which `update()` has replaced or
         # removed, until a current head is found or `_due` is empty.
@@ -123,17 +125,17 @@ class Backlog:
             if level.queue in paused:
                 del self._due[level]  # `Scanner` reads the level's heads again once the queue is resumed.
             elif first_ready_order is None or order <= first_ready_order:
-                stop_id = first_ready_ids.get(level)
-                for head in self._peek(level, limit - len(chosen), stop_id):
-                    chosen[head] = stop_id
+                first_ready_id = first_ready_ids.get(level)
+                for head in self._peek(level, limit - len(chosen), first_ready_id):
+                    chosen[head] = first_ready_id
         return chosen
 
-    def _peek(self, level: Level, limit: int, stop_id: int | None) -> list[Head]:
-        """Return up to `limit` of a level's oldest due heads, with ids below `stop_id` if given. They stay in the heap."""
+    def _peek(self, level: Level, limit: int, first_ready_id: int | None) -> list[Head]:
+        """Return up to `limit` of a level's oldest due heads that precede its first ready job. They stay in the heap."""
         heads: list[Head] = []
         while len(heads) < limit:
             head = self._oldest_or_forget(level)
-            if head is None or (stop_id is not None and head.id >= stop_id):
+            if head is None or (first_ready_id is not None and head.id >= first_ready_id):
                 break
             heads.append(heapq.heappop(self._due[level]))
         for head in heads:
@@ -150,7 +152,7 @@ class Backlog:
     def _claim_order(self, level: Level) -> tuple[int | None, int, int]:
         """Return a sort key for levels. The queue group claims from the level with the lowest value first."""
         # Sort by the order of the group's queues, then by priority, then by which level has supplied the fewest jobs.
-        return self._rank(level.queue), -level.priority, self._lead(level)
+        return self._queue_rank(level.queue), -level.priority, self._lead(level)
 
     def _due_levels(self) -> list[tuple[Level, Head]]:
         """Return each level that has a due head, with its oldest one."""

@@ -19,7 +19,7 @@ TIMER_IDLE_SECONDS: Final = 1.0  # the timer thread ends after this long without
 # The minimum time between two calls of `on_capacity`, which tells the consumer that it may be able to claim more
 # jobs.
 CAPACITY_REPORT_SECONDS: Final = 0.05
-MAX_MISSES: Final = 20  # a job gives up its thread once more than this many of its tokens have expired unspent
+MAX_EXPIRED_PER_JOB: Final = 20  # a job gives up its thread once more than this many of its tokens have expired unspent
 SWITCH_SECONDS: Final = 0.0005  # the shortened value for `sys.setswitchinterval()`
 # A job is passed to its thread a little before its token is due: by a third of the lead time (`clock.lead`), but at most
 # by a quarter of the interval between tokens.
@@ -84,24 +84,24 @@ class _Purse:
     def __init__(self) -> None:
         self.tokens: list[Token] = []  # earliest first
         self.expired: list[Token] = []  # to be given back
-        self.jobs: set[Start] = set()  # the jobs that have not started
+        self.unstarted_jobs: set[Start] = set()
         self.refilling = threading.Lock()  # held by the one thread that gets new tokens from the database
 
 
 class Start:
     """Decides when one claimed job may start, by setting a token aside and spending it. Implements `StartGate`."""
 
-    def __init__(self, paced: PacedJobs, purse: _Purse, delivery: Delivery, first: Token) -> None:
+    def __init__(self, paced: PacedJobs, purse: _Purse, delivery: Delivery, original_token: Token) -> None:
         self._paced = paced
         self.purse = purse  # the tokens that this job shares with the other claimed jobs of its key
         self._delivery = delivery
-        self._original_token = first  # the token that the job was claimed with, which tells its key and limit
+        self._original_token = original_token  # the token that the job was claimed with, which tells its key and limit
         self.token: Token | None = None  # the token that is set aside for the job
-        self._misses = 0  # how many tokens have expired while they were set aside for the job
+        self._expired_count = 0  # how many tokens have expired while they were set aside for the job
 
     def reserve(self) -> bool:
         """Set a token aside for the job, from the database if necessary. Return False if none is due soon."""
-        if self._misses > MAX_MISSES:
+        if self._expired_count > MAX_EXPIRED_PER_JOB:
             return False
         if self._take_from_purse():
             return True
@@ -114,7 +114,7 @@ class Start:
         with self._paced.lock:
             expired = self.purse.expired
             self.purse.expired = []
-            count = sum(job.token is None for job in self.purse.jobs)
+            count = sum(job.token is None for job in self.purse.unstarted_jobs)
         try:
             fresh = pacing.exchange(self._original_token, expired, count)
         except Exception as error:
@@ -153,20 +153,22 @@ class Start:
             if now > self.token.latest:
                 self.purse.expired.append(self.token)
                 self.token = None
-                self._misses += 1
+                self._expired_count += 1
                 return None
-            self.purse.jobs.discard(self)  # The job counts as started, so `close()` will not return its token.
+            self.purse.unstarted_jobs.discard(
+                self
+            )  # The job counts as started, so `close()` will not return its token.
             return 0.0
 
     def close(self) -> None:
         """Record that the job has ended or will not start here. The last job of a key gives back the unspent tokens."""
         with self._paced.lock:
             purse = self.purse
-            if self in purse.jobs:  # The job has not started, so another job can use its token.
-                purse.jobs.remove(self)
+            if self in purse.unstarted_jobs:  # The job has not started, so another job can use its token.
+                purse.unstarted_jobs.remove(self)
                 if self.token is not None:
                     insort(purse.tokens, self.token)
-            if purse.jobs:
+            if purse.unstarted_jobs:
                 return
             unspent = purse.expired + purse.tokens
             purse.expired = []
@@ -200,7 +202,7 @@ class PacedJobs:
         self.refused: deque[Delivery] = deque()  # for the consumer to park
         self._changed = threading.Condition()  # guards the next two fields, and wakes the timer
         self._has_timer = False
-        self._jobs: list[_HeldJob] = []  # soonest first
+        self._held_jobs: list[_HeldJob] = []  # soonest first
 
     def hold(self, group: QueueGroup, deliveries: Sequence[Delivery]) -> list[Delivery]:
         """Hold back the jobs that were claimed with a token, and return the others."""
@@ -213,12 +215,12 @@ class PacedJobs:
                     start = Start(self, purse, delivery, token)
                     delivery.start = start
                     delivery.rate_token = None
-                    purse.jobs.add(start)
+                    purse.unstarted_jobs.add(start)
                     insort(purse.tokens, token)
                     # Pass the job on a little early: while threads compete for the GIL, it takes a while to reach its task.
                     early_by = min(tokens.clock.lead / EARLY_LEAD_DIVISOR, token.rate.interval / EARLY_INTERVAL_DIVISOR)
                     held = _HeldJob(token.earliest - early_by, group, delivery)
-                    insort(self._jobs, held, key=lambda job: job.due)
+                    insort(self._held_jobs, held, key=lambda job: job.due)
             if not self._has_timer:
                 self._start_timer()
             self._changed.notify()
@@ -249,16 +251,16 @@ class PacedJobs:
 
     def count(self, group: QueueGroup) -> int:
         """Return the number of jobs that wait here for the queue group `group`. They count against its capacity."""
-        if not self._jobs:
+        if not self._held_jobs:
             return 0
         with self._changed:
-            return sum(job.group is group for job in self._jobs)
+            return sum(job.group is group for job in self._held_jobs)
 
     def take(self, queues: Container[str] | None = None) -> list[Delivery]:
         """Remove and return the jobs of these queues, or all jobs."""
         with self._changed:
-            taken = [job.delivery for job in self._jobs if queues is None or job.delivery.queue in queues]
-            self._jobs = [job for job in self._jobs if job.delivery not in taken]
+            taken = [job.delivery for job in self._held_jobs if queues is None or job.delivery.queue in queues]
+            self._held_jobs = [job for job in self._held_jobs if job.delivery not in taken]
         return taken
 
     def _start_timer(self) -> None:
@@ -268,9 +270,9 @@ class PacedJobs:
         except RuntimeError as error:
             report_error("start of a thread", error)
             # Pass the jobs on early. Each pool thread then sleeps until its job's start time.
-            for job in self._jobs:
+            for job in self._held_jobs:
                 job.group.put_first(job.delivery)
-            self._jobs = []
+            self._held_jobs = []
         else:
             self._has_timer = True
 
@@ -278,14 +280,14 @@ class PacedJobs:
         """Pass each job to its queue group at its start time. End when no job has been held for a while."""
         reported_at = 0.0
         with self._changed:
-            while self._jobs or self._changed.wait_for(lambda: self._jobs, TIMER_IDLE_SECONDS):
+            while self._held_jobs or self._changed.wait_for(lambda: self._held_jobs, TIMER_IDLE_SECONDS):
                 now = time.monotonic()
-                if (wait := self._jobs[0].due - now) > 0:
+                if (wait := self._held_jobs[0].due - now) > 0:
                     self._changed.wait(wait)
                     continue
-                job = self._jobs.pop(0)
+                job = self._held_jobs.pop(0)
                 job.group.put_first(job.delivery)
-                if not self._jobs or now - reported_at > CAPACITY_REPORT_SECONDS:
+                if not self._held_jobs or now - reported_at > CAPACITY_REPORT_SECONDS:
                     reported_at = now
                     self.on_capacity()
             self._has_timer = False

@@ -169,7 +169,7 @@ class KeyState:
     released: list[int]  # the ids of jobs that were moved to their queues, and still need a token
     now: float
     override: Override = None
-    is_ample: bool = False  # set by `adopt()` if the next token was already due, so the limit is not being reached
+    is_below_limit: bool = False  # set by `adopt()` if the next token was already due
 
     def adopt(self, name: str, rate: Rate) -> None:
         """Make `rate` the key's limit and `name` its display name. If the limit has changed, adjust `next_at` to it."""
@@ -179,20 +179,20 @@ class KeyState:
             self.period = rate.seconds
             self.burst = rate.burst
         if self.next_at <= self.now:
-            self.is_ample = True
+            self.is_below_limit = True
         self.name = name
         self.next_at = min(self.next_at, max_next_at(rate, self.now))
 
     def has_token(self, rate: Rate, ahead: float = 0.0) -> bool:
         """Return whether the next token is due soon enough to be taken. `ahead` allows that many seconds more."""
-        return rate.token_at(self.next_at, self.now) <= self.now + _horizon(ahead)
+        return rate.token_at(self.next_at, self.now) <= self.now + _seconds_claimable_ahead(ahead)
 
     def tokens_expected(self, ahead: float) -> int:
         """Return an estimate, at least 1, of how many tokens can be taken."""
         rate = _stored_rate(self)
         if rate is None:  # The key's limit is not known yet, so assume the largest burst.
             return MAX_BURST
-        return rate.tokens_within(_horizon(ahead), next_at=self.now, now=self.now) + 1
+        return rate.tokens_within(_seconds_claimable_ahead(ahead), next_at=self.now, now=self.now) + 1
 
     def is_too_late(self, rate: Rate, deadline: float | None) -> bool:
         """
@@ -201,7 +201,7 @@ class KeyState:
         Only a deadline in the near future counts. A job with a later one keeps waiting, even if the token is later still.
         """
         next_token_at = rate.token_at(self.next_at, self.now + clock.lead)
-        start = min(next_token_at, self.now + _horizon(DEADLINE_LOOKAHEAD_SECONDS))
+        start = min(next_token_at, self.now + _seconds_claimable_ahead(DEADLINE_LOOKAHEAD_SECONDS))
         return deadline is not None and deadline <= start + DEADLINE_MARGIN_SECONDS
 
     def take(self, rate: Rate) -> Token:
@@ -214,7 +214,7 @@ class KeyState:
         # Long tokens keep to the limit only if all workers leave `rate.reserve` seconds of each period unused. Workers of
         # pgbus 0.2.0 do not. They list each job that they promote in `released`, so an entry there may come from one.
         may_have_old_workers = bool(self.released)
-        has_room = self.is_ample and self.next_at < self.now + BATCH_SECONDS
+        has_room = self.is_below_limit and self.next_at < self.now + BATCH_SECONDS
         is_long = has_room and not may_have_old_workers and rate.reserve > 0
         valid_for = rate.allowance * USABLE_ALLOWANCE
         if is_long:
@@ -252,22 +252,22 @@ class KeyState:
         self.wake_at = max(self.now, due - OLD_WORKER_WAKE_SECONDS)
 
 
-def _horizon(ahead: float) -> float:
+def _seconds_claimable_ahead(ahead: float) -> float:
     """Return how many seconds into the future a claim may take tokens, including `ahead` extra seconds."""
     return min(clock.claim_ahead + BATCH_SECONDS + ahead, MAX_AHEAD_SECONDS)
 
 
 def lock(keys: Iterable[str]) -> dict[str, KeyState]:
     """Lock the rows of these keys, creating the missing ones, and return their states. Locks: rate_limits."""
-    return _locked(sql.LOCK, keys)
+    return _lock_with(sql.LOCK, keys)
 
 
 def lock_unless_locked(keys: Collection[str]) -> dict[str, KeyState]:
     """Do as `lock()`, but leave out the keys that another transaction has locked. Locks: rate_limits (skipping)."""
-    return _locked(sql.LOCK_UNLESS_LOCKED, keys)
+    return _lock_with(sql.LOCK_UNLESS_LOCKED, keys)
 
 
-def _locked(statement: Statement, keys: Iterable[str]) -> dict[str, KeyState]:
+def _lock_with(statement: Statement, keys: Iterable[str]) -> dict[str, KeyState]:
     """Run a statement that locks these keys, and return their states. Its result also calibrates `clock`."""
     if not (wanted := sorted(set(keys))):
         return {}
