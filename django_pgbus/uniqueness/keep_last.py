@@ -11,7 +11,7 @@ a field of its stored rule. Claiming and parking each add 1 to the delivery numb
 
     event                              delivery  unstarted_delivery
     enqueued                           0         0
-    claimed, and parked for its key    2         2  (set by `record_unstarted()`)
+    claimed, and parked for its key    2         2  (set by `still_unstarted()`)
     claimed, and started               3         2  (The numbers differ from now on.)
 """
 
@@ -26,7 +26,7 @@ from typing import Any, Final, NamedTuple
 
 from django_pgbus.formats import document
 from django_pgbus.jobs import constraints
-from django_pgbus.jobs.claim import set_constraints
+from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, KeyConflict
 from django_pgbus.postgres import atomically
@@ -58,20 +58,15 @@ class _Waiter(NamedTuple):
         return is_older_duplicate and runs_no_later and expires_no_sooner
 
 
-def record_unstarted(jobs: Iterable[Delivery]) -> None:
-    """Record that the `keep_last` jobs among these locked jobs are about to be parked without having started."""
-    changed = {}
-    for job in jobs:
-        stored = constraints.readable(job.constraints)
-        key = stored.get(KeepLastKey)
-        # A job counts as never started while its delivery number equals `unstarted_delivery`. The claim has added 1 to the
-        # delivery number, and parking will add 1 more. If the two were equal before the claim, keep them equal.
-        if key and key.unstarted_delivery == job.delivery - 1:
-            renewed = replace(key, unstarted_delivery=job.delivery + 1)
-            rules = tuple(renewed if rule is key else rule for rule in stored.rules)
-            changed[job] = replace(stored, rules=rules).text()
-    if changed:
-        set_constraints(changed)
+def still_unstarted(job: Delivery, stored: Constraints) -> Constraints:
+    """Return the constraints to park a claimed job with. They record if a `keep_last` job has never started."""
+    key = stored.get(KeepLastKey)
+    # A job counts as never started while its delivery number equals `unstarted_delivery`. The claim has added 1 to the
+    # delivery number, and parking will add 1 more. If the two were equal before the claim, keep them equal.
+    if key and key.unstarted_delivery == job.delivery - 1:
+        renewed = replace(key, unstarted_delivery=job.delivery + 1)
+        return stored.changed(lambda rule: renewed if rule is key else rule)
+    return stored
 
 
 def replace_after_commit(parked: Iterable[Delivery]) -> None:

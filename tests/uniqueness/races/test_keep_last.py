@@ -17,7 +17,8 @@ from django_pgbus import (
     workflows,
 )
 from django_pgbus.compat import InvalidTask
-from django_pgbus.jobs import recover
+from django_pgbus.concurrency.policy import BoundLimit
+from django_pgbus.jobs import constraints, recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.models import Archived, BlockedExecution, Message
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
@@ -56,6 +57,12 @@ def other_task(key): ...
 @limits_concurrency(to=2)
 @task
 def limited(key): ...
+
+
+@keeps_last
+@limits_concurrency(to=1)
+@task
+def lowered(key): ...
 
 
 @keeps_last
@@ -174,6 +181,21 @@ def test_it_combines_with_debouncing_and_a_limit():
     assert state(ids[1]) == "discarded"
     assert parked() == [ids[2]]
     assert list(slots()) == [ids[0]]
+
+
+def test_a_job_that_was_parked_under_a_lowered_limit_is_replaced(monkeypatch):
+    started(reindex, "a")
+    slot_holder = started(limited, "b")
+    first = enqueue(limited, "a")
+    monkeypatch.setattr("django_pgbus.tasks.rules.find_task", lambda path: lowered)
+    claim_and_pick_up()  # The job loses the second slot.
+    assert parked() == [first]
+    complete(slot_holder)
+    (waiting_for_key,) = claim_and_pick_up().parked
+    assert constraints.read(waiting_for_key.constraints).get(BoundLimit).to == 1
+    last = park(limited)
+    assert parked() == [last]
+    assert state(first) == "discarded"
 
 
 def test_a_call_in_an_open_transaction_blocks_nobody_and_still_runs():
