@@ -86,7 +86,9 @@ def cancel(result_or_id: AnyTaskResult | str | int, *, force: bool = False) -> b
     """
     Cancel a job. Return False if it has already ended or does not exist.
 
-    A waiting job never runs. A running async task is cancelled, and a running sync task sees `is_cancelled()` return
+    A job that no worker has claimed never runs. A prefetched job may still start, and is then cancelled like a running one.
+
+    A running async task is cancelled, and a running sync task sees `is_cancelled()` return
     True. With `force=True`, a sync task is also interrupted as by a timeout. A cancelled job is not retried.
 
     If the job has called `workflows.restart()`, the latest job of its series is cancelled instead.
