@@ -8,4 +8,5 @@ def test_the_written_pages_keep_their_word_limits():
     guides = {page: words for page, words in written.items() if page.startswith("guides/")}
     assert {page: words for page, words in guides.items() if words > 1_500} == {}
     assert 0 < sum(guides.values()) <= 30_000
-    assert sum(written.values()) <= 85_000
+    # The reference has no limit, because shortening it makes it harder to read.
+    assert sum(words for page, words in written.items() if not page.startswith("reference/")) <= 54_000
