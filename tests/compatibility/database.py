@@ -14,7 +14,14 @@ from psycopg import sql
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 # version: commit
-RELEASES = {"0.1.0": "ec30a51", "0.2.0": "b34ccae0", "0.3.0": "5af8a957", "0.4.0": "02d2e8bf", "0.5.0": "47965886"}
+RELEASES = {
+    "0.1.0": "ec30a51",
+    "0.2.0": "b34ccae0",
+    "0.3.0": "5af8a957",
+    "0.4.0": "02d2e8bf",
+    "0.5.0": "47965886",
+    "0.6.0": "ff7a61ad",
+}
 LATEST = list(RELEASES)[-1]
 
 TIMESTAMP_COLUMNS = """

@@ -14,6 +14,7 @@ from tests.support.previous_release import PREVIOUS, database, released  # noqa:
 pytestmark = pytest.mark.processes
 
 SETTINGS_OF = "0.3.0"  # the first release that runs Celery tasks
+OLDER = [pytest.param(release, marks=pytest.mark.release) for release in ("0.3.0", "0.4.0")]
 TABLES = "CREATE TABLE app_holds (name text, source text); CREATE TABLE app_releases (pattern text)"
 ENDS = """
     SELECT task_id, state
@@ -24,7 +25,7 @@ BLOCKED = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() A
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("released", [PREVIOUS, pytest.param("0.3.0", marks=pytest.mark.release)], indirect=True)
+@pytest.mark.parametrize("released", [PREVIOUS, *OLDER], indirect=True)
 @pytest.mark.parametrize("killed", ["new", pytest.param("old", marks=pytest.mark.release)])
 def test_the_other_release_runs_only_what_a_killed_worker_had_not_started(killed, database, released):  # noqa: F811
     first, second = (ROOT, released) if killed == "new" else (released, ROOT)

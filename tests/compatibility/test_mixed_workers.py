@@ -23,6 +23,7 @@ from tests.support.previous_release import released as released
 pytestmark = pytest.mark.processes
 
 SETTINGS_OF = "0.2.0"  # Every old worker can load this release's apps and settings.
+OLDER = [pytest.param(release, marks=pytest.mark.release) for release in ("0.3.0", "0.4.0")]
 KINDS = ("slot", "key", "rate")
 AT_ONCE = {"slot": 2, "key": 1}
 STARTS_PER_SECOND = 10
@@ -57,7 +58,7 @@ def most_at_once(runs):
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("released", [PREVIOUS, pytest.param("0.3.0", marks=pytest.mark.release)], indirect=True)
+@pytest.mark.parametrize("released", [PREVIOUS, *OLDER], indirect=True)
 def test_a_worker_of_the_previous_release_runs_through_the_upgrade_and_shares_work_with_a_new_one(database, released):
     def enqueue(source, line):
         """Only one worker serves each of the two queues, so slots, keys and turns must change sides."""

@@ -136,6 +136,42 @@ SCENARIOS_0_4_0 = {
     "logs": [[attempt, f"Zoë signs in with {MASK}."] for attempt in (1, 2)],
     "canvas_jobs": 3,
 }
+# What the dumps of 0.5.0 and later add, together with the above.
+JOBS_0_5_0 = {
+    **JOBS_0_4_0,
+    "backfill": job("SUCCESSFUL", 5, errors=[VALUE_ERROR]),
+    "followed before": job("FAILED", errors=[VALUE_ERROR]),
+    "will fail": job("FAILED", errors=[VALUE_ERROR]),
+    "will expire": job("FAILED", errors=["django_pgbus.exceptions.JobExpired"]),
+    "was cancelled": job("FAILED", errors=["django_pgbus.exceptions.JobCancelled"]),
+    "report": job("SUCCESSFUL", "north"),
+    "waits in north": job("SUCCESSFUL", "for north"),
+    "waits in south": job("SUCCESSFUL", "for south"),
+    "reads in north": job("SUCCESSFUL", "stored for north"),
+    "reads in south": job("SUCCESSFUL", "new for south"),
+}
+CALLS_0_5_0 = [
+    *CALLS_0_4_0,
+    *("rows 3 4", "rows 5", "members.joined in south", "members.left in south"),
+    "will fail: failed in north with ValueError",
+    "will expire: expired in north with JobExpired",
+    "was cancelled: cancelled in north with JobCancelled",
+    "errback ValueError('backed up')",
+]
+EVENTS_0_5_0 = [
+    *EVENTS_0_4_0,
+    *([f"members.{verb}", end] for verb in ("joined", "left") for end in ("skipped", "succeeded", "succeeded")),
+]
+SCENARIOS_0_5_0 = {
+    **SCENARIOS_0_4_0,
+    "schedules": [*SCENARIOS_0_4_0["schedules"], "yearly"],
+    "message_id_was_new": {"north": False, "south": True},
+    "may_take_the_key": ["south"],
+    "may_change_the_schedule": ["north"],
+    "errback_backups": 1,
+    "stored_queues": ["default"],
+    "stored_signature_accepts": ["1"],
+}
 
 
 def drained(release):
@@ -224,42 +260,51 @@ def test_data_written_by_0_5_0_is_migrated_and_drained():
 
     assert_outcomes(
         outcomes,
-        jobs={
-            **JOBS_0_4_0,
-            "backfill": job("SUCCESSFUL", 5, errors=[VALUE_ERROR]),
-            "followed before": job("FAILED", errors=[VALUE_ERROR]),
-            "will fail": job("FAILED", errors=[VALUE_ERROR]),
-            "will expire": job("FAILED", errors=["django_pgbus.exceptions.JobExpired"]),
-            "was cancelled": job("FAILED", errors=["django_pgbus.exceptions.JobCancelled"]),
-            "report": job("SUCCESSFUL", "north"),
-            "waits in north": job("SUCCESSFUL", "for north"),
-            "waits in south": job("SUCCESSFUL", "for south"),
-            "reads in north": job("SUCCESSFUL", "stored for north"),
-            "reads in south": job("SUCCESSFUL", "new for south"),
-        },
-        calls=[
-            *CALLS_0_4_0,
-            *("rows 3 4", "rows 5", "members.joined in south", "members.left in south"),
-            "will fail: failed in north with ValueError",
-            "will expire: expired in north with JobExpired",
-            "was cancelled: cancelled in north with JobCancelled",
-            "errback ValueError('backed up')",
-        ],
+        jobs=JOBS_0_5_0,
+        calls=CALLS_0_5_0,
         rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 103, "Compensation": 0},
-        events=[
-            *EVENTS_0_4_0,
-            *([f"members.{verb}", end] for verb in ("joined", "left") for end in ("skipped", "succeeded", "succeeded")),
-        ],
+        events=EVENTS_0_5_0,
         claims=7,
     )
     assert outcomes["exit_code"] == 1
+    assert outcomes["scenarios"] == SCENARIOS_0_5_0
+
+
+def test_data_written_by_0_6_0_is_migrated_and_drained():
+    outcomes = drained("0.6.0")
+
+    assert_outcomes(
+        outcomes,
+        jobs={
+            **JOBS_0_5_0,
+            "holds the index": job("SUCCESSFUL", True),
+            "save 1": job("FAILED"),  # replaced before the upgrade
+            "save 2": job("FAILED"),  # parked before the upgrade, and replaced after it
+            "save 3": job("SUCCESSFUL"),
+            "refreshing": job("SUCCESSFUL", errors=[WORKER_LOST]),
+            "dropped": job("FAILED"),
+            "retries without a slot": job("SUCCESSFUL", errors=[VALUE_ERROR]),
+            "overtook the retry": job("SUCCESSFUL"),
+            "will release its slot": job("READY", errors=[VALUE_ERROR]),
+            "will overtake": job("SUCCESSFUL"),
+            "logged privately": job("SUCCESSFUL", errors=[VALUE_ERROR]),
+        },
+        calls=[
+            *CALLS_0_5_0,
+            *("save 3", "refreshing", "members.paid in north"),
+            *("retries without a slot", "will release its slot", "will overtake"),
+        ],
+        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 114, "Compensation": 0},
+        events=[*EVENTS_0_5_0, ["members.paid", "succeeded"]],
+        claims=8,
+    )
+    assert outcomes["exit_code"] == 1
     assert outcomes["scenarios"] == {
-        **SCENARIOS_0_4_0,
-        "schedules": [*SCENARIOS_0_4_0["schedules"], "yearly"],
-        "message_id_was_new": {"north": False, "south": True},
-        "may_take_the_key": ["south"],
-        "may_change_the_schedule": ["north"],
-        "errback_backups": 1,
-        "stored_queues": ["default"],
-        "stored_signature_accepts": ["1"],
+        **SCENARIOS_0_5_0,
+        "key_holder": ["unique"],
+        "jobs_of_the_limit": ["will release its slot", "will overtake"],
+        "log_names_the_handler": True,
+        "ran_instead": {"dropped": "refreshing", "save 1": "save 3", "save 2": "save 3"},
+        "duplicates_with_a_start": [],
+        "external_ids": ["billing:Zoë-60"],
     }

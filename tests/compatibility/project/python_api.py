@@ -24,7 +24,7 @@ NAMES = {
     ".brokers.inbox.state": "take_over",
     ".brokers.transports": "MemoryTransport",
     ".brokers.transports.memory": "MemoryTransport",
-    ".concurrency": "discard_parked release",
+    ".concurrency": "ajobs discard_parked jobs release",
     ".embedded": "EmbeddedPostgres",
     ".exceptions": "BatchDoesNotExist BatchError BatchFinished ConcurrencyLimitExceeded ConsumeRefused InvalidHandler "
     "InvalidKey InvalidPayload InvalidPayloadType InvalidQueue InvalidStream InvalidTopic JobNotUnique PgbusError Snooze "
@@ -41,6 +41,7 @@ NAMES = {
     ".streams.logs": "drop",
     ".tasks.lifecycle": "discard discard_dead hand_back_running pause_queue redrive resume_queue run_now",
     ".tasks.tracing": "Hook register",
+    ".uniqueness": "aholder holder",
     ".uniqueness.keys": "discard_lock",
 }
 # Users receive instances of these classes and never create them, so their constructors may change.

@@ -74,14 +74,14 @@ def after_upgrade(jobs):
             workflows.send("late", f"for {name}")
             was_new[name] = workflows.send("early", f"new for {name}", id="first")
             jobs[f"reads in {name}"] = tasks.receiving.enqueue(name, key="early").id
-    oldest = min(known.view().releases, key=lambda release: release.deployed_at).declarations
-    signature = oldest[call_shapes.KIND][tasks.failing.name].terms
+    [of_old_workers] = [release.declarations for release in known.view().releases if release.worked_at]
+    signature = of_old_workers[call_shapes.KIND][tasks.failing.name].terms
     return {
         "message_id_was_new": was_new,
         "may_take_the_key": tenants_that_may(lambda: tasks.report.enqueue("again")),
         "may_change_the_schedule": tenants_that_may(lambda: schedule("yearly", echo, cron="0 0 1 1 *", args=["new"])),
         "errback_backups": models.Delayed.objects.filter(task__endswith=".call_errback").count(),
-        "stored_queues": oldest[task_modules.KIND][tasks.__name__].terms["queues"],
+        "stored_queues": of_old_workers[task_modules.KIND][tasks.__name__].terms["queues"],
         "stored_signature_accepts": [count for count in "012" if call_shapes.accepts(signature, count)],
     }
 
