@@ -74,7 +74,7 @@ class Handler:
     @property
     def is_async(self) -> bool:
         """Return whether the handler is a coroutine function."""
-        return inspect.iscoroutinefunction(_function(self.target))
+        return inspect.iscoroutinefunction(_handler_function(self.target))
 
 
 # The handlers declared in this process, by dotted path.
@@ -120,7 +120,7 @@ def subscribe(
     def declare(target: F) -> F:
         """Validate the function or class and the options, add it to `handlers`, and return it unchanged."""
         path = _checked_path(target)
-        function = _function(target)
+        function = _handler_function(target)
         try:
             policy = Policy(
                 max_attempts=checked_max_attempts(max_attempts) or 0,  # 0 stands for the MAX_ATTEMPTS setting.
@@ -237,7 +237,7 @@ def handler_named(name: str) -> Handler | None:
 
 def loaded_handler_at(path: str) -> Handler | None:
     """Return the handler to which a dotted path leads, or None. This imports nothing."""
-    return handlers.get(path) or handler_for_target(_loaded(path))
+    return handlers.get(path) or handler_for_target(_loaded_object_at(path))
 
 
 def handler_for_target(found: Any) -> Handler | None:
@@ -246,12 +246,12 @@ def handler_for_target(found: Any) -> Handler | None:
         return None
     for handler in list(handlers.values()):
         # If there is a decorator above `@subscribe`, the object at the handler's path is a wrapper, not the target.
-        if handler.target is found or _loaded(handler.path) is found:
+        if handler.target is found or _loaded_object_at(handler.path) is found:
             return handler
     return None
 
 
-def _loaded(path: str) -> Any:
+def _loaded_object_at(path: str) -> Any:
     """Return the object at a dotted path in an already imported module, or None."""
     names = path.split(".")
     for module_depth in range(len(names) - 1, 0, -1):  # Try the longest module name first.
@@ -262,7 +262,7 @@ def _loaded(path: str) -> Any:
     return None
 
 
-def _function(target: Any) -> Callable[..., Any]:
+def _handler_function(target: Any) -> Callable[..., Any]:
     """Return the `handle` method of a handler class, or else the handler function itself."""
     function: Callable[..., Any] = getattr(target, "handle") if inspect.isclass(target) else target  # noqa: B009
     return function
@@ -299,7 +299,7 @@ def _checked_path(target: Any) -> str:
         rule = "A handler must take one event."
     if error:
         raise InvalidHandler(f"{path} has the wrong signature: {error}. {rule}")
-    if inspect.isgeneratorfunction(_function(target)) or inspect.isasyncgenfunction(_function(target)):
+    if inspect.isgeneratorfunction(_handler_function(target)) or inspect.isasyncgenfunction(_handler_function(target)):
         raise InvalidHandler(
             f"{path} contains a yield, so calling it would not run its body. A handler cannot be a generator."
         )

@@ -24,7 +24,7 @@ def read_events(readings: Readings) -> None:
         readings.set(COPIES, getattr(counts, state), state)
 
 
-# --- Metrics for idempotency claims, for handler jobs skipped as duplicates, and for events that matched no handler
+# --- Metrics for event claims, for handler jobs skipped as duplicates, and for events that matched no handler
 # A claim is the record that keeps an idempotent handler from processing an event twice.
 
 CLAIMS: Final = Metric(
@@ -56,7 +56,7 @@ EVENT_COUNT: Final = Metric(
 
 
 def read_idempotency(readings: Readings) -> None:
-    """Count the idempotency claims, the handler jobs skipped as duplicates, and the events that matched no handler."""
+    """Count the event claims, the handler jobs skipped as duplicates, and the events that matched no handler."""
     counts = stats.counters()
     for state in ("running", "silent", "completed"):
         readings.set(CLAIMS, getattr(counts, state), state)

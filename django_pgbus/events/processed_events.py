@@ -145,7 +145,9 @@ def take(deliveries: Sequence[Delivery]) -> set[int]:
 
     Locks: processed_events.
     """
-    return {id for (id,) in sql.TAKE.tuples(**_claim_arrays(deliveries), lease=_lease())} if deliveries else set()
+    if not deliveries:
+        return set()
+    return {id for (id,) in sql.TAKE.tuples(**_claim_arrays(deliveries), lease=_lease())}
 
 
 def complete(deliveries: Sequence[Delivery]) -> set[int]:
@@ -154,7 +156,9 @@ def complete(deliveries: Sequence[Delivery]) -> set[int]:
 
     Locks: processed_events.
     """
-    return {id for (id,) in sql.COMPLETE.tuples(**_claim_arrays(deliveries))} if deliveries else set()
+    if not deliveries:
+        return set()
+    return {id for (id,) in sql.COMPLETE.tuples(**_claim_arrays(deliveries))}
 
 
 def release(pairs: Sequence[tuple[int, int]]) -> set[int]:

@@ -68,7 +68,7 @@ def publish(
     names the value that cannot be stored.
     """
     ids = None if event_id is None else [event_id]
-    return _publish([_checked(topic, payload)], ids, headers, correlation_id, priority, delay)[0]
+    return _publish([_checked_event(topic, payload)], ids, headers, correlation_id, priority, delay)[0]
 
 
 def publish_many(
@@ -154,7 +154,7 @@ def _publish(
         delay=_checked_delay(delay),
     )
 
-    headers_json = _headers(headers, correlation_id)
+    headers_json = _encode_headers(headers, correlation_id)
     bodies = [event_body(payload, headers_json) for _, payload in pairs]
     if given_ids:  # An id that is not a UUID is stored as a hash, so keep its text for display.
         bodies = [with_external_id(body, text_to_store(id)) for body, id in zip(bodies, given_ids, strict=True)]
@@ -187,13 +187,13 @@ def _store_and_signal(
     if len(ids) == 1 and options.delay is None:
         counts = [_store_one(ids[0], topics[0], bodies[0], options.priority)]
     elif len(ids) <= MAX_EVENTS_PER_STATEMENT:
-        counts = _store(ids, topics, bodies, options)
+        counts = _store_many(ids, topics, bodies, options)
     else:
         with transaction.atomic(using=database()):
             counts = []
             for start in range(0, len(ids), MAX_EVENTS_PER_STATEMENT):
                 part = slice(start, start + MAX_EVENTS_PER_STATEMENT)
-                counts += _store(ids[part], topics[part], bodies[part], options)
+                counts += _store_many(ids[part], topics[part], bodies[part], options)
     for id, topic, copies in zip(ids, topics, counts, strict=True):
         if copies:
             signals.event_published.send_robust(sender=None, topic=topic, event_id=id, handlers=copies)
@@ -217,7 +217,7 @@ def _store_one(id: UUID, topic: str, body: str, priority: int | None) -> int:
     return len(rows)
 
 
-def _store(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], options: _JobOptions) -> list[int]:
+def _store_many(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], options: _JobOptions) -> list[int]:
     """Insert one job per event and matching handler, and wake workers after the commit. Return the job count per event."""
     topic_lookups = [lookups(topic) for topic in topics]
     rows = sql.PUBLISH.tuples(
@@ -247,7 +247,7 @@ def _store(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], op
     return counts
 
 
-def _checked(topic: Any, payload: Any) -> tuple[str, str]:
+def _checked_event(topic: Any, payload: Any) -> tuple[str, str]:
     """Validate an event, and return its topic and its encoded payload."""
     return check_topic(topic), encode_payload(payload)
 
@@ -272,14 +272,14 @@ def _checked_pair(index: int, pair: Any) -> tuple[str, str]:
         case _:
             raise InvalidPayload(f"{place} must be a (topic, payload) pair.", path=place)
     try:
-        return _checked(topic, payload)
+        return _checked_event(topic, payload)
     except InvalidTopic as error:
         raise InvalidTopic(f"{place}: {error}") from None
     except InvalidPayload as error:
         raise type(error)(f"{place}: {error}", path=f"{place}.{error.path}") from None
 
 
-def _headers(headers: Mapping[str, Any] | None, correlation_id: str | None) -> str:
+def _encode_headers(headers: Mapping[str, Any] | None, correlation_id: str | None) -> str:
     """Return the headers as JSON. Inside a handler, they link the new event to the one that is being handled."""
     if headers is not None and not isinstance(headers, Mapping):
         raise InvalidPayload(f"headers must be a dict, got {type(headers).__name__}.", path="headers")

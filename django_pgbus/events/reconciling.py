@@ -34,7 +34,7 @@ from django_pgbus.events.topics import compiled
 from django_pgbus.postgres import retrying
 from django_pgbus.releases import known
 
-WORKER_LOCK_TIMEOUT: Final = "250ms"  # how long a worker waits for a locked subscription
+SUBSCRIPTION_LOCK_TIMEOUT: Final = "250ms"  # how long a worker waits for a locked subscription
 # How long a worker waits for other writers of the table. This is longer, because many workers may start at once.
 WRITER_LOCK_TIMEOUT: Final = "2s"
 
@@ -87,13 +87,13 @@ def reconcile(*, own: Collection[str] = (), rebinds: bool = False, waits: bool =
     Locks: subscriptions, unbindings.
     """
     # Do everything that imports modules before the transaction, because importing can be slow.
-    before = _read()
+    before = _read_state()
     aliases = _unrecorded_aliases(before)
     first_names = _first_names(before, aliases)
     names.remember(first_names)
     absent = _absent_handlers(before, first_names)
     # This plan only shows whether to write, and which rows to lock. `_update_table()` plans again under the locks.
-    planned = _wanted(before, first_names, absent)
+    planned = _wanted_rows(before, first_names, absent)
     if not own and planned == before.rows:  # No row differs, and none needs a new `declared_at`.
         return 0
     own_first_names = {first_names.get(name, name) for name in own}
@@ -103,7 +103,7 @@ def reconcile(*, own: Collection[str] = (), rebinds: bool = False, waits: bool =
             sql.LOCK_WRITERS.tuples(lock_timeout=None if waits else WRITER_LOCK_TIMEOUT)
             sql.LOCK_SUBSCRIPTIONS.tuples(
                 handlers=sorted({row.handler for row in planned | before.rows}),
-                lock_timeout=None if waits else WORKER_LOCK_TIMEOUT,
+                lock_timeout=None if waits else SUBSCRIPTION_LOCK_TIMEOUT,
             )
             if rebinds:
                 own_aliases = [name for name, first in first_names.items() if first in own_first_names]
@@ -126,11 +126,11 @@ def _update_table(aliases: Mapping[str, str], absent: set[str], own_first_names:
     absent: the handlers to unsubscribe, unless the new read shows that deployed code may have them after all.
     own_first_names: the first names of the handlers in the caller's code.
     """
-    state = _read()
+    state = _read_state()
     first_names = _first_names(state, aliases)
-    removed_handlers = absent & _undeclared(state, first_names)
+    removed_handlers = absent & _undeclared_handlers(state, first_names)
     old_rows = state.rows
-    new_rows = _wanted(state, first_names, removed_handlers)
+    new_rows = _wanted_rows(state, first_names, removed_handlers)
     if stale := {row.identity for row in old_rows} - {row.identity for row in new_rows}:
         sql.DROP.count(handlers=[name for name, _ in stale], patterns=[pattern for _, pattern in stale])
     changed_rows = new_rows - old_rows
@@ -156,7 +156,7 @@ def write(rows: Sequence[Row]) -> None:
         )
 
 
-def _read() -> _State:
+def _read_state() -> _State:
     """Read the releases, the subscriptions and the operators' removals from the database."""
     # Read `has_legacy_worker` before the releases, so that a starting worker's subscriptions are never removed. Until the
     # worker has stored its release, it counts as a legacy worker, so all subscriptions are kept. Afterwards, its release
@@ -188,7 +188,7 @@ def _first_names(state: _State, aliases: Mapping[str, str]) -> dict[str, str]:
     return unrecorded | recorded
 
 
-def _in_force(view: known.View, first_names: Mapping[str, str]) -> dict[str, list[known.Found]]:
+def _declarations_in_force(view: known.View, first_names: Mapping[str, str]) -> dict[str, list[known.Found]]:
     """
     Return {first name: the handler's declaration in each release in force}.
 
@@ -204,9 +204,9 @@ def _in_force(view: known.View, first_names: Mapping[str, str]) -> dict[str, lis
     return dict(by_handler)
 
 
-def _wanted(state: _State, first_names: Mapping[str, str], removed: Collection[str]) -> set[Row]:
+def _wanted_rows(state: _State, first_names: Mapping[str, str], removed: Collection[str]) -> set[Row]:
     """Return the rows that the subscriptions table should have. `removed` names the handlers to unsubscribe."""
-    in_force = _in_force(state.view, first_names)
+    in_force = _declarations_in_force(state.view, first_names)
     # Like `in_force`, the next two dicts are keyed by first name, so a renamed handler has one entry.
     stored_rows = defaultdict(list)
     for row in state.rows:
@@ -251,10 +251,10 @@ def _absent_handlers(state: _State, first_names: Mapping[str, str]) -> set[str]:
     """Return the handlers to unsubscribe: no deployed release declares them, and this worker cannot import them either."""
     if not known.has_own_release():  # Only a worker that has stored its release unsubscribes handlers.
         return set()
-    return {name for name in _undeclared(state, first_names) if _is_absent(name, state.view)}
+    return {name for name in _undeclared_handlers(state, first_names) if _is_absent(name, state.view)}
 
 
-def _undeclared(state: _State, first_names: Mapping[str, str]) -> set[str]:
+def _undeclared_handlers(state: _State, first_names: Mapping[str, str]) -> set[str]:
     """Return the names of the subscribed handlers that no deployed code has any more."""
     now = state.view.now
     if now is None:  # No release is recorded, so nothing is known about the deployed code.
@@ -265,7 +265,7 @@ def _undeclared(state: _State, first_names: Mapping[str, str]) -> set[str]:
     for release in state.view.releases:
         for name in release.declarations.get(HANDLERS.name, ()):
             releases_by_handler[first_names[name]].append(release)
-    in_force = _in_force(state.view, first_names)
+    in_force = _declarations_in_force(state.view, first_names)
     first_deployed_at = min(release.deployed_at for release in state.view.releases)
 
     def may_be_declared(row: Any) -> bool:

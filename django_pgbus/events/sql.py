@@ -264,7 +264,7 @@ SUBSCRIPTIONS = Statement(
 )
 
 
-# --- The SQL statements of idempotency claims ---------------------------------------------------------------
+# --- The SQL statements of event claims ---------------------------------------------------------------------
 # Each statement declares the tables whose rows it locks.
 #
 # Taking a claim waits for any open transaction that is taking, completing or releasing the same claim, because the result
@@ -274,7 +274,7 @@ SUBSCRIPTIONS = Statement(
 # `= ANY (ARRAY[value])` and `OFFSET 0` do not change any result. They make the planner look rows up by index. See
 # `Statement` for the reason.
 
-# Read idempotency claims without locking them. `holder` is the row of the job that took the claim, unless the job's
+# Read event claims without locking them. `holder` is the row of the job that took the claim, unless the job's
 # delivery number has changed since.
 #
 # - `remaining`: the seconds for which the claim is certain to stay valid.
@@ -324,7 +324,7 @@ FIND = Statement(
     """
 )
 
-# Insert idempotency claims for handlers that are about to run. DISTINCT ON keeps one request per claim, because ON CONFLICT
+# Insert event claims for handlers that are about to run. DISTINCT ON keeps one request per claim, because ON CONFLICT
 # cannot change a row twice in one statement.
 #
 # If a pending claim already exists, the job gets it in two cases:
@@ -399,7 +399,7 @@ RENEW_LEASES = Statement(
     locks=("processed_events",),
 )
 
-# Mark idempotency claims as completed. A claim that was deleted manually is inserted again, so that the event is still
+# Mark event claims as completed. A claim that was deleted manually is inserted again, so that the event is still
 # recorded as handled. A claim that another run has taken over is left unchanged.
 COMPLETE = Statement(
     sql="""
@@ -420,7 +420,7 @@ COMPLETE = Statement(
     locks=("processed_events",),
 )
 
-# Delete the pending idempotency claims of runs that ended without handling their event. ORDER BY locks the rows in the same
+# Delete the pending event claims of runs that ended without handling their event. ORDER BY locks the rows in the same
 # order as the other statements. It casts `event_id` to text so that no index can provide that order. Otherwise a session
 # with `enable_sort = off` would scan every stored claim through the primary key.
 RELEASE = Statement(
@@ -559,7 +559,7 @@ PURGE_CLAIMS = Statement(
     locks=("processed_events",),
 )
 
-# Delete old pending idempotency claims whose job is no longer ready, running or delayed. Such a claim is left behind if the
+# Delete old pending event claims whose job is no longer ready, running or delayed. Such a claim is left behind if the
 # job was deleted manually, or was requeued during its run and then cancelled. Deleting is safe, because a new job for the
 # same event and handler would take over the claim anyway.
 PURGE_ORPHANED = Statement(

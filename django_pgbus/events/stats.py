@@ -158,7 +158,7 @@ def handled(topics: Iterable[str]) -> set[str]:
     return {topic for (topic,) in rows}
 
 
-# --- Read-only statistics about idempotency claims and event counts, for the admin, the metrics and the MCP tools
+# --- Read-only statistics about event claims and event counts, for the admin, the metrics and the MCP tools
 # Counting stops at `MAX_COUNT` rows, and the returned `Count` shows whether there are more. Each function runs a fixed
 # number of queries, regardless of the amount of data.
 
@@ -169,7 +169,7 @@ MAX_TOPICS: Final = 50
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Counters:
     """
-    The numbers of idempotency claims in each state, of skipped duplicates, and of events that matched no handler.
+    The numbers of event claims in each state, of skipped duplicates, and of events that matched no handler.
 
     `running` and `silent` claims are both pending. The lease of a `running` claim is valid, and that of a `silent` claim
     has expired because its worker stopped renewing it. `unrouted` covers the topics published within `ARCHIVE_RETENTION`.
@@ -185,7 +185,7 @@ class Counters:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClaimStats:
     """
-    An idempotency claim: the record that a handler is handling, or has handled, an event. `message_id` is its job's id.
+    An event claim: the record that a handler is handling, or has handled, an event. `message_id` is its job's id.
 
     For a pending claim, `leased_until` is the end of the lease, and `silent` is True if that lease has expired.
     """
@@ -220,7 +220,7 @@ class UnroutedTopic:
 
 
 def counters() -> Counters:
-    """Count the idempotency claims, the skipped duplicates and the events without a handler, using one query."""
+    """Count the event claims, the skipped duplicates and the events without a handler, using one query."""
     row = stats_sql.COUNTERS.row(limit=MAX_COUNT, lease=_lease())
     by_reason = zip(row.skip_reasons, row.skip_amounts, row.skip_rows, row.skip_last_at, strict=True)
     skipped = [
@@ -239,12 +239,12 @@ def counters() -> Counters:
 
 
 def claims(text: str = "", most: int = MAX_CLAIMS) -> list[ClaimStats]:
-    """Return the idempotency claims whose handler path contains `text`: pending ones first, then the latest completed."""
+    """Return the event claims whose handler path contains `text`: pending ones first, then the latest completed."""
     return _claims(stats_sql.CLAIMS.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most, lease=_lease()))
 
 
 def claims_of(event: UUID, most: int = MAX_CLAIMS) -> list[ClaimStats]:
-    """Return the idempotency claims of all handlers for one event, ordered by handler path."""
+    """Return the event claims of all handlers for one event, ordered by handler path."""
     return _claims(stats_sql.OF_EVENT.rows(event=event, most=most, lease=_lease()))
 
 

@@ -299,7 +299,7 @@ HANDLED = Statement(
 )
 
 
-# --- Idempotency claims and event counts --------------------------------------------------------------------
+# --- Event claims and event counts --------------------------------------------------------------------------
 
 # Count, for each reason, the handler jobs that were skipped as duplicates. Return one row of parallel arrays.
 # - 'completed': the handler had already handled the event.
@@ -337,7 +337,7 @@ _UNROUTED_TOTAL = """
     ) AS first
 """
 
-# Count the idempotency claims in each state. A pending claim is `silent` if its lease and its job's lease have both
+# Count the event claims in each state. A pending claim is `silent` if its lease and its job's lease have both
 # expired, which means that its worker has stopped sending heartbeats. The single row also counts the skipped jobs and the
 # events that matched no handler.
 COUNTERS = Statement(

@@ -91,7 +91,7 @@ def declare_at_start(*, rebinds: bool = True) -> int:
     Locks: subscriptions, unbindings.
     """
     if not known.has_own_release():
-        return declare(lock_timeout=reconciling.WORKER_LOCK_TIMEOUT)
+        return declare(lock_timeout=reconciling.SUBSCRIPTION_LOCK_TIMEOUT)
     return _declare_release(rebinds=rebinds, waits=False)
 
 

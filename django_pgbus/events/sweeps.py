@@ -1,4 +1,4 @@
-"""Periodic upkeep of subscriptions, idempotency claims and event counts. Each call handles a limited number of rows."""
+"""Periodic upkeep of subscriptions, event claims and event counts. Each call handles a limited number of rows."""
 
 from __future__ import annotations
 

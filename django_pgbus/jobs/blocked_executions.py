@@ -91,7 +91,9 @@ def make_due(queues: Sequence[str], limit: int = MAX_ROWS) -> set[Awaited]:
 
     Locks: blocked_executions (skipping).
     """
-    return set(retrying(lambda: sql.MAKE_DUE.tuples(queues=list(queues), limit=limit))) if queues else set()
+    if not queues:
+        return set()
+    return set(retrying(lambda: sql.MAKE_DUE.tuples(queues=list(queues), limit=limit)))
 
 
 def make_due_now(ids: Sequence[int]) -> dict[int, Awaited]:
@@ -100,7 +102,9 @@ def make_due_now(ids: Sequence[int]) -> dict[int, Awaited]:
 
     Locks: blocked_executions.
     """
-    return {id: (waits_for, key) for id, waits_for, key in sql.MAKE_DUE_NOW.tuples(ids=list(ids))} if ids else {}
+    if not ids:
+        return {}
+    return {id: (waits_for, key) for id, waits_for, key in sql.MAKE_DUE_NOW.tuples(ids=list(ids))}
 
 
 def promote_after_commit(awaited: Iterable[Awaited]) -> None:
@@ -127,8 +131,10 @@ def move_to_queues(ids: list[int]) -> list[ReadyRow]:
 
     The caller must have locked the jobs.
     """
+    if not ids:
+        return []
     nulls: list[None] = [None] * len(ids)
-    return sql.PROMOTE.rows(ids=ids, ordinals=nulls, durations=nulls, constraints=nulls) if ids else []
+    return sql.PROMOTE.rows(ids=ids, ordinals=nulls, durations=nulls, constraints=nulls)
 
 
 def lock_parked(waits_for: str, key: str, limit: int) -> list[int]:
@@ -148,7 +154,9 @@ def set_due(waits_for: str, ids: Sequence[int], seconds: float | None) -> list[i
 
     Locks: blocked_executions (skipping).
     """
-    rows = sql.SET_DUE.rows(waits_for=waits_for, ids=list(ids), seconds=seconds) if ids else []
+    rows = []
+    if ids:
+        rows = sql.SET_DUE.rows(waits_for=waits_for, ids=list(ids), seconds=seconds)
     if rows and seconds is not None:
         # Tell the workers when the jobs are due.
         positions = {Level(row.queue, row.priority): wake.NO_READY_JOBS for row in rows}
@@ -192,7 +200,9 @@ def discard(ids: Sequence[int]) -> list[EndedJob]:
 
     Locks: blocked_executions.
     """
-    rows = sql.DISCARD_PARKED.rows(ids=list(ids)) if ids else []
+    if not ids:
+        return []
+    rows = sql.DISCARD_PARKED.rows(ids=list(ids))
     return [
         EndedJob(
             row.id,

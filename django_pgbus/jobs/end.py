@@ -86,11 +86,11 @@ def complete(outcomes: Sequence[Success], now: float) -> dict[int, bool]:
     Locks: messages, archive, semaphore_slots, uniqueness_keys, processed_events.
     """
 
-    def write(ordered: Sequence[Success]) -> dict[int, bool]:
-        rows = outcome_sql.SUCCEED.tuples(**success_arrays(ordered, now))
+    def write(sorted_outcomes: Sequence[Success]) -> dict[int, bool]:
+        rows = outcome_sql.SUCCEED.tuples(**success_arrays(sorted_outcomes, now))
         written = {id: False for id, _batch_id in rows}  # {job id: whether it was discarded}
         # `next_link` is the job to enqueue next. A job outside a chain has one only if it has called restart().
-        with_successor = (one.delivery for one in ordered if one.delivery.next_link is not None)
+        with_successor = (one.delivery for one in sorted_outcomes if one.delivery.next_link is not None)
         restarting = [run.id for run in with_successor if run.id in written and not document.has_chain(run.payload)]
         if restarting:
             written |= {id: True for (id,) in DISCARD_IF_REQUESTED.tuples(ids=restarting)}
@@ -121,7 +121,7 @@ def complete_transactional(success: Success, *, may_commit: bool = False) -> boo
     if may_commit and not _needs_more_statements(success) and can_append_commit():
         return _archive_and_commit(run, params)
 
-    def write(ordered: Sequence[Success]) -> dict[int, bool]:
+    def write(sorted_outcomes: Sequence[Success]) -> dict[int, bool]:
         """Archive the job. Return {its id: False}, for "not discarded", or {} if it has lost its lease."""
         ((archived,),) = outcome_sql.SUCCEED_ONE.tuples(**params)
         return {run.id: False} if archived else {}
@@ -166,7 +166,7 @@ def retry(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
-    return _store(lambda ordered: _reschedule(ordered, now), outcomes, "waiting")
+    return _store(lambda sorted_outcomes: _reschedule(sorted_outcomes, now), outcomes, "waiting")
 
 
 def snooze(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
@@ -186,7 +186,7 @@ def snooze(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
         for jobs in hooks.park_snoozed(parkable):
             parked |= {job.id: job.state == "discarded" for job in jobs}
     to_delay = [one for one in outcomes if one.delivery.id not in parked]
-    return parked | _store(lambda ordered: _reschedule(ordered, now), to_delay, "waiting")
+    return parked | _store(lambda sorted_outcomes: _reschedule(sorted_outcomes, now), to_delay, "waiting")
 
 
 def await_code(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
@@ -205,9 +205,9 @@ def dead_letter(outcomes: Sequence[DeadLettered], now: float) -> dict[int, bool]
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
 
-    def write(ordered: Sequence[DeadLettered]) -> dict[int, bool]:
+    def write(sorted_outcomes: Sequence[DeadLettered]) -> dict[int, bool]:
         rows = outcome_sql.DEAD_LETTER.tuples(
-            **_failure_arrays(ordered, now), not_run=[int(one.not_run) for one in ordered]
+            **_failure_arrays(sorted_outcomes, now), not_run=[int(one.not_run) for one in sorted_outcomes]
         )
         return {id: discarded for id, discarded, _batch_id in rows}
 
@@ -221,12 +221,12 @@ def archive_cancelled(outcomes: Sequence[Cancelled], now: float) -> dict[int, bo
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
 
-    def write(ordered: Sequence[Cancelled]) -> dict[int, bool]:
+    def write(sorted_outcomes: Sequence[Cancelled]) -> dict[int, bool]:
         # Store each outcome as a retry: RESCHEDULE sees the job's cancel request and archives the job instead. If a
         # failover has lost that request, the job runs again.
         retries = [
             Rescheduled(delivery=one.delivery, delay=0.0, reason="retry", error=None, ran_for=one.ran_for, ended=now)
-            for one in ordered
+            for one in sorted_outcomes
         ]
         return _reschedule(retries, now)
 
@@ -244,11 +244,13 @@ def transition_for(outcome: StoredOutcome) -> Transition:
     return dead_letter if type(outcome) is DeadLettered else archive_cancelled
 
 
-def _reschedule(ordered: Sequence[Rescheduled], now: float) -> dict[int, bool]:
+def _reschedule(sorted_outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
     """Delay jobs until their next run. Return {job id: whether the job was discarded instead}."""
-    rows = outcome_sql.RESCHEDULE.tuples(**_failure_arrays(ordered, now), delays=[outcome.delay for outcome in ordered])
+    rows = outcome_sql.RESCHEDULE.tuples(
+        **_failure_arrays(sorted_outcomes, now), delays=[outcome.delay for outcome in sorted_outcomes]
+    )
     written = {id: discarded for id, discarded, _batch_id in rows}
-    for outcome in ordered:
+    for outcome in sorted_outcomes:
         replacement = outcome.replacement
         id = outcome.delivery.id
         was_delayed = id in written and not written[id]  # The outcome was stored, and the job was not discarded.
@@ -262,24 +264,24 @@ def _reschedule(ordered: Sequence[Rescheduled], now: float) -> dict[int, bool]:
     return written
 
 
-def success_arrays(ordered: Sequence[Success], now: float) -> dict[str, Any]:
+def success_arrays(sorted_outcomes: Sequence[Success], now: float) -> dict[str, Any]:
     """Return the parameters of `SUCCEED` for outcomes that are sorted by job id."""
     return {
-        **token_arrays([one.delivery for one in ordered]),
-        "results": texts([one.result for one in ordered]),
-        "ran_for": seconds([one.ran_for for one in ordered]),
-        "ended_ago": seconds([max(0.0, now - one.ended) for one in ordered]),
+        **token_arrays([one.delivery for one in sorted_outcomes]),
+        "results": texts([one.result for one in sorted_outcomes]),
+        "ran_for": seconds([one.ran_for for one in sorted_outcomes]),
+        "ended_ago": seconds([max(0.0, now - one.ended) for one in sorted_outcomes]),
     }
 
 
-def _failure_arrays(ordered: Sequence[Rescheduled | DeadLettered], now: float) -> dict[str, Any]:
+def _failure_arrays(sorted_outcomes: Sequence[Rescheduled | DeadLettered], now: float) -> dict[str, Any]:
     """Return the parameters that `RESCHEDULE` and `DEAD_LETTER` share, for outcomes that are sorted by job id."""
     return {
-        **token_arrays([one.delivery for one in ordered]),
-        "reasons": [one.reason for one in ordered],
-        "errors": [one.error for one in ordered],
-        "ran_for": [one.ran_for for one in ordered],
-        "ended_ago": [max(0.0, now - one.ended) for one in ordered],
+        **token_arrays([one.delivery for one in sorted_outcomes]),
+        "reasons": [one.reason for one in sorted_outcomes],
+        "errors": [one.error for one in sorted_outcomes],
+        "ran_for": [one.ran_for for one in sorted_outcomes],
+        "ended_ago": [max(0.0, now - one.ended) for one in sorted_outcomes],
     }
 
 
@@ -292,13 +294,15 @@ def _store(
     If no job needs cleanup, the statement runs alone, without BEGIN. `state` is the new state of the jobs, except
     those that `write` reports as discarded.
     """
-    ordered = sorted(outcomes, key=attrgetter("delivery.id"))
-    needing_cleanup = {one.delivery.id: one for one in filter(_needs_more_statements, ordered)}
+    if not outcomes:
+        return {}
+    sorted_outcomes = sorted(outcomes, key=attrgetter("delivery.id"))
+    needing_cleanup = {one.delivery.id: one for one in filter(_needs_more_statements, sorted_outcomes)}
     if not needing_cleanup:
-        return retrying(lambda: write(ordered)) if ordered else {}
+        return retrying(lambda: write(sorted_outcomes))
 
     def transition() -> tuple[dict[int, bool], list[Callable[[], None]]]:
-        written = write(ordered)
+        written = write(sorted_outcomes)
         ended = []
         for id, outcome in needing_cleanup.items():
             if id in written:
@@ -309,7 +313,7 @@ def _store(
     try:
         written, callbacks = atomically(transition)
     except OutcomesRefused as refused:
-        return _store(write, [one for one in ordered if one.delivery.id not in refused.ids], state)
+        return _store(write, [one for one in sorted_outcomes if one.delivery.id not in refused.ids], state)
     for callback in callbacks:
         callback()
     return written

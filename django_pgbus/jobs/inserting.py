@@ -55,7 +55,8 @@ def insert(jobs: Sequence[NewJob], allocation: Allocation | None = None) -> list
         was_dead_letter = first.enqueued_at is not None  # Only `_admit()` keeps its errors and enqueue time.
         if has_id and not was_dead_letter and not first.constraints.rules:
             return [_insert_single(insert_sql.SEND_WITH_ID, first, id=first.id, constraints=first.constraints.text())]
-    created = _insert_in_chunks(jobs) if is_plain else _admit(jobs)
+    insert_jobs = _insert_in_chunks if is_plain else _admit
+    created = insert_jobs(jobs)
     # Jobs with ids may differ from each other, so a later one can be in a batch even if the first is not.
     if first.batch is not None or has_id:
         _count_batch_members(jobs, created)

@@ -12,6 +12,15 @@ _MAX_DUE_AT = f"{_FIRST_CALL_AT} + %(at_most)s::interval"  # NULL without `at_mo
 # An updated row stays locked until the caller's transaction ends. Workers skip locked rows when they move due jobs to
 # their queues, so the job cannot run before the caller's changes are visible. If a worker has moved the job first, nothing
 # conflicts and a new job is inserted.
+#
+# The update sets these columns as follows:
+# - `enqueued_at` becomes the time of the last call. An admin action that was confirmed before that call then treats the
+#   job as new, and skips it.
+# - `due_at` is postponed. greatest() keeps a call that has waited for the lock from moving it back.
+# - `payload`: if the job can expire, its payload starts with the option `due_in`, the seconds from `enqueued_at` to the
+#   due time (see formats/document.py). regexp_replace() updates that number.
+# - `debounce_key` gets the job's id appended once `at_most` has passed, so later calls find no conflict and insert a new
+#   job. Otherwise overlapping transactions could keep the row locked forever.
 DEBOUNCE = Statement(
     sql=f"""
     WITH asked AS (
@@ -31,22 +40,16 @@ DEBOUNCE = Statement(
             backend = excluded.backend,
             constraints = excluded.constraints,
             first_call_at = {_FIRST_CALL_AT},
-            -- An admin action that was confirmed before this call then treats the job as new, and skips it.
             enqueued_at = {_LAST_CALL_AT},
             (due_at, payload) = (
                 SELECT postponed.due_at,
-                       -- If the job can expire, its payload starts with the option `due_in`: the seconds from
-                       -- `enqueued_at` to the due time (see formats/document.py). Update that number.
                        regexp_replace(
                            excluded.payload::text,
                            '^[{{]"options":[{{]"due_in":[^,]+',
                            '{{"options":{{"due_in":' || extract(epoch FROM postponed.due_at - {_LAST_CALL_AT})
                        )::json
-                -- greatest() keeps a call that has waited for the lock from moving the due time back.
                 FROM least(greatest(waiting.due_at, excluded.due_at), {_MAX_DUE_AT}) AS postponed (due_at)
             ),
-            -- Overlapping transactions could keep the row locked forever. So once `at_most` has passed, append the id
-            -- to the key. Later calls then find no conflict, and insert a new job.
             debounce_key = CASE
                 WHEN {_MAX_DUE_AT} <= statement_timestamp()
                 THEN waiting.debounce_key || '/' || waiting.id

@@ -188,8 +188,8 @@ def overridden(declared: Rate, override: Override) -> Rate:
     """Apply an override, if any, to the declared limit, capping `burst` at the new `to`. The key must not be paused."""
     if override is None:
         return declared
-    starts, per = override
-    to = int(starts)  # The SQL array holds floats.
+    to_as_float, per = override
+    to = int(to_as_float)
     return Rate(to=to, per=per, burst=min(declared.burst, to))
 
 

@@ -155,9 +155,8 @@ class Start:
                 self.token = None
                 self._expired_count += 1
                 return None
-            self.purse.unstarted_jobs.discard(
-                self
-            )  # The job counts as started, so `close()` will not return its token.
+            # The job counts as started, so `close()` will not return its token.
+            self.purse.unstarted_jobs.discard(self)
             return 0.0
 
     def close(self) -> None:
