@@ -232,8 +232,9 @@ class HeldMessage:
     suspect: bool = False
     running: bool | None = None  # whether the job was running when the process exited; None if unknown
     started_at: float = 0.0
-    # True if the run certainly never began, so that a requeue may undo the job's start mark. `started=False` is weaker:
-    # the run may have begun without the supervisor learning of it.
+    # True if the run certainly never began. `started=False` is weaker: the run may have begun without the supervisor
+    # learning of it. This flag also makes the requeue undo the job's start mark. `RequeueRequest.never_ran` does not:
+    # that class has a separate field, `undo_start_mark`.
     never_ran: bool = False
 
 

@@ -38,7 +38,7 @@ _RETURN_CLAIMED = f"""\
               ) END AS server"""
 
 # Leases ready jobs to a worker. Locks only the rows that it returns: there is no sort above the inner LIMIT, and the
-# outer LIMIT stops the inner scans early. A suspect (a job whose previous worker crashed or paused responding) starts
+# outer LIMIT stops the inner scans early. A suspect (a job whose previous worker crashed or stopped responding) starts
 # as soon as it is claimed, so it is marked as started here. Its attempt then counts even if it crashes the process
 # before the first heartbeat.
 CLAIM = Statement(

@@ -108,7 +108,7 @@ class Floor:
 
     def record_claim(self, began: float, position: int) -> None:
         """Record that a claim, which started at the time `began`, returned a job at this queue position."""
-        if not self.claimed or position > self._last_claimed():
+        if not self.claimed or position > self._highest_claimed():
             self.claimed.append((began, position))
 
     def rise(self, began: float, read_up_to: float) -> None:
@@ -133,9 +133,9 @@ class Floor:
 
     def reach(self) -> int:
         """Return how far the claims have advanced: the highest recently claimed position, or the floor if that is higher."""
-        return max(self.floor, self._last_claimed()) if self.claimed else self.floor
+        return max(self.floor, self._highest_claimed()) if self.claimed else self.floor
 
-    def _last_claimed(self) -> int:
+    def _highest_claimed(self) -> int:
         """Return the highest position among the recent claims."""
         _, position = self.claimed[-1]
         return position
@@ -147,7 +147,7 @@ class PollResult:
 
     levels: dict[Level, bool]  # for each known (queue, priority, suspect flag): whether the queue is paused
     paused: set[str]  # names of all paused queues, including those that never held a job
-    due_in: dict[str, float]  # seconds until the next delayed message, per queue
+    due_in: dict[str, float]  # seconds until the next delayed job, per queue
     expired_leases: list[int]  # ids of jobs whose leases have expired
     ready_levels: set[Level]  # the levels that may have a job to claim; complete only after a rescan
     was_rescan: bool = False  # whether this poll also searched the queues for jobs
@@ -177,7 +177,7 @@ class Claimer:
         # Ids of leased jobs at queue positions that are no longer scanned (at or below `Floor.base`). Each poll looks
         # them up by id to see whether their leases have expired.
         self._leased_below_base: dict[int, Level] = {}
-        self._last_position = 0  # the highest queue position that the database had issued at the previous rescan
+        self._last_issued_position = 0  # the database's highest queue position as of the previous rescan
         self._last_saved_floors: dict[Level, int] = {}
         self.next_rescan = 0.0
 
@@ -384,7 +384,7 @@ class Claimer:
         """
         before = self._server.identity
         self._server.identity = snapshot.server
-        highest_seen = max([self._last_position, *(floor.reach() for floor in self.floors.values())])
+        highest_seen = max([self._last_issued_position, *(floor.reach() for floor in self.floors.values())])
         identity_changed = before not in {None, snapshot.server}
         sequence_went_back = snapshot.last_position < highest_seen
         return identity_changed or sequence_went_back
@@ -409,8 +409,8 @@ class Claimer:
             # If the level has no ready job, move the floor past the dead rows that other workers left. Move it only to the
             # last position issued before the previous rescan, so that jobs committed since then are not skipped.
             if level not in ready_levels:
-                floor.floor = max(floor.floor, self._last_position)
-        self._last_position = found.snapshot.last_position
+                floor.floor = max(floor.floor, self._last_issued_position)
+        self._last_issued_position = found.snapshot.last_position
 
     def _keep_track_of(self, job: SeenJob) -> None:
         """Make sure that a later claim or poll finds a job that lies below the floor."""

@@ -195,8 +195,8 @@ class SplitClaimer:
         params |= self._pool_params("threads", Pool.THREADS, wanted, claimers)
         params |= self._pool_params("children", child_pool, wanted, claimers)
         # For Celery jobs that go to a child, the claim can also record the start, which saves each run a statement.
-        has_child_or_prefetches = children.free_and_up > 0 or bool(children.prefetch_tasks)
-        may_record_starts = child_pool in wanted and has_child_or_prefetches
+        children_can_take_jobs = children.free_and_up > 0 or bool(children.prefetch_tasks)
+        may_record_starts = child_pool in wanted and children_can_take_jobs
         rows = self._send(params, lease, child_pool, may_record_starts=may_record_starts)
         claimed = self._read_claim(rows, wanted, claimers, child_pool, began, lease)
         if rows[0].id is not None:  # An empty claim returns one row without a job.

@@ -30,9 +30,9 @@ class Count:
     more: bool = False
 
     @classmethod
-    def capped(cls, number: int, most: int = MAX_COUNT, *, more: bool = False) -> Count:
-        """Return the result of a query that read up to `most` + 1 rows. The extra row shows that there are more."""
-        return cls(min(number, most), more or number > most)
+    def capped(cls, number: int, cap: int = MAX_COUNT, *, more: bool = False) -> Count:
+        """Return the result of a query that read up to `cap` + 1 rows. The extra row shows that there are more."""
+        return cls(min(number, cap), more or number > cap)
 
     def __str__(self) -> str:
         return f"{self.shown:,}{'+' if self.more else ''}"
@@ -121,32 +121,32 @@ def queues() -> list[QueueStats]:
     return [_queue_stats(row) for row in stats_sql.QUEUES.rows(limit=MAX_COUNT, budget=ROW_BUDGET, most=MAX_QUEUES)]
 
 
-def totals(of: Iterable[QueueStats]) -> QueueTotals:
+def totals(per_queue: Iterable[QueueStats]) -> QueueTotals:
     """Return the sums over queues."""
     zero = Count(0)
-    of = list(of)
+    per_queue = list(per_queue)
+    ages = [queue.oldest_ready for queue in per_queue if queue.oldest_ready is not None and not queue.paused]
     return QueueTotals(
-        ready=sum((queue.ready for queue in of), zero),
-        running=sum((queue.running for queue in of), zero),
-        delayed=sum((queue.delayed for queue in of), zero),
-        dead=sum((queue.dead for queue in of), zero),
-        oldest_ready=max(
-            (queue.oldest_ready for queue in of if queue.oldest_ready is not None and not queue.paused), default=None
-        ),
-        paused=tuple(queue.name for queue in of if queue.paused),
+        ready=sum((queue.ready for queue in per_queue), zero),
+        running=sum((queue.running for queue in per_queue), zero),
+        delayed=sum((queue.delayed for queue in per_queue), zero),
+        dead=sum((queue.dead for queue in per_queue), zero),
+        oldest_ready=max(ages, default=None),
+        paused=tuple(queue.name for queue in per_queue if queue.paused),
     )
 
 
 def delays() -> dict[str, Delays]:
     """Return the due and retrying counts for each queue that has delayed jobs."""
-    # In each row, `number` is how many jobs were read, and `of_queue` is the cap at which counting stops.
     rows = stats_sql.DELAYS.rows(limit=MAX_COUNT, budget=DELAYS_ROW_BUDGET, most=MAX_QUEUES)
-    return {
-        row.queue: Delays(
-            due=Count.capped(row.due, most=row.of_queue), retrying=Count(row.retrying, more=row.number > row.of_queue)
-        )
-        for row in rows
-    }
+    return {row.queue: _delays(row) for row in rows}
+
+
+def _delays(row: Any) -> Delays:
+    """Convert a row of `stats_sql.DELAYS`, which stops reading a queue's jobs once it has exceeded a cap."""
+    cap = row.of_queue
+    jobs_read = row.number
+    return Delays(due=Count.capped(row.due, cap), retrying=Count(row.retrying, more=jobs_read > cap))
 
 
 def names(most: int = MAX_QUEUES) -> list[str]:
@@ -199,19 +199,17 @@ def ids_by_due_time(offset: int, limit: int, *, queue: str | None = None) -> lis
 
 
 def _queue_stats(row: Any) -> QueueStats:
-    """
-    Convert a row of `stats_sql.QUEUES`.
-
-    `total` counts the ready and the running jobs. Counting stops at `of_level` rows per level for those jobs, and at
-    `of_queue` rows per queue for the others.
-    """
+    """Convert a row of `stats_sql.QUEUES`, whose counts stop at a cap."""
+    cap_per_level = row.of_level
+    cap_per_queue = row.of_queue
+    ready_or_running = row.total
     return QueueStats(
         name=row.queue,
-        ready=Count.capped(row.total - row.running, most=row.of_level, more=row.more),
+        ready=Count.capped(ready_or_running - row.running, cap_per_level, more=row.more),
         running=Count(row.running, more=row.more_running),
-        delayed=Count.capped(row.delayed, most=row.of_queue),
-        parked=Count.capped(row.parked, most=row.of_queue),
-        dead=Count.capped(row.dead, most=row.of_queue),
+        delayed=Count.capped(row.delayed, cap_per_queue),
+        parked=Count.capped(row.parked, cap_per_queue),
+        dead=Count.capped(row.dead, cap_per_queue),
         oldest_ready=row.oldest_ready,
         next_due=row.next_due,
         paused_at=row.paused_at,

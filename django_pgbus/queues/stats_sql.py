@@ -2,8 +2,11 @@
 The read-only statements behind `stats.py`. Each reads a bounded number of rows.
 
 Queues are found with loose index scans, which cost one probe per queue (or per queue and priority) however many jobs
-there are. The row budget (`budget`) is divided among the queues, so that a hundred long queues take no longer than one.
-The parameter `most` is the largest number of queues or levels to read.
+there are. Three parameters bound the work:
+
+- `most`: the most queues or levels to read.
+- `budget`: the total of rows to read. The queues share it, so that a hundred long queues take no longer than one.
+- `limit`: the most rows to count or return.
 """
 
 from django_pgbus.postgres import Statement
@@ -28,6 +31,7 @@ def distinct_queues(name: str, table: str) -> str:
 
 
 # The CTE `known` lists the queues that any table names. It needs the CTE `queued`, with the queues of `pgbus_messages`.
+# `blocked` lists the queues that have parked jobs.
 _KNOWN = f"""{_PARKED},
     {distinct_queues("delayed", "pgbus_delayed")},
     {distinct_queues("blocked", "parked")},
@@ -189,7 +193,8 @@ PAUSES = Statement(
     """
 )
 
-# Counts the ready jobs that a worker on this queue would claim before the given job.
+# Counts the ready jobs that a worker on this queue would claim before the given job: those with a higher priority
+# (`above`), and those with a lower position in the job's own level (`earlier`).
 AHEAD = Statement(
     sql="""
     SELECT count(*) AS number
@@ -380,7 +385,7 @@ DUE_FIRST = Statement(
     """
 )
 
-# Counts the overdue and the retrying jobs of each queue. It reads only the queue's earliest delayed jobs, since overdue
+# Counts the due and the retrying jobs of each queue. It reads only the queue's earliest delayed jobs, since due
 # jobs sort first and retries are normally due within minutes.
 # `of_queue` is the most jobs to count in one queue: an equal part of `budget`, the total of rows to read.
 DELAYS = Statement(

@@ -45,7 +45,7 @@ BURST_JOBS: Final = 10
 MAX_BURSTS_IN_BUCKET: Final = 1.5
 # A producer whose commits are further apart than this sends calm notifications, however busy other producers are. A busy
 # one would make workers poll for nothing: the next commit would probably come too late to skip its notification.
-MAX_BUSY_PAUSE_SECONDS: Final = 2 * COALESCE_SECONDS
+MAX_BUSY_GAP_SECONDS: Final = 2 * COALESCE_SECONDS
 MAX_KEYS: Final = 10_000  # `Coalescer` starts afresh when it tracks this many levels and streams
 
 
@@ -83,23 +83,23 @@ class Coalescer:
                     self.traffic.clear()
                 self.traffic[key] = _Traffic(now, position)
                 return Send.CALM
-            pause = max(0.0, now - traffic.committed_at)
+            gap = max(0.0, now - traffic.committed_at)
             # All producers share the sequence, so the difference in positions counts all jobs since our last commit.
             # It can be negative, because threads commit in any order.
             jobs = max(1, position - traffic.position)
-            bucket = max(0.0, traffic.bucket + jobs - pause * CALM_JOBS_PER_SECOND)
+            bucket = max(0.0, traffic.bucket + jobs - gap * CALM_JOBS_PER_SECOND)
             traffic.bucket = min(bucket, MAX_BURSTS_IN_BUCKET * BURST_JOBS)
             traffic.committed_at = now
             traffic.position = position
             if now < traffic.skip_until:
                 return Send.NOTHING
-            is_busy = traffic.bucket > BURST_JOBS and pause < MAX_BUSY_PAUSE_SECONDS
+            is_busy = traffic.bucket > BURST_JOBS and gap < MAX_BUSY_GAP_SECONDS
             return Send.BUSY if is_busy else Send.CALM
 
     def is_calm(self, key: Hashable, now: float) -> bool:
         """Return whether the next commit is expected to need a calm notification. Sending one is never wrong."""
         traffic = self.traffic.get(key)
-        if traffic is None or now - traffic.committed_at >= MAX_BUSY_PAUSE_SECONDS:
+        if traffic is None or now - traffic.committed_at >= MAX_BUSY_GAP_SECONDS:
             return True
         # Add the next job to the bucket. Subtract nothing for the elapsed time, as other producers may have added jobs.
         return traffic.bucket + 1 <= BURST_JOBS and now >= traffic.skip_until
@@ -129,7 +129,7 @@ class _RecentlySent:
         self.registered_at: dict[Level, float] = {}
         self.server: str | None = None  # identifies the database server that ran the last NOTIFY
 
-    def not_registered(self, levels: Iterable[Level], now: float) -> list[Level]:
+    def levels_to_register(self, levels: Iterable[Level], now: float) -> list[Level]:
         """Return the levels that this process has not written to `pgbus_levels` in the last `LEVEL_CACHE_SECONDS`."""
         return [
             level
@@ -161,18 +161,28 @@ class _NotifyWorkersHook(CommitHook):
 
     def __init__(self) -> None:
         self.began = time.monotonic()
-        self.levels: dict[Level, int] = {}  # the lowest position of each level's new ready jobs, or NO_READY_JOBS
+        self.lowest_positions: dict[Level, int] = {}  # of each level's new ready jobs, or NO_READY_JOBS
         # The monotonic time at which each queue's earliest new delayed job is due. A delay in seconds would be out of
         # date by the end of a long transaction.
-        self.soonest: dict[str, float] = {}
+        self.due_at: dict[str, float] = {}
+
+    def add_jobs(self, positions: dict[Level, int], due_in: dict[str, float]) -> None:
+        """Add new jobs, keeping each level's lowest position of a ready job, and each queue's earliest due time."""
+        for level, position in positions.items():
+            lowest = self.lowest_positions.get(level, NO_READY_JOBS)
+            if not lowest or NO_READY_JOBS < position < lowest:
+                self.lowest_positions[level] = position
+        for queue, seconds in due_in.items():
+            at = time.monotonic() + seconds
+            self.due_at[queue] = min(at, self.due_at.get(queue, at))
 
     def run(self) -> None:
         """Record the queues and priorities in `pgbus_levels`, and notify workers."""
         now = time.monotonic()
-        due_in = {queue: max(0.0, at - now) for queue, at in self.soonest.items()}
+        due_in = {queue: max(0.0, at - now) for queue, at in self.due_at.items()}
         # A long transaction always notifies, because workers may have scanned past its jobs' positions before the commit.
         is_short_transaction = now - self.began < COALESCE_SECONDS
-        _register_and_notify(self.levels, due_in, coalesced=is_short_transaction)
+        _register_and_notify(self.lowest_positions, due_in, coalesced=is_short_transaction)
 
 
 def _register_and_notify(levels: dict[Level, int], due_in: dict[str, float], *, coalesced: bool = True) -> None:
@@ -236,18 +246,11 @@ def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) 
             except Exception as error:
                 signals.wake_failed.send_robust(sender=None, exception=error)
         return
-    hook = shared_hook(connection, _NotifyWorkersHook)
-    for level, position in levels.items():
-        lowest = hook.levels.get(level, NO_READY_JOBS)
-        if not lowest or NO_READY_JOBS < position < lowest:  # Keep the lowest position of any ready job.
-            hook.levels[level] = position
-    for queue, seconds in (due or {}).items():
-        at = time.monotonic() + seconds
-        hook.soonest[queue] = min(at, hook.soonest.get(queue, at))
+    shared_hook(connection, _NotifyWorkersHook).add_jobs(levels, due or {})
 
 
 def insert_and_notify(
-    insert: Statement, notifying: Statement, silent: Statement | None = None, /, **params: Any
+    insert: Statement, notifying_follow_up: Statement, silent_follow_up: Statement | None = None, /, **params: Any
 ) -> tuple[Any, tuple[Any, ...] | None]:
     """
     Insert at most one job and, if it is ready, notify workers after the commit.
@@ -256,40 +259,45 @@ def insert_and_notify(
     Return the insert's row and the follow-up's row. The latter is None if the follow-up was not sent or has failed.
 
     insert: takes `queue` and `priority`, and returns the job's `position`, which is NULL unless the job is ready.
-    notifying: the usual follow-up, which notifies workers, such as NOTIFY_NEW. Its last column identifies the server.
+    notifying_follow_up: notifies workers, as NOTIFY_NEW does. Its last column identifies the server.
         While jobs arrive fast, or if the level must first be written to `pgbus_levels`, `after_commit()` notifies instead.
-    silent: a follow-up without a NOTIFY, which replaces `notifying` in those two cases. Pass it only if the caller needs
-        something from the follow-up's row.
+    silent_follow_up: has no NOTIFY, and replaces `notifying_follow_up` in those two cases. Pass it only if the caller
+        needs something from the follow-up's row.
     """
     level = Level(params["queue"], params["priority"])
     now = time.monotonic()
-    notified_server = None
-    can_notify_at_once = _sent.coalescer.is_calm(level, now) and not _sent.not_registered([level], now)
-    if can_notify_at_once:
-        # The job's position is not known yet. Encode the notification with position 0 and split the text there.
-        # The follow-up puts the real position between the two parts.
-        start, _, end = encode(Calm(["ready", *level, 0])).rpartition("0")
-        row, follow_up_row = row_then(insert, notifying, **params, note_start=start, note_end=end)
+    follow_up_server = None
+    follow_up_can_notify = _sent.coalescer.is_calm(level, now) and not _sent.levels_to_register([level], now)
+    if follow_up_can_notify:
+        start, end = _text_around_position(level)
+        row, follow_up_row = row_then(insert, notifying_follow_up, **params, note_start=start, note_end=end)
         if follow_up_row:
-            notified_server = follow_up_row[-1]
-    elif silent:
-        row, follow_up_row = row_then(insert, silent, **params)
+            follow_up_server = follow_up_row[-1]
+    elif silent_follow_up:
+        row, follow_up_row = row_then(insert, silent_follow_up, **params)
     else:
         row = insert.row(**params)
         follow_up_row = None
     if row is not None and row.position is not None:  # A ready job was inserted.
         # After a failover, `after_commit()` is needed even if the follow-up has notified: it registers the level again.
-        if notified_server is None or _is_new_server(notified_server):
+        if follow_up_server is None or _is_new_server(follow_up_server):
             after_commit({level: row.position})
         else:  # The follow-up has notified the workers. Call decide() only to update the measured job rate.
             _sent.coalescer.decide(level, row.position, time.monotonic())
     return row, follow_up_row
 
 
+def _text_around_position(level: Level) -> tuple[str, str]:
+    """Return the text of a "ready" notification before and after the job's position, which the database fills in."""
+    with_position_zero = encode(Calm(["ready", *level, 0]))
+    start, _, end = with_position_zero.rpartition("0")
+    return start, end
+
+
 def register_levels(levels: Iterable[Level]) -> None:
     """Record queues and priorities in `pgbus_levels` so that workers claim from them. Skip those recorded recently."""
     now = time.monotonic()
-    if new := _sent.not_registered(levels, now):
+    if new := _sent.levels_to_register(levels, now):
         write_levels(new)
         # Inside a transaction (as in a TestCase) the rows may be rolled back, so do not cache them.
         if not connections[database()].in_atomic_block:

@@ -81,17 +81,27 @@ class WorkerStats:
 def workers() -> list[WorkerStats]:
     """Return the worker processes, sorted by name. Unresponsive workers stay listed for an hour."""
     found = [WorkerStats(**row._asdict()) for row in sql.WORKERS.rows(most=MAX_WORKERS)]
+    # A running worker that has a shortage stores that shortage in the `state` column.
     found = [
         replace(one, state="running", shortage=Shortage(one.state)) if one.state in set(Shortage) else one
         for one in found
     ]
-    names, processes = Counter(one.name for one in found), Counter((one.name, one.pid) for one in found)
-    return [
-        replace(one, suffix=f":{one.pid if processes[one.name, one.pid] == 1 else one.id.hex[:8]}")
-        if names[one.name] > 1
-        else one
-        for one in found
-    ]
+    return _with_unique_labels(found)
+
+
+def _with_unique_labels(found: list[WorkerStats]) -> list[WorkerStats]:
+    """Give the workers that share a name a suffix: the process id or, if they share that too, the start of `id`."""
+    by_name = Counter(one.name for one in found)
+    by_name_and_pid = Counter((one.name, one.pid) for one in found)
+    labelled = []
+    for worker in found:
+        if by_name[worker.name] == 1:
+            labelled.append(worker)
+        elif by_name_and_pid[worker.name, worker.pid] == 1:
+            labelled.append(replace(worker, suffix=f":{worker.pid}"))
+        else:
+            labelled.append(replace(worker, suffix=f":{worker.id.hex[:8]}"))
+    return labelled
 
 
 def serving(queue: str, among: Iterable[WorkerStats]) -> list[WorkerStats]:

@@ -37,12 +37,12 @@ MAX_JOBS_PER_CLAIM: Final = 200
 
 
 @dataclass(slots=True, kw_only=True)
-class _Remaining:
-    """What a group has left after claiming the jobs that go before its ready jobs."""
+class _StillToClaim:
+    """The jobs that a group has yet to claim when `_claim_before_ready()` returns."""
 
-    ready: Wanted | None  # the ready jobs to claim, or None to skip them this time
+    ready: Wanted | None  # the levels and the limit for the claim of ready jobs, or None to skip that claim
     has_suspects: bool  # suspects may still be queued
-    has_parked: bool  # jobs that an older worker has parked may be left, and the group had room for them
+    has_parked: bool  # jobs that an older worker could not run may still be parked, and the group had capacity
 
 
 @dataclass(kw_only=True, eq=False, repr=False)
@@ -66,22 +66,22 @@ class Claims:
         """Claim for the queue groups. Return True if more jobs may be ready and there is capacity for them."""
         self._prefers_parked = not self._prefers_parked
         has_more = False
-        suspects_left = False
+        has_suspects = False
         # Two *siblings* serve the same queues, one with threads and one with child processes. They share one statement.
         with_siblings: dict[QueueGroup, Wanted] = {}
         for group, levels in self.demand.start_claim().items():
-            remaining = self._claim_before_ready(group, levels)
-            has_more |= remaining.has_parked
-            suspects_left |= remaining.has_suspects
-            if remaining.ready is None:
+            to_claim = self._claim_before_ready(group, levels)
+            has_more |= to_claim.has_parked
+            has_suspects |= to_claim.has_suspects
+            if to_claim.ready is None:
                 continue
             if group.sibling is None:
-                has_more |= self._claim_ready({group: remaining.ready})
+                has_more |= self._claim_ready({group: to_claim.ready})
             else:
-                with_siblings[group] = remaining.ready
+                with_siblings[group] = to_claim.ready
         while with_siblings:
             has_more |= self._claim_ready(self._pop_siblings(with_siblings))
-        self.demand.end_claim(has_more=has_more, suspects_left=suspects_left)
+        self.demand.end_claim(has_more=has_more, has_suspects=has_suspects)
         return has_more
 
     def floors(self, group: QueueGroup, levels: Iterable[Level]) -> dict[Level, int]:
@@ -90,19 +90,19 @@ class Claims:
         return {level: floors.get(level, Floor()).floor for level in levels}
 
     def _free_capacity(self, group: QueueGroup) -> int:
-        """Return how many jobs a group can take. Asking a full group makes it call `on_capacity` once it has room."""
+        """Return how many jobs a group can take. Asking a full group makes it call `on_capacity` once that changes."""
         return max(0, group.capacity() - self.intake.reserved(group))
 
     # --- the kinds of jobs ------------------------------------------------------------------------------
 
-    def _claim_before_ready(self, group: QueueGroup, levels: list[Level]) -> _Remaining:
+    def _claim_before_ready(self, group: QueueGroup, levels: list[Level]) -> _StillToClaim:
         """Claim what goes before a group's ready jobs: a suspect, rate-limited jobs, and jobs that older workers parked."""
         capacity = self._free_capacity(group)
         has_suspects = bool(group.suspects)
         if capacity and has_suspects and self.demand.suspects.may_claim():
             if group.threads.buffered:
                 # A buffered job could start beside the suspect and cause a crash itself, so let the buffer empty first.
-                return _Remaining(ready=None, has_suspects=True, has_parked=False)
+                return _StillToClaim(ready=None, has_suspects=True, has_parked=False)
             claimed = self._claim_suspect(group)
             # More suspects may follow a claimed one.
             has_suspects = bool(claimed.deliveries) or claimed.ran_out_of_children
@@ -110,16 +110,16 @@ class Claims:
                 capacity -= 1
 
         limit = min(capacity, MAX_JOBS_PER_CLAIM)
-        if rate_limited_room := min(self.pacer.room(group), MAX_JOBS_PER_CLAIM):
-            rate_limited_count = self._claim_rate_limited(group, levels, rate_limited_room)
+        if rate_limited_capacity := min(self.pacer.room(group), MAX_JOBS_PER_CLAIM):
+            rate_limited_count = self._claim_rate_limited(group, levels, rate_limited_capacity)
             limit = max(0, limit - rate_limited_count)
             levels = group.levels(set(levels))  # Sort again: the claim may have changed the order of the queues.
 
         has_parked = bool(limit and self.demand.parked_keys.get(group))
         if has_parked and self._prefers_parked:
             self._claim_parked_by_older_worker(group, limit)
-            return _Remaining(ready=None, has_suspects=has_suspects, has_parked=True)
-        return _Remaining(ready=Wanted(levels, limit), has_suspects=has_suspects, has_parked=has_parked)
+            return _StillToClaim(ready=None, has_suspects=has_suspects, has_parked=True)
+        return _StillToClaim(ready=Wanted(levels, limit), has_suspects=has_suspects, has_parked=has_parked)
 
     def _claim_suspect(self, group: QueueGroup) -> Claimed:
         """Claim one suspect, if there is any."""
@@ -167,13 +167,13 @@ class Claims:
             self.demand.parked_keys[group].append(key)  # More jobs may be parked under this key.
 
     def _claim_ready(self, wanted: dict[QueueGroup, Wanted]) -> bool:
-        """Claim the ready jobs of one group or two siblings. Return whether any may be left for which there is room."""
+        """Claim the ready jobs of one group or two siblings. Return True if a group with capacity may find more."""
         claimed = self._claim_from_queues(wanted)
         has_more = False
         for group, (levels, limit) in wanted.items():
             if not levels:  # The group had nothing to claim from.
                 self.demand.on_emptied(group, levels)
-            elif not limit:  # The group was full, so the statement left it out.
+            elif not limit:  # The group was full, so nothing was claimed for it.
                 self.demand.on_limit_reached(group)
             elif claimed[group].has_more:
                 has_more |= self._free_capacity(group) > 0
@@ -207,7 +207,7 @@ class Claims:
         """
         Claim in one statement for one group, or for the thread group and the child group of the same queues.
 
-        The jobs go to the intake. A group without levels or room is left out. If `scan_from` is given, the scan begins at
+        The jobs go to the intake. A group without levels or capacity is skipped. If `scan_from` is given, the scan begins at
         that claimer's floors instead of the usual ones.
         """
         groups = [group for group, (levels, limit) in wanted.items() if levels and limit]

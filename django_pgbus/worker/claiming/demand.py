@@ -65,7 +65,7 @@ class Demand:
             return {group: group.levels() for group in self.groups}
         notified = {*self.notified.pending, *self.fast_poll.levels}
         # A notification that `turns` has deferred causes no claim. But a group that claims anyway reads that level too.
-        notified_or_deferred = notified.union(self.turns.levels())
+        notified_or_deferred = notified.union(self.turns.deferred_levels())
         levels = {}
         for group in self.groups:
             if group in self.backlogged:
@@ -92,10 +92,10 @@ class Demand:
         if group.sibling is None and any(group.serves(level.queue) for level in self.notified.pending):
             self.fast_poll.open()
 
-    def end_claim(self, *, has_more: bool, suspects_left: bool) -> None:
+    def end_claim(self, *, has_more: bool, has_suspects: bool) -> None:
         """Forget the notifications that the claim has handled, and request another claim if jobs may be left."""
         self.notified.end_claim(self.claimer.any_pool_has_claimed)
-        if not suspects_left:
+        if not has_suspects:
             self.suspects.waiting = False
         if has_more or self.suspects.waiting:
             self.may_have_work = True

@@ -16,13 +16,13 @@ from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.queues.wake import COALESCE_SECONDS
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
-# How long the worker keeps checking for jobs after a busy notification: a little longer than the producer stays silent.
+# How long the worker keeps claiming after a busy notification: a little longer than the producer stays silent.
 FAST_POLL_SECONDS: Final = COALESCE_SECONDS + 0.005
 FAST_POLL_PAUSE_SECONDS: Final = 0.002  # the pause after a claim that found nothing
 # The pause after a claim that found jobs. A producer that enqueues in a loop has committed its next job by then.
 PAUSE_AFTER_CLAIM_SECONDS: Final = 0.0005
-# The longest pause between checks for new jobs while all queue groups are busy. Under steady traffic, notifications keep
-# the frequent checks going forever, and with shorter pauses most of them would find nothing.
+# The longest pause between claims while all queue groups are running jobs. Under steady traffic the fast-poll window
+# never ends, and with shorter pauses most claims would find nothing.
 PAUSE_WHILE_BUSY_SECONDS: Final = 0.015
 # Workers learn which queues and priorities have jobs from the `pgbus_levels` table, but a notification can name one that
 # has no row there. Keep claiming from that queue and priority for this long. Producers write the row at least once a
@@ -36,21 +36,21 @@ class NotifiedJobs:
     def __init__(self) -> None:
         # The levels to claim from next, each with the queue position of the notified job, or 0 if none is expected.
         self.pending: dict[Level, int] = {}
-        self._expires_at: dict[Level, float] = {}  # when to forget that a notification named the level
+        self._forget_at: dict[Level, float] = {}  # when to forget that a notification named the level
         self._recheck_at: dict[Level, float] = {}  # when to claim again, because a claim missed the notified job
 
     def remember(self, level: Level) -> None:
         """Record that a notification named this level."""
-        self._expires_at[level] = time.monotonic() + LEVEL_TTL_SECONDS
+        self._forget_at[level] = time.monotonic() + LEVEL_TTL_SECONDS
 
     def recent_levels(self, now: float) -> list[Level]:
         """Return the levels that were named within LEVEL_TTL_SECONDS."""
-        self._expires_at = {level: at for level, at in self._expires_at.items() if at > now}
-        return list(self._expires_at)
+        self._forget_at = {level: at for level, at in self._forget_at.items() if at > now}
+        return list(self._forget_at)
 
     def end_claim(self, has_claimed: Callable[[Level, int], bool]) -> None:
         """
-        Clear the pending jobs, and schedule one more claim for those that this process did not get.
+        Clear the pending jobs, and schedule one more claim (a *recheck*) for those that this process did not get.
 
         Usually another worker has them. But a claim also skips a row that a transaction has locked for a moment.
         """
@@ -69,7 +69,7 @@ class NotifiedJobs:
         self.pending[level] = position or self.pending.get(level, 0)
 
     def add_due_rechecks(self) -> None:
-        """Make the next claim read the levels in which a notified job was missed, if the second try is due."""
+        """Make the next claim read the levels in which a notified job was missed, if their recheck is due."""
         now = time.monotonic()
         due = [level for level, at in self._recheck_at.items() if at <= now]
         for level in due:
@@ -78,31 +78,31 @@ class NotifiedJobs:
 
 
 class FastPoll:
-    """Decides how long after a notification the worker keeps checking for new jobs, and how long it pauses in between."""
+    """Decides how long after a notification the worker keeps claiming, and how long it pauses in between."""
 
     def __init__(self) -> None:
         self._until = 0.0  # when the fast-poll window ends
-        self.levels: dict[Level, float] = {}  # the levels to poll, each with the end of its own window
-        self._claim_started_at = 0.0
+        self.levels: dict[Level, float] = {}  # the levels to claim from, each with the end of its own window
+        self._last_claim_at = 0.0  # when the last claim started
         self._last_claimed: list[Delivery] = []  # the jobs of the last claim that was not empty
-        self._found_jobs = False  # whether a claim in this round returned jobs
+        self._round_found_jobs = False
         self._idle_at = 0.0  # when a queue group was last seen idle, or all jobs of the last claim had ended
-        self._busy_seconds = 0.0
+        self._busy_seconds = 0.0  # the time from `_idle_at` to the start of this round
 
     def open(self, level: Level | None = None) -> None:
-        """Start or extend the period of fast polling."""
+        """Start or extend the fast-poll window, in which the worker claims repeatedly, from `level` if one is given."""
         self._until = time.monotonic() + FAST_POLL_SECONDS
         if level is not None:
             self.levels[level] = self._until
 
     @property
     def is_open(self) -> bool:
-        """Return whether to keep checking for jobs. This stays True until one check has started after the window ended."""
-        return self._claim_started_at < self._until
+        """Return whether to keep claiming. This stays True until one claim has started after the window ended."""
+        return self._last_claim_at < self._until
 
     def start_round(self, groups: Sequence[QueueGroup]) -> None:
         """Measure how long the queue groups have been busy. Call this at the start of each round of claiming jobs."""
-        self._found_jobs = False
+        self._round_found_jobs = False
         now = time.monotonic()
         # Count as idle once the most recently claimed jobs have ended, even if an older job is still running. Otherwise one
         # long job would lengthen the pauses for the short jobs that run beside it.
@@ -114,13 +114,13 @@ class FastPoll:
         self._busy_seconds = now - self._idle_at
 
     def start_claim(self) -> None:
-        """Record the start of a claim, and stop polling each level that has had one last claim after its window ended."""
-        self.levels = {level: until for level, until in self.levels.items() if self._claim_started_at < until}
-        self._claim_started_at = time.monotonic()
+        """Record the start of a claim, and drop each level that has had one last claim after its window ended."""
+        self.levels = {level: until for level, until in self.levels.items() if self._last_claim_at < until}
+        self._last_claim_at = time.monotonic()
 
     def on_claimed(self, deliveries: list[Delivery]) -> None:
         """Record that a claim was not empty. `deliveries` are the jobs that went to the queue group."""
-        self._found_jobs = True
+        self._round_found_jobs = True
         self._last_claimed = deliveries
 
     @property
@@ -139,4 +139,4 @@ class FastPoll:
             return min(processes_ahead * PAUSE_WHILE_BUSY_SECONDS, FAST_POLL_SECONDS)
         if self.is_busy:
             return min(self._busy_seconds, PAUSE_WHILE_BUSY_SECONDS)
-        return PAUSE_AFTER_CLAIM_SECONDS if self._found_jobs else FAST_POLL_PAUSE_SECONDS
+        return PAUSE_AFTER_CLAIM_SECONDS if self._round_found_jobs else FAST_POLL_PAUSE_SECONDS

@@ -52,7 +52,7 @@ class Notifications:
         match notification:
             # The fields are the kind, queue, priority, suspect flag and position.
             case ["ready", str(queue), int(priority), False, _] if isinstance(notification, Calm):
-                return self.demand.turns.holds(Level(queue, priority))
+                return self.demand.turns.is_deferred(Level(queue, priority))
         return False
 
     def read(self) -> None:
@@ -65,9 +65,9 @@ class Notifications:
             match notification:
                 case ["ready", str(queue), int(priority), bool(suspect), int(position)]:  # A job can be claimed.
                     self._on_ready(Level(queue, priority, suspect), position, is_calm=isinstance(notification, Calm))
-                case ["turn", str(worker), list(idle), list(late), int(emptied_position), bool(needs_all), *_]:
+                case ["turn", str(worker), list(idle), list(late), int(emptied_position), bool(needs_help), *_]:
                     # A process has become idle or busy. `on_turn()` describes the fields.
-                    self.demand.turns.on_turn(worker, idle, late, emptied_position, needs_all=needs_all)
+                    self.demand.turns.on_turn(worker, idle, late, emptied_position, needs_help=needs_help)
                 case ["due", str(queue), float() | int() as seconds] if self.levels.serves(queue):  # A job is delayed.
                     self.due_times.add(queue, seconds)
                 case ["rescheduled", str(queue), float() | int() as seconds]:  # This process has delayed a job.

@@ -1,4 +1,4 @@
-"""Decide when to claim the jobs that are parked until their rate limit lets them start (*waiting* jobs)."""
+"""Decide when to claim the jobs that are parked until their rate limit lets them start."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from django_pgbus.limits.rate.starts import PacedJobs, switch_interval
 from django_pgbus.queues.message import Level
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
-RATE_CHECK_SECONDS: Final = 0.01  # between checks for free capacity while a rate-limited job could start
+CAPACITY_CHECK_SECONDS: Final = 0.01  # between checks for free capacity while a rate-limited job could start
 CLAIMABLE_NOW: Final = 0  # what `Backlog.next_due()` returns in place of a time if a job can be claimed at once
-PACING_SECONDS: Final = 1.5  # a process prepares for a rate-limited job this long before it can claim it
+PREPARE_SECONDS: Final = 1.5  # a process prepares for a rate-limited job this long before it can claim it
 
 
 class RatePacer:
@@ -30,7 +30,7 @@ class RatePacer:
         # A group's *backlog* is what this process knows of the parked, rate-limited jobs in the group's queues.
         self._backlogs = {group: Backlog(group.spec.rank, group.lead, group.accepts) for group in groups}
         # {group: {level: id of its first ready job}}. `choose()` compares these ids to detect ready jobs that are stuck.
-        self._last_first_ready_ids: dict[QueueGroup, dict[Level, int]] = {}
+        self._previous_ready_ids: dict[QueueGroup, dict[Level, int]] = {}
         self.scanner = Scanner(self._backlogs.values())  # fills the backlogs from the database
         # The claimed jobs whose tokens are not due yet. Its timer thread and the pools' threads write it too.
         self.paced = PacedJobs(on_capacity)
@@ -41,10 +41,10 @@ class RatePacer:
             self.scanner.on_parked()  # The returned tokens may let parked jobs start sooner, so read those again.
         self.scanner.read_if_due()
         for group, backlog in self._backlogs.items():
-            group.is_pacing = backlog.next_due() < time.monotonic() + PACING_SECONDS
+            group.is_pacing = backlog.next_due() < time.monotonic() + PREPARE_SECONDS
         # Make Python switch threads more often while rate-limited jobs are about to start, so that they start on time.
-        has_tokens = bool(self.paced.purses)  # A purse holds the unspent tokens of one key.
-        expects_start = has_tokens or any(group.is_pacing for group in self._backlogs)
+        has_unspent_tokens = bool(self.paced.purses)  # A purse holds the unspent tokens of one key.
+        expects_start = has_unspent_tokens or any(group.is_pacing for group in self._backlogs)
         switch_interval.shorten(self, wanted=expects_start)
 
     def stop(self) -> None:
@@ -52,24 +52,26 @@ class RatePacer:
         switch_interval.shorten(self, wanted=False)
 
     def reread(self, keys: list[str]) -> None:
-        """Read the first waiting jobs of these rate keys again."""
+        """Read the first parked jobs of these rate keys again."""
         self.scanner.update(pacing.heads(keys))
 
     def next_claim_at(self) -> float:
-        """Return the monotonic time from which a waiting job can be claimed, or 0 if one can be now."""
+        """Return the monotonic time from which a parked job can be claimed, or CLAIMABLE_NOW."""
         return min(backlog.next_due() for backlog in self._backlogs.values())
 
     def next_round_at(self, now: float) -> float:
-        """Return the monotonic time at which the rate limits need the consumer again."""
+        """Return the monotonic time at which the consumer must next read or claim rate-limited jobs."""
         claim_at = self.next_claim_at()
         if claim_at == CLAIMABLE_NOW:  # A job could start now, and only waits for capacity.
-            claim_at = now + RATE_CHECK_SECONDS
+            claim_at = now + CAPACITY_CHECK_SECONDS
         return min(self.scanner.next_due(), claim_at)
 
     def needs_thread(self, group: QueueGroup) -> bool:
         """Return whether a rate-limited job needs the next free thread of `group`. Any thread may call this."""
-        # Either a parked job could be claimed now, or the claimed jobs that wait for their tokens need all free threads.
-        return self._backlogs[group].has_due or self.paced.count(group) >= max(1, group.free_threads())
+        if self._backlogs[group].has_due:  # A parked job could be claimed now.
+            return True
+        waiting_for_token = self.paced.count(group)  # These jobs are claimed, and each will need a thread.
+        return waiting_for_token >= max(1, group.free_threads())
 
     def room(self, group: QueueGroup) -> int:
         """
@@ -80,8 +82,7 @@ class RatePacer:
         until its buffer holds as many rate-limited jobs as ordinary ones.
         """
         backlog = self._backlogs[group]
-        is_any_due = backlog.next_due() == CLAIMABLE_NOW
-        if not is_any_due:
+        if backlog.next_due() != CLAIMABLE_NOW:
             return 0
         # The first ordinary job in the threads' buffer, and how many more rate-limited jobs may be put in front of it.
         next_buffered, room_at_front = group.threads.overtakable()
@@ -108,8 +109,8 @@ class RatePacer:
         first_ready_ids = pacing.first_queued(floors) if floors else {}
         if chosen := backlog.choose(limit, first_ready_ids, paused):
             return chosen
-        is_unchanged = first_ready_ids == self._last_first_ready_ids.get(group)
-        self._last_first_ready_ids[group] = first_ready_ids
+        is_unchanged = first_ready_ids == self._previous_ready_ids.get(group)
+        self._previous_ready_ids[group] = first_ready_ids
         if group.capacity() > self._reserved(group) and is_unchanged:
             # The same ready jobs were first last time, and are still unclaimed although the group has room. Another
             # transaction must have locked them, so choose as if no job were ready.

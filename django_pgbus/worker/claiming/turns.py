@@ -34,10 +34,10 @@ from django_pgbus.worker.pools.queue_group import QueueGroup
 DELAYS: Final = (0.0, 0.05, 0.3, 2.5)
 # The processes of one supervisor often die together, so the first process of another supervisor waits at most this long.
 OTHER_SUPERVISOR_SECONDS: Final = 0.075
-BUSY_SECONDS: Final = 0.03  # A queue group is announced as busy after this long, so shorter jobs cost no notification.
+SHORT_JOB_SECONDS: Final = 0.03  # A group counts as idle for this long into a job, so short jobs cost no notification.
 REJOIN_SECONDS: Final = 0.05  # the least time from announcing "busy" to announcing "idle", to limit notifications
-REJOIN_IF_LATE_SECONDS: Final = 5.0  # the same, for a process that has failed to claim a notified job in time
-UNANNOUNCED_PEER_SECONDS: Final = 0.01  # how long a busy process leaves a new job to peers that may or may not be idle
+REJOIN_IF_LATE_SECONDS: Final = 5.0  # the least time from being reported as late to announcing "idle"
+STEP_ASIDE_SECONDS: Final = 0.01  # how long a busy process leaves a new job to peers that have announced nothing yet
 MAX_PEERS: Final = 1000
 MAX_LATE_PEERS: Final = 100  # the most process ids to report as late, because a notification holds at most 8,000 bytes
 MAX_CACHED_QUEUES: Final = 10_000
@@ -76,7 +76,7 @@ class _Deferred(NamedTuple):
 
 
 @lru_cache(MAX_PEERS)
-def _groups_in(queues: str) -> tuple[QueueGroupSpec, ...]:
+def _parse_groups(queues: str) -> tuple[QueueGroupSpec, ...]:
     """Parse the `--queues` text of a process. Return no groups if the text is not valid here."""
     try:
         return parse_queues(queues, threads=1)
@@ -92,6 +92,11 @@ def _overlap(one: QueueGroupSpec, other: QueueGroupSpec) -> bool:
 def _is_covered(own: QueueGroupSpec, others: list[QueueGroupSpec]) -> bool:
     """Return whether one of the `others` lists all the queues of `own`, and excludes no more than `own` does."""
     return any(set(own.queues) <= set(other.queues) and set(other.excluded) <= set(own.excluded) for other in others)
+
+
+def _with_sibling(group: QueueGroup) -> list[QueueGroup]:
+    """Return a group of threads and, if there is one, the group that serves the same queues with child processes."""
+    return [one for one in (group, group.sibling) if one]
 
 
 class Turns:
@@ -126,14 +131,15 @@ class Turns:
         # process that has announced nothing yet has no entry.
         self._idle_order: dict[str, list[int]] = {}
         self._announced_idle: list[int] = []  # the groups that this process last announced as idle
-        self._waits_for_peers = False  # if False, this process acts on every notification at once
+        self._takes_turns = False  # if False, this process acts on every notification at once
         self._must_announce = False  # send a `turn` notification even if nothing has changed
         self._busy_since: dict[int, float] = {}  # by group number
-        self._rejoin_at = 0.0  # when a group that was announced as busy may be announced as idle again
-        self._defer_until = 0.0  # until then, processes that have announced nothing yet may act first
+        self._may_announce_idle_at = 0.0  # when a group that was announced as busy may be announced as idle again
+        self._step_aside_until = 0.0  # until then, this process waits even if it is first; see `_step_aside_if_busy()`
         self._deferred: dict[Work, _Deferred] = {}
-        self._last_taken: dict[Work, _Deferred] = {}  # the work that the latest `take()` has returned
-        self._late_peers: set[str] = set()  # the processes that failed to claim a job in time, yet to be announced
+        self._acting_on: dict[Work, _Deferred] = {}  # the work that the latest `take()` has returned
+        # The processes that were ahead of this one but did not claim a notified job. The next announcement names them.
+        self._late_peers: set[str] = set()
         # The queue position of a notified job that this process has claimed, leaving its level empty; or 0. The next
         # announcement includes it, so that the other processes can drop their deferred notification of that job.
         self._emptied_position = 0
@@ -143,7 +149,7 @@ class Turns:
 
     def set_peers(self, rows: Iterable[Sequence[str]]) -> None:
         """Store the id, supervisor and queues of every live process."""
-        peers = {id: Peer(supervisor, _groups_in(queues)) for id, supervisor, queues in rows}
+        peers = {id: Peer(supervisor, _parse_groups(queues)) for id, supervisor, queues in rows}
         if peers == self._peers:
             return
         for id in self._peers.keys() - peers.keys():
@@ -156,44 +162,54 @@ class Turns:
         """Return whether another process serves any queue of this one."""
         return any(_overlap(spec, own.spec) for spec in peer.groups for own in self._groups)
 
-    def on_turn(self, id: str, idle: list[int], late: list[str], emptied_position: int, *, needs_all: bool) -> None:
+    def on_turn(self, id: str, idle: list[int], late: list[str], emptied_position: int, *, needs_help: bool) -> None:
         """
         Apply a notification that `announce()` has sent, in this process or another.
 
-        id: the sender, which moves to the front of the idle processes.
-        idle: the indexes of its idle queue groups.
+        id: the sender, which becomes the first in the idle order.
+        idle: the numbers of its idle queue groups.
         late: the processes that failed to claim a notified job in time. They no longer count as idle.
         emptied_position: the position of a notified job that the sender has claimed, leaving its level empty; or 0.
-        needs_all: the sender has more jobs than it can take, so every process is to act at once.
+        needs_help: the sender has more jobs than it can take, so every process is to act at once.
         """
         if id not in self._idle_order and id not in self._peers:
             self._find_peers()
-        # The dict's last entry acts first, so remove the sender's entry and append it again.
+        self._put_first(id, idle)
+        self._mark_late(late)
+        self._processes_ahead.cache_clear()
+        if id not in self._queue_peers:
+            return
+        if emptied_position:
+            self._drop_deferred_job(emptied_position)
+        if needs_help:
+            self._make_all_due()
+
+    def _put_first(self, id: str, idle: list[int]) -> None:
+        """Store the numbers of a process's idle groups, and make that process the first to act on notifications."""
+        # The dict's last entry acts first, so remove the entry and append it again.
         self._idle_order.pop(id, None)
         self._idle_order[id] = idle
         if len(self._idle_order) > MAX_PEERS:
             oldest_id = next(iter(self._idle_order))
             del self._idle_order[oldest_id]
-        # Treat the late processes as busy, so that no process waits for them.
+
+    def _mark_late(self, late: list[str]) -> None:
+        """Treat these processes as busy, because they did not claim a notified job in time. They may include this one."""
         self._idle_order.update({other: [] for other in self._idle_order if other in late})
         if self._id in late:
             self._announced_idle = []
-            self._rejoin_at = time.monotonic() + REJOIN_IF_LATE_SECONDS
+            self._may_announce_idle_at = time.monotonic() + REJOIN_IF_LATE_SECONDS
             # An earlier announcement of this process may still arrive and mark it as idle again, so send a newer one.
             self._must_announce = True
-        self._processes_ahead.cache_clear()
-        if id not in self._queue_peers:
-            return
-        if emptied_position:  # The sender has done this work, so this process need not.
-            self._deferred = {
-                work: one for work, one in self._deferred.items() if one.latest_position != emptied_position
-            }
-        if needs_all:
-            # Backdate all work, so that it is due now. The processes ahead then get no time to act first, so clear
-            # `first_position`, which `on_claimed()` would use to report them as late.
-            self._deferred = {
-                work: one._replace(since=LONG_AGO, first_position=0) for work, one in self._deferred.items()
-            }
+
+    def _drop_deferred_job(self, position: int) -> None:
+        """Drop the deferred work whose latest notification named this job, because another process has claimed the job."""
+        self._deferred = {work: one for work, one in self._deferred.items() if one.latest_position != position}
+
+    def _make_all_due(self) -> None:
+        """Backdate all deferred work, so that this process does not wait for those ahead of it."""
+        # Those processes get no time to act first. Clear `first_position`, or `on_claimed()` would report them as late.
+        self._deferred = {work: one._replace(since=LONG_AGO, first_position=0) for work, one in self._deferred.items()}
 
     def forget(self) -> None:
         """Forget which processes are idle, because notifications may have been lost."""
@@ -203,7 +219,7 @@ class Turns:
 
     def count_ahead(self, queue: str | None) -> int:
         """Return the number of idle processes that act on a queue's notifications before this one."""
-        return len(self._processes_ahead(queue)) if self._waits_for_peers else 0
+        return len(self._processes_ahead(queue)) if self._takes_turns else 0
 
     def _acts_first(self, work: Work) -> bool:
         """Return whether no idle process acts on this work before this process does."""
@@ -216,25 +232,25 @@ class Turns:
             if id == self._id:
                 # This process's latest announcement may not have arrived yet, so a group must be idle in both lists.
                 idle_groups = [self._groups[number].spec for number in self._announced_idle if number in idle_numbers]
-                if self._covers(idle_groups, queue):
+                if self._any_serves(idle_groups, queue):
                     break  # The remaining processes act after this one.
             elif id in self._queue_peers:
                 idle_groups = [spec for number, spec in enumerate(self._peers[id].groups) if number in idle_numbers]
-                if self._covers(idle_groups, queue):
+                if self._any_serves(idle_groups, queue):
                     ahead.append(id)
         return ahead
 
-    def _covers(self, specs: list[QueueGroupSpec], queue: str | None) -> bool:
-        """Return whether these groups serve a queue, or with None, all queues of this process."""
+    def _any_serves(self, specs: list[QueueGroupSpec], queue: str | None) -> bool:
+        """Return whether one of these groups serves `queue`. For None, they must serve every queue of this process."""
         if queue is not None:
             return any(spec.serves(queue) for spec in specs)
         return all(_is_covered(own.spec, specs) for own in self._groups)
 
-    def _act_at(self, work: Work) -> float:
+    def _turn_at(self, work: Work) -> float:
         """Return the monotonic time at which to act on a notification. Idle processes ahead of this one act first."""
         count_ahead = self.count_ahead(work.queue)
         if count_ahead == 0:
-            return self._defer_until  # This is normally in the past, which means at once.
+            return self._step_aside_until  # This is normally in the past, which means at once.
         delay = DELAYS[min(count_ahead, len(DELAYS) - 1)]
         if self._is_behind_one_other_supervisor(work.queue):
             delay = min(delay, OTHER_SUPERVISOR_SECONDS)
@@ -256,7 +272,7 @@ class Turns:
             since = time.monotonic() if since is None else since
             self._deferred[work] = _Deferred(since, first_position=position, latest_position=position)
 
-    def holds(self, work: Work) -> bool:
+    def is_deferred(self, work: Work) -> bool:
         """Return whether this work is already deferred. Any thread may call this."""
         return work in self._deferred
 
@@ -273,42 +289,42 @@ class Turns:
 
         is_active: whether this process takes turns with the others. If not, it does not wait for those ahead of it.
         """
-        self._waits_for_peers = is_active and bool(self._queue_peers)
+        self._takes_turns = is_active and bool(self._queue_peers)
         now = time.monotonic()
         if self._deferred:
             self._step_aside_if_busy(now)
-        due = [work for work in self._deferred if self._act_at(work) <= now]
-        self._last_taken = {work: self._deferred.pop(work) for work in due}
+        due = [work for work in self._deferred if self._turn_at(work) <= now]
+        self._acting_on = {work: self._deferred.pop(work) for work in due}
         expected_positions = {}
-        for work, waiting in self._last_taken.items():
-            is_recent = now - waiting.since <= BUSY_SECONDS
-            expected_positions[work] = waiting.latest_position if self._acts_first(work) and is_recent else 0
+        for work, notified in self._acting_on.items():
+            is_recent = now - notified.since <= SHORT_JOB_SECONDS
+            expected_positions[work] = notified.latest_position if self._acts_first(work) and is_recent else 0
         return expected_positions
 
     def _step_aside_if_busy(self, now: float) -> None:
         """
         Leave new work to an idle process, if this process is first to act on it but has just started a job.
 
-        A group still counts as idle for the first BUSY_SECONDS of a job. Announce it as busy now, so that the new job need
-        not share a CPU with the running one.
+        A group still counts as idle for the first SHORT_JOB_SECONDS of a job. Announce it as busy now, so that the new job
+        need not share a CPU with the running one.
         """
         busy = [number for number in self._announced_idle if not self._is_idle(number)]
         if not busy:
             return
-        first_for_queues = {work.queue for work in self._deferred if self._acts_first(work)}
-        stepping_aside = [number for number in busy if self._serves_any(number, first_for_queues)]
+        queues_to_act_on = {work.queue for work in self._deferred if self._acts_first(work)}
+        stepping_aside = [number for number in busy if self._group_serves(number, queues_to_act_on)]
         if not stepping_aside:
             return
         self._send(idle=[number for number in self._announced_idle if number not in stepping_aside])
         unannounced = self._queue_peers - self._idle_order.keys()
         if unannounced:  # These processes may be idle, so give them time to claim the job.
-            self._defer_until = now + UNANNOUNCED_PEER_SECONDS
+            self._step_aside_until = now + STEP_ASIDE_SECONDS
 
-    def _serves_any(self, number: int, queues: Iterable[str | None]) -> bool:
+    def _group_serves(self, number: int, queues: Iterable[str | None]) -> bool:
         """Return whether a group serves one of these queues. None stands for any queue."""
         return any(queue is None or self._groups[number].spec.serves(queue) for queue in queues)
 
-    def levels(self) -> list[Level]:
+    def deferred_levels(self) -> list[Level]:
         """Return the levels with deferred work. Every claim must include them, as they may have a higher priority."""
         return [work for work in self._deferred if isinstance(work, Level)]
 
@@ -319,11 +335,11 @@ class Turns:
         If one is a job that this process had deferred, the idle processes that should have claimed it first are *late*.
         The next announcement names them, so that no process waits for them again.
         """
-        if not self._waits_for_peers or not self._last_taken:
+        if not self._takes_turns or not self._acting_on:
             return
         for job in deliveries:
-            taken = self._last_taken.get(job.level)
-            if taken and taken.first_position == job.position:  # No process ahead has claimed the notified job.
+            notified = self._acting_on.get(job.level)
+            if notified and notified.first_position == job.position:  # No process ahead has claimed the notified job.
                 self._late_peers.update(self._processes_ahead(job.queue)[:MAX_LATE_PEERS])
                 return
 
@@ -334,10 +350,10 @@ class Turns:
         If this process has claimed a level's last notified job, its next announcement includes that job's position. The
         other processes then drop their notifications too, instead of claiming from an empty level.
         """
-        if not self._waits_for_peers or not (self._deferred or self._last_taken):
+        if not self._takes_turns or not (self._deferred or self._acting_on):
             return
         for level in levels:
-            notified = self._deferred.pop(level, None) or self._last_taken.get(level)
+            notified = self._deferred.pop(level, None) or self._acting_on.get(level)
             if notified and has_claimed(level, notified.latest_position):
                 self._emptied_position = notified.latest_position
 
@@ -346,47 +362,47 @@ class Turns:
     @property
     def could_rejoin(self) -> bool:
         """Return whether a group that was announced as busy is idle again. Any thread may read this."""
-        return self._waits_for_peers and any(
-            n not in self._announced_idle and self._is_idle(n) for n in range(len(self._groups))
+        return self._takes_turns and any(
+            number not in self._announced_idle and self._is_idle(number) for number in range(len(self._groups))
         )
 
     def announce(self, backlogged: Container[QueueGroup]) -> float:
         """
         Tell the other processes if a group has become idle or busy. Return the seconds until the next call is due.
 
-        `backlogged` has the groups that may have left jobs in their queues for lack of room. To limit notifications, other
-        groups are announced as busy only after BUSY_SECONDS, and no group is announced as idle again before `_rejoin_at`.
+        - A busy group that is `backlogged` (it may have had no room for some ready jobs) is announced as busy at once.
+        - Any other busy group is announced as busy after SHORT_JOB_SECONDS, so that a short job costs no notification.
+        - A group that has become idle again is announced as idle, but not before `_may_announce_idle_at`.
         """
         now = time.monotonic()
         next_at = NEVER
         idle = []
-        needs_all = False
-        groups = self._groups if self._waits_for_peers else []
+        needs_help = False
+        groups = self._groups if self._takes_turns else []
         for number, group in enumerate(groups):
             was_announced_idle = number in self._announced_idle
             if self._is_idle(number):
                 self._busy_since.pop(number, None)
-                if was_announced_idle or now >= self._rejoin_at:
+                if was_announced_idle or now >= self._may_announce_idle_at:
                     idle.append(number)
                 else:
-                    next_at = min(next_at, self._rejoin_at)
+                    next_at = min(next_at, self._may_announce_idle_at)
             elif not was_announced_idle:
                 continue  # The group is busy, and the other processes know that.
-            elif full_groups := [one for one in (group, group.sibling) if one and one in backlogged]:
-                # The group may have left ready jobs for lack of room. Omit it from `idle`, which announces it as busy now.
-                # If it holds several jobs, many more may be queued. `needs_all` then makes all processes claim at once,
-                # because one after another would be too slow.
-                needs_all |= any(one.running + one.threads.buffered > 1 for one in full_groups)
+            elif backlogged_groups := [one for one in _with_sibling(group) if one in backlogged]:
+                # Omitting the group from `idle` announces it as busy. If it holds several jobs, many more may be queued.
+                # Then ask all processes to claim at once, because taking turns would be too slow.
+                needs_help |= any(one.running + one.threads.buffered > 1 for one in backlogged_groups)
             else:  # The group still counts as idle during a short job.
-                counts_as_busy_at = self._busy_since.setdefault(number, now) + BUSY_SECONDS
+                counts_as_busy_at = self._busy_since.setdefault(number, now) + SHORT_JOB_SECONDS
                 if now < counts_as_busy_at:
                     idle.append(number)
                     next_at = min(next_at, counts_as_busy_at)
         has_news = idle != self._announced_idle or bool(self._late_peers)
-        if has_news or (self._must_announce and self._waits_for_peers):
-            self._send(idle, needs_all=needs_all)
+        if has_news or (self._must_announce and self._takes_turns):
+            self._send(idle, needs_help=needs_help)
         for work in self._deferred:
-            next_at = min(next_at, self._act_at(work))
+            next_at = min(next_at, self._turn_at(work))
         return max(0.0, next_at - now)
 
     def before_claim(self) -> None:
@@ -396,20 +412,20 @@ class Turns:
 
     def leave(self) -> None:
         """Drop the deferred work and stop counting as idle, because this process claims no more jobs."""
-        self._waits_for_peers = False
+        self._takes_turns = False
         self._deferred.clear()
 
     def _is_idle(self, number: int) -> bool:
         """Return whether a group has no jobs and could take one, both in its threads and in any children (`sibling`)."""
         group = self._groups[number]
-        return all(one.empty and one.room() > self._reserved(one) for one in (group, group.sibling) if one)
+        return all(one.empty and one.room() > self._reserved(one) for one in _with_sibling(group))
 
-    def _send(self, idle: list[int], *, needs_all: bool = False) -> None:
+    def _send(self, idle: list[int], *, needs_help: bool = False) -> None:
         """Send a `turn` notification. `on_turn()` describes its fields."""
         newly_busy = set(self._announced_idle).difference(idle)
         if newly_busy:
-            self._rejoin_at = time.monotonic() + REJOIN_SECONDS
-        notification = ["turn", self._id, idle, sorted(self._late_peers), self._emptied_position, needs_all]
+            self._may_announce_idle_at = time.monotonic() + REJOIN_SECONDS
+        notification = ["turn", self._id, idle, sorted(self._late_peers), self._emptied_position, needs_help]
         self._announced_idle = idle
         self._late_peers = set()
         self._emptied_position = 0

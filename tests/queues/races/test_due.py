@@ -127,7 +127,7 @@ def test_the_first_job_ever_may_be_a_delayed_one():
     id = later(3600)
     with a_worker(poll=0.05) as worker:
         line = worker.process._consumer._claimer
-        until(lambda: len(line.floors) and not line.rescan_soon() and line._last_position >= 0)
+        until(lambda: len(line.floors) and not line.rescan_soon() and line._last_issued_position >= 0)
         for _ in range(5):
             line.rescan_soon()
             seen = worker.process._consumer._poller.next_at

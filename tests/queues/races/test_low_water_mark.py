@@ -164,20 +164,20 @@ def test_an_idle_worker_takes_no_transaction_ids(line):
     put()
     work_off(line)
     looks(line)
-    marks = []
+    took_xid = []
 
     def note(run, text, params, *rest):
-        marks.append(params.get("mark"))
+        took_xid.append(params.get("take_xid"))
         return run(text, params, *rest)
 
     with connection.execute_wrapper(note):
         looks(line)
-    assert marks == [False] * 4
+    assert took_xid == [False] * 4
     put()
     work_off(line)
     with connection.execute_wrapper(note):
         looks(line)
-    assert True in marks[4:]
+    assert True in took_xid[4:]
 
 
 def test_a_bound_by_the_snapshots_xmax_would_lose_a_message(line, monkeypatch):
@@ -193,7 +193,7 @@ def test_a_bound_by_the_snapshots_xmax_would_lose_a_message(line, monkeypatch):
             a.open()
             (id,) = a.do(put)  # its transaction id is xmax of every snapshot until a newer one ends
             higher = execute("SELECT nextval('pgbus_position')")[0][0]
-            line._last_position = higher
+            line._last_issued_position = higher
             looks(line)
             passed = base(line) >= higher
             a.commit()
@@ -211,7 +211,7 @@ def test_a_position_taken_before_the_transaction_id_would_be_lost(line):
     """Why the default of `position` asks for the transaction id first."""
     with sessions() as a:
         position = execute("SELECT nextval('pgbus_position')")[0][0]  # as a default without it would, in the gap
-        line._last_position = position
+        line._last_issued_position = position
         look_until(line, position)
         a.open()
         a.sql("INSERT INTO pgbus_messages (queue, task, payload, position) VALUES ('default', 't', '{}', %s)", position)
