@@ -93,7 +93,8 @@ PAGES = {
     "declaring": Page(
         "Uniqueness, limit and breaker API",
         """
-        The guides explain [uniqueness and limits](../../guides/uniqueness-and-limits.md) and
+        The guides explain [uniqueness and limits](../../guides/uniqueness-and-limits.md),
+        [order and rates](../../guides/order-and-rates.md) and
         [circuit breakers](../../guides/circuit-breakers.md). Put a decorator above or below `@task`, or pass an
         instance of its class to [`task()`](tasks.md#task), as in `@task(limit=Limit(to=4))`. A task can have one rule
         of each kind.
