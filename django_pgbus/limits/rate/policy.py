@@ -71,10 +71,10 @@ class Rate(Rule):
     @property
     def reserve(self) -> float:
         """
-        Return the seconds added to each period as room for late starts, or 0 up to `RESERVE_FROM` starts per second.
+        Return the seconds added to each period as room for late starts. Rates below `RESERVE_FROM` a second need none.
 
-        At higher rates, a process takes so many tokens at once that some could expire before their jobs start, so it may get
-        tokens that last longer. Their jobs can then start in the next period, whose reserve keeps them within the limit.
+        At a high rate, a process takes many tokens at once, and the last of those jobs may start late, in the next period.
+        Spacing all starts slightly further apart leaves room for them there, so that no period exceeds the limit.
         `tokens.LONG_TOKEN_INTERVALS` has an example.
         """
         starts_per_second = self.to / self.seconds

@@ -34,7 +34,7 @@ from django_pgbus.worker.pools.queue_group import QueueGroup
 DELAYS: Final = (0.0, 0.05, 0.3, 2.5)
 # The processes of one supervisor often die together, so the first process of another supervisor waits at most this long.
 OTHER_SUPERVISOR_SECONDS: Final = 0.075
-SHORT_JOB_SECONDS: Final = 0.03  # A group counts as idle for this long into a job, so short jobs cost no notification.
+BUSY_AFTER_SECONDS: Final = 0.03  # A group counts as idle for this long into a job, so short jobs cost no notification.
 REJOIN_SECONDS: Final = 0.05  # the least time from announcing "busy" to announcing "idle", to limit notifications
 REJOIN_IF_LATE_SECONDS: Final = 5.0  # the least time from being reported as late to announcing "idle"
 STEP_ASIDE_SECONDS: Final = 0.01  # how long a busy process leaves a new job to peers that have announced nothing yet
@@ -297,7 +297,7 @@ class Turns:
         self._acting_on = {work: self._deferred.pop(work) for work in due}
         expected_positions = {}
         for work, notified in self._acting_on.items():
-            is_recent = now - notified.since <= SHORT_JOB_SECONDS
+            is_recent = now - notified.since <= BUSY_AFTER_SECONDS
             expected_positions[work] = notified.latest_position if self._acts_first(work) and is_recent else 0
         return expected_positions
 
@@ -305,7 +305,7 @@ class Turns:
         """
         Leave new work to an idle process, if this process is first to act on it but has just started a job.
 
-        A group still counts as idle for the first SHORT_JOB_SECONDS of a job. Announce it as busy now, so that the new job
+        A group still counts as idle for the first BUSY_AFTER_SECONDS of a job. Announce it as busy now, so that the new job
         need not share a CPU with the running one.
         """
         busy = [number for number in self._announced_idle if not self._is_idle(number)]
@@ -371,7 +371,7 @@ class Turns:
         Tell the other processes if a group has become idle or busy. Return the seconds until the next call is due.
 
         - A busy group that is `backlogged` (it may have had no room for some ready jobs) is announced as busy at once.
-        - Any other busy group is announced as busy after SHORT_JOB_SECONDS, so that a short job costs no notification.
+        - Any other busy group is announced as busy after BUSY_AFTER_SECONDS, so that a short job costs no notification.
         - A group that has become idle again is announced as idle, but not before `_may_announce_idle_at`.
         """
         now = time.monotonic()
@@ -394,7 +394,7 @@ class Turns:
                 # Then ask all processes to claim at once, because taking turns would be too slow.
                 needs_help |= any(one.running + one.threads.buffered > 1 for one in backlogged_groups)
             else:  # The group still counts as idle during a short job.
-                counts_as_busy_at = self._busy_since.setdefault(number, now) + SHORT_JOB_SECONDS
+                counts_as_busy_at = self._busy_since.setdefault(number, now) + BUSY_AFTER_SECONDS
                 if now < counts_as_busy_at:
                     idle.append(number)
                     next_at = min(next_at, counts_as_busy_at)
