@@ -148,9 +148,12 @@ def lock_parked(waits_for: str, key: str, limit: int) -> list[int]:
 
 def set_due(waits_for: str, ids: Sequence[int], seconds: float | None) -> list[int]:
     """
-    Make parked jobs due in `seconds`, and return their ids. A worker of their queue then calls `promote` for their key.
+    Set or clear the timer (`due_at`) of parked jobs, and return their ids.
 
-    If `seconds` is None, the jobs are due at once, but no worker is prompted to promote them.
+    After `seconds`, a worker of the jobs' queue tries to promote the jobs of their key. With 0, it does so at once.
+
+    None clears the timer, so that no worker is woken. The jobs stay parked until their key's jobs are promoted for another
+    reason, for example because their circuit breaker closes.
 
     Locks: blocked_executions (skipping).
     """
@@ -158,7 +161,7 @@ def set_due(waits_for: str, ids: Sequence[int], seconds: float | None) -> list[i
     if ids:
         rows = sql.SET_DUE.rows(waits_for=waits_for, ids=list(ids), seconds=seconds)
     if rows and seconds is not None:
-        # Tell the workers when the jobs are due.
+        # Tell the workers when the jobs are due. No job is ready yet, so there is no queue position to announce.
         positions = {Level(row.queue, row.priority): wake.NO_READY_JOBS for row in rows}
         due_in = {row.queue: seconds for row in rows}
         wake.after_commit(positions, due_in)

@@ -56,13 +56,13 @@ class Backlog:
         """Replace what is known about these keys."""
         for key, found in heads.items():
             self._head_count -= len(self._heads.pop(key, ()))
-            if served := [
-                head for head in found if self._queue_rank(head.queue) is not None and self._accepts(head.task)
-            ]:
+            in_served_queues = [head for head in found if self._queue_rank(head.queue) is not None]
+            if served := [head for head in in_served_queues if self._accepts(head.task)]:
                 self._heads[key] = served
                 self._head_count += len(served)
                 for head in served:
                     heapq.heappush(self._not_yet_due, (head.due, head))
+        # Removing an entry from a heap is expensive, so the replaced heads stay there as *stale* entries.
         entries = len(self._not_yet_due) + sum(map(len, self._due.values()))
         if entries > 2 * self._head_count + KEYS_PER_PAGE:  # Most entries are stale, so rebuild the heaps.
             self._not_yet_due = sorted((head.due, head) for of_key in self._heads.values() for head in of_key)
@@ -96,11 +96,11 @@ class Backlog:
 
     def precedes(self, job: Delivery) -> bool:
         """Return whether a parked job is due that should start before this claimed job."""
-        own_level = Level(job.queue, job.priority)
+        own_level = Level(job.queue, job.priority)  # without the suspect flag, like the levels of parked jobs
         own_order = self._claim_order(job.level)
         for level, head in self._due_levels():
             if level == own_level:
-                if head.id < job.id:
+                if head.id < job.id:  # Within a level, the older job goes first.
                     return True
             elif self._claim_order(level) <= own_order:
                 return True
@@ -138,7 +138,7 @@ class Backlog:
             if head is None or (first_ready_id is not None and head.id >= first_ready_id):
                 break
             heads.append(heapq.heappop(self._due[level]))
-        for head in heads:
+        for head in heads:  # A heap can only be read in order by popping, so put the heads back.
             heapq.heappush(self._due.setdefault(level, []), head)
         return heads
 

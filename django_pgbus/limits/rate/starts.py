@@ -110,7 +110,11 @@ class Start:
             return self._take_from_purse() or self._refill_purse()
 
     def _refill_purse(self) -> bool:
-        """Exchange the expired tokens for new ones, for all jobs that lack one. Return whether this job got a token."""
+        """
+        Exchange the expired tokens for new ones, for all jobs that lack one. Return whether this job got a token.
+
+        The new tokens go into the *purse*, which this process's claimed jobs of one key share.
+        """
         with self._paced.lock:
             expired = self.purse.expired
             self.purse.expired = []
@@ -139,7 +143,7 @@ class Start:
                     self.token = token
                 else:
                     purse.expired.append(token)
-            del purse.expired[: -tokens.MAX_GIVEN_BACK]  # Keep only the newest expired tokens.
+            del purse.expired[: -tokens.MAX_GIVEN_BACK]  # Cap the list. Older tokens are not refunded.
         return self.token is not None
 
     def spend(self) -> float | None:
@@ -168,12 +172,12 @@ class Start:
                 if self.token is not None:
                     insort(purse.tokens, self.token)
             if purse.unstarted_jobs:
-                return
+                return  # The key's other jobs may still need the shared tokens.
             unspent = purse.expired + purse.tokens
             purse.expired = []
             purse.tokens = []
             purse_key = (self._original_token.key, self._original_token.rate)
-            if self._paced.purses.get(purse_key) is purse:
+            if self._paced.purses.get(purse_key) is purse:  # A later claim may have created a new purse for the key.
                 del self._paced.purses[purse_key]
         if unspent:
             self._paced.unspent.extend(unspent)
@@ -210,6 +214,7 @@ class PacedJobs:
         with self._changed, self.lock:
             for delivery in deliveries:
                 if (token := delivery.rate_token) is not None:
+                    # Move the token to the *purse* that the key's jobs share. `Start` draws one when the job is to run.
                     purse = self.purses.setdefault((token.key, token.rate), _Purse())
                     start = Start(self, purse, delivery, token)
                     delivery.start = start
@@ -228,7 +233,7 @@ class PacedJobs:
     def forgo(self, deliveries: Iterable[Delivery]) -> None:
         """Give up the tokens of claimed jobs that will not start now."""
         for delivery in deliveries:
-            if delivery.start is not None:
+            if delivery.start is not None:  # `hold()` has already pooled the job's token with the others of its key.
                 delivery.start.close()
             elif delivery.rate_token is not None:
                 self.unspent.append(delivery.rate_token)
@@ -286,6 +291,7 @@ class PacedJobs:
                     continue
                 job = self._held_jobs.pop(0)
                 job.group.put_first(job.delivery)
+                # There may be room to claim more jobs now. Tell the consumer, but do not wake it for every job.
                 if not self._held_jobs or now - reported_at > CAPACITY_REPORT_SECONDS:
                     reported_at = now
                     self.on_capacity()

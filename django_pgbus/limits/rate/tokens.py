@@ -181,6 +181,7 @@ class KeyState:
         if self.next_at <= self.now:
             self.is_below_limit = True
         self.name = name
+        # Without this cap, setting the database's clock back would stall the key until the clock caught up.
         self.next_at = min(self.next_at, max_next_at(rate, self.now))
 
     def has_token(self, rate: Rate, ahead: float = 0.0) -> bool:
@@ -192,6 +193,7 @@ class KeyState:
         rate = _stored_rate(self)
         if rate is None:  # The key's limit is not known yet, so assume the largest burst.
             return MAX_BURST
+        # Estimate high, as if the next token were due now. `has_token()` makes the exact decision for each job.
         return rate.tokens_within(_seconds_claimable_ahead(ahead), next_at=self.now, now=self.now) + 1
 
     def is_too_late(self, rate: Rate, deadline: float | None) -> bool:
@@ -201,7 +203,8 @@ class KeyState:
         Only a deadline in the near future counts. A job with a later one keeps waiting, even if the token is later still.
         """
         next_token_at = rate.token_at(self.next_at, self.now + clock.lead)
-        start = min(next_token_at, self.now + _seconds_claimable_ahead(DEADLINE_LOOKAHEAD_SECONDS))
+        end_of_near_future = self.now + _seconds_claimable_ahead(DEADLINE_LOOKAHEAD_SECONDS)
+        start = min(next_token_at, end_of_near_future)
         return deadline is not None and deadline <= start + DEADLINE_MARGIN_SECONDS
 
     def take(self, rate: Rate) -> Token:
@@ -241,7 +244,7 @@ class KeyState:
                 # that is due now and has an interval of 60 s refunds 58.5 s.
                 used = max(0.0, self.now + MAX_AHEAD_SECONDS - token.at)
                 self.next_at -= max(0.0, interval - used)
-        if self.wake_at is not None:
+        if self.wake_at is not None:  # Jobs wait for this key, and their next token may now be due sooner.
             self.mark_awaited()
 
     def mark_awaited(self) -> None:

@@ -43,6 +43,7 @@ class Cancellations:
         self._next_poll = now + POLL_SECONDS
         # `job.discard` records a cancel request, and `job.interrupt` a forced one. Keep checking a cancelled job, because a
         # forced request may follow.
+        # `job.token` identifies one claim of a job: (id, delivery number, claim time).
         jobs = {
             job.token: job
             for job in self._held.all()

@@ -110,13 +110,14 @@ class Claims:
                 capacity -= 1
 
         limit = min(capacity, MAX_JOBS_PER_CLAIM)
+        # Rate-limited jobs must start on time, so `pacer` may allow some even if prefetched jobs have filled the group.
         if rate_limited_capacity := min(self.pacer.room(group), MAX_JOBS_PER_CLAIM):
             rate_limited_count = self._claim_rate_limited(group, levels, rate_limited_capacity)
             limit = max(0, limit - rate_limited_count)
             levels = group.levels(set(levels))  # Sort again: the claim may have changed the order of the queues.
 
         has_parked = bool(limit and self.demand.parked_keys.get(group))
-        if has_parked and self._prefers_parked:
+        if has_parked and self._prefers_parked:  # Parked and ready jobs alternate, so that neither kind starves.
             self._claim_parked_by_older_worker(group, limit)
             return _StillToClaim(ready=None, has_suspects=has_suspects, has_parked=True)
         return _StillToClaim(ready=Wanted(levels, limit), has_suspects=has_suspects, has_parked=has_parked)

@@ -64,11 +64,12 @@ class Demand:
             self.may_have_work = False  # Reset first, so that a concurrent on_capacity() call is not overwritten.
             return {group: group.levels() for group in self.groups}
         notified = {*self.notified.pending, *self.fast_poll.levels}
-        # A notification that `turns` has deferred causes no claim. But a group that claims anyway reads that level too.
+        # A notification is *deferred* while another idle process may act on it first. It causes no claim here. But a group
+        # that claims anyway reads that level too, because its jobs may have a higher priority.
         notified_or_deferred = notified.union(self.turns.deferred_levels())
         levels = {}
         for group in self.groups:
-            if group in self.backlogged:
+            if group in self.backlogged:  # Its last claim may have left jobs in any level.
                 levels[group] = group.levels()
             elif any(group.serves(level.queue) for level in notified) or self.pacer.room(group):
                 levels[group] = group.levels(notified_or_deferred)

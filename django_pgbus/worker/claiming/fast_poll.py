@@ -101,12 +101,13 @@ class FastPoll:
         return self._last_claim_at < self._until
 
     def start_round(self, groups: Sequence[QueueGroup]) -> None:
-        """Measure how long the queue groups have been busy. Call this at the start of each round of claiming jobs."""
+        """Before each round of claims, measure how long the queue groups have been busy. `pause()` grows with that time."""
         self._round_found_jobs = False
         now = time.monotonic()
+        # A group's *sibling* serves the same queues with the other pool (threads or child processes).
+        all_are_busy = all(group.running or (group.sibling and group.sibling.running) for group in groups)
         # Count as idle once the most recently claimed jobs have ended, even if an older job is still running. Otherwise one
         # long job would lengthen the pauses for the short jobs that run beside it.
-        all_are_busy = all(group.running or (group.sibling and group.sibling.running) for group in groups)
         last_claimed_have_ended = all(delivery.ended for delivery in self._last_claimed)
         if last_claimed_have_ended or not all_are_busy:
             self._idle_at = now
@@ -114,8 +115,14 @@ class FastPoll:
         self._busy_seconds = now - self._idle_at
 
     def start_claim(self) -> None:
-        """Record the start of a claim, and drop each level that has had one last claim after its window ended."""
-        self.levels = {level: until for level, until in self.levels.items() if self._last_claim_at < until}
+        """
+        Record the start of a claim, and keep only the levels that still need one.
+
+        After a notification, a producer may enqueue jobs without announcing them, until the level's fast-poll window ends.
+        Only a claim that starts after that end can see them all, so a level is kept until it has had such a claim.
+        """
+        previous_claim_at = self._last_claim_at
+        self.levels = {level: window_end for level, window_end in self.levels.items() if previous_claim_at < window_end}
         self._last_claim_at = time.monotonic()
 
     def on_claimed(self, deliveries: list[Delivery]) -> None:

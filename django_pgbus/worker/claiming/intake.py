@@ -84,7 +84,7 @@ class Intake:
         """Register claimed jobs, pass the ones that may run to the queue group, and return the latter."""
         with self.requeuer.on_error(deliveries):
             for earlier_run in self.held.add(deliveries):
-                self.stop_run(earlier_run)
+                self.stop_run(earlier_run)  # The job was claimed again, so that run has lost its lease.
             self.reporter.claimed(deliveries)
             group.on_claimed(deliveries)
         # Check after adding the jobs to `held`, so that a shutdown which begins later finds them there.
@@ -181,7 +181,7 @@ def try_acquire(deliveries: list[Delivery], is_loss: Callable[[Exception], bool]
         return claim.pick_up(deliveries)
     except Exception as error:
         if is_loss(error) or is_conflict(error):
-            raise
+            raise  # A lost connection or a lock conflict is not the fault of any one job.
         if len(deliveries) == 1:
             deliveries[0].not_picked_up = error
             return PickedUp(taken=deliveries)

@@ -47,7 +47,8 @@ class Notifications:
         """
         Return whether the consumer need not be woken for this notification. Any thread may call this.
 
-        That is so if a calm notification names a level from which the consumer already plans to claim.
+        That is so if the consumer already plans to claim from the notified level, and the notification is *calm*: its
+        sender will announce its next job too, so the one planned claim is enough.
         """
         match notification:
             # The fields are the kind, queue, priority, suspect flag and position.
@@ -98,7 +99,7 @@ class Notifications:
                 return
             self.levels.add([level])
         if is_calm and self.claimer.has_claimed(level, position):
-            return
+            return  # This process claimed the job before it read the notification.
         self.claimer.lower(level, position)  # The job may lie below the position at which claims start to scan.
         if is_calm and not level.suspect:
             self.demand.turns.add(level, position)

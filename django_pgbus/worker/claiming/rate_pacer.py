@@ -41,6 +41,7 @@ class RatePacer:
             self.scanner.on_parked()  # The returned tokens may let parked jobs start sooner, so read those again.
         self.scanner.read_if_due()
         for group, backlog in self._backlogs.items():
+            # A group that is *pacing* limits its prefetching, so that ordinary jobs do not delay a rate-limited one.
             group.is_pacing = backlog.next_due() < time.monotonic() + PREPARE_SECONDS
         # Make Python switch threads more often while rate-limited jobs are about to start, so that they start on time.
         has_unspent_tokens = bool(self.paced.purses)  # A purse holds the unspent tokens of one key.
@@ -121,5 +122,5 @@ class RatePacer:
         """Update the backlogs after a claim of the `chosen` jobs has returned `count` jobs."""
         keys = {head.key for head in chosen}
         self.reread(list(keys))
-        if not count:
+        if not count:  # Another worker may have locked the keys. Do not retry in a tight loop.
             self._backlogs[group].postpone(keys)

@@ -173,12 +173,12 @@ class Turns:
         needs_help: the sender has more jobs than it can take, so every process is to act at once.
         """
         if id not in self._idle_order and id not in self._peers:
-            self._find_peers()
+            self._find_peers()  # The sender is new, so its queues are not known yet.
         self._put_first(id, idle)
         self._mark_late(late)
         self._processes_ahead.cache_clear()
         if id not in self._queue_peers:
-            return
+            return  # The rest matters only if the sender is another process that shares a queue with this one.
         if emptied_position:
             self._drop_deferred_job(emptied_position)
         if needs_help:
@@ -218,7 +218,7 @@ class Turns:
         self._must_announce = bool(self._queue_peers)
 
     def count_ahead(self, queue: str | None) -> int:
-        """Return the number of idle processes that act on a queue's notifications before this one."""
+        """Return how many idle processes act before this one on a notification for `queue` (None if it names no queue)."""
         return len(self._processes_ahead(queue)) if self._takes_turns else 0
 
     def _acts_first(self, work: Work) -> bool:
@@ -253,6 +253,7 @@ class Turns:
             return self._step_aside_until  # This is normally in the past, which means at once.
         delay = DELAYS[min(count_ahead, len(DELAYS) - 1)]
         if self._is_behind_one_other_supervisor(work.queue):
+            # The processes of one supervisor often die together, so do not wait for each of them in turn.
             delay = min(delay, OTHER_SUPERVISOR_SECONDS)
         return self._deferred[work].since + delay
 
@@ -401,6 +402,7 @@ class Turns:
         has_news = idle != self._announced_idle or bool(self._late_peers)
         if has_news or (self._must_announce and self._takes_turns):
             self._send(idle, needs_help=needs_help)
+        # The consumer must also wake when it is this process's turn to act on a deferred notification.
         for work in self._deferred:
             next_at = min(next_at, self._turn_at(work))
         return max(0.0, next_at - now)
