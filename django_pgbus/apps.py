@@ -21,9 +21,9 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus import features
 from django_pgbus.conf import database, get_settings, has_postgres, is_test_run
 
-# These commands print unreadable settings as check E001. Other programs get an exception when they start, because
-# `runserver` and web servers need one to tell that the project cannot be loaded.
-COMMANDS_THAT_REPORT_SETTINGS: Final = ("check", "makemigrations", "migrate", "migrate_schemas", "pgbus", "runworker")
+# Commands whose names start like these print unreadable settings as check E001. Other programs get an exception when
+# they start, because `runserver` and web servers need one to tell that the project cannot be loaded.
+COMMANDS_THAT_REPORT_SETTINGS: Final = ("check", "makemigrations", "migrate", "pgbus", "runworker")
 
 
 class PgbusConfig(AppConfig):
@@ -37,7 +37,7 @@ class PgbusConfig(AppConfig):
     def __init__(self, app_name: str, app_module: Any) -> None:
         super().__init__(app_name, app_module)
         # This cannot wait for ready(), because any app's models may import tasks, which read the settings.
-        if "".join(sys.argv[1:2]) in COMMANDS_THAT_REPORT_SETTINGS:
+        if "".join(sys.argv[1:2]).startswith(COMMANDS_THAT_REPORT_SETTINGS):
             _exit_if_settings_are_unreadable()
 
     def ready(self) -> None:

@@ -298,7 +298,7 @@ def _cached() -> Settings:
     except (TypeError, ValueError) as error:
         # This can stop `django.setup()`, before a system check could name the setting.
         for text, _ in problems(getattr(django_settings, "PGBUS", {})):
-            error.add_note(text)
+            error.add_note(f"(pgbus.E001) {text}")
         # Error reports show the locals of each frame, and those of _load() hold passwords and tokens.
         raise error.with_traceback(None) from None
 

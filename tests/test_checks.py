@@ -105,7 +105,7 @@ def start_project(folder, declared, *arguments):
 @pytest.mark.ci
 @pytest.mark.parametrize(
     ("command", "declared"),
-    [("check", {"IDEMPOTENCY_TTL": "30d"}), ("migrate", {"THREADS": 0}), ("runworker", ["nonsense"])],
+    [("check", {"IDEMPOTENCY_TTL": "30d"}), ("migrate", {"THREADS": 0}), ("pgbus_worker", ["nonsense"])],
 )
 def test_a_command_reports_settings_that_would_stop_django_from_starting(tmp_path, command, declared):
     ended = start_project(tmp_path, declared, "-m", "django", command)
@@ -118,6 +118,7 @@ def test_a_command_reports_settings_that_would_stop_django_from_starting(tmp_pat
 def test_a_web_process_gets_an_exception_for_unreadable_settings(tmp_path):
     ended = start_project(tmp_path, {"THREADS": 0}, "-c", "import django; django.setup()")
     assert "ValueError" in ended.stderr
+    assert "pgbus.E001" in ended.stderr
 
 
 @pytest.mark.parametrize("name", ["DATABASE", "LISTEN_DATABASE"])
