@@ -494,7 +494,7 @@ SUM_COUNTS = Statement(
 
 # --- retention ----------------------------------------------------------------------------------------
 
-# While more jobs than this wait for a newer worker, no claim is purged, because a job that was not checked may need it.
+# While more jobs than this wait for a newer worker or new code, no claim is purged: an unchecked job may need it.
 MAX_PARKED_CHECKED = 10_000
 
 # Delete old completed claims. A claim is kept while a job or dead letter exists for the same event and handler, because
@@ -510,7 +510,7 @@ MAX_PARKED_CHECKED = 10_000
 # `reached` is a deleted claim's completion time, in Unix seconds. The next call resumes there by passing it as `after`.
 PURGE_CLAIMS = Statement(
     sql=f"""
-    -- A handler's job is parked only to wait for a newer worker. No index finds parked jobs by event, so read them once.
+    -- A handler's job is parked only to wait for a newer worker or new code. No index finds these jobs by event.
     WITH parked AS (
         SELECT blocked.event_id
         FROM pgbus_blocked_executions AS blocked

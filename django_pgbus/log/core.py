@@ -24,7 +24,7 @@ from django_pgbus.log import (
 )
 
 log_line(
-    signals.task_superseded, WARNING, "%(delivery)s was superseded: its lease expired, so its result was not stored."
+    signals.task_superseded, WARNING, "%(delivery)s was superseded: it lost its lease, so its result was not stored."
 )
 log_line(signals.task_discarded, INFO, "%(delivery)s was cancelled.")
 log_line(
@@ -121,7 +121,9 @@ def _task_snoozed(*, delivery: Any, delay: float, **kwargs: Any) -> None:
 
 @logs_signal(signals.task_timed_out)
 def _task_timed_out(*, delivery: Any, hard: bool, **kwargs: Any) -> None:
-    logger.warning("%s exceeded its timeout%s.", job_label(delivery), " and did not stop" if hard else "")
+    # A forced cancellation ends a job as a timeout does, so the supervisor reports both in this way.
+    detail = " or was cancelled by force, and did not stop" if hard else ""
+    logger.warning("%s exceeded its timeout%s.", job_label(delivery), detail)
 
 
 @logs_signal(signals.queue_paused)

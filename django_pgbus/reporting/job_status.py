@@ -24,7 +24,7 @@ from django_pgbus.jobs.stats import discard_reason
 from django_pgbus.limits.stats import StoppedKey, all_stopped_keys
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Pauses
-from django_pgbus.reporting import awaited_code
+from django_pgbus.reporting import awaited_code, duplicates
 from django_pgbus.worker import stats
 from django_pgbus.worker.config import parse_queues
 from django_pgbus.worker.stats import Health, WorkerStats
@@ -235,6 +235,8 @@ def describe_job(job: Any, now: SystemSnapshot) -> DisplayStatus:
             return describe_parked(job, now)
         case "dead":
             return describe_dead(job, now, DEAD_LETTER_REASONS.get(job.reason, job.reason))
+        case "discarded" if duplicates.was_dropped(job.reason) or duplicates.named_job(job.reason):
+            return describe_finished(job.state, f"The job was discarded as a duplicate. {job.reason}")
         case "discarded":
             other = f"{FINISHED_REASONS[job.state]} {job.reason}"
             return describe_finished(job.state, DISCARD_REASONS.get(discard_reason(job.state, job.reason) or "", other))
