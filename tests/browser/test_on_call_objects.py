@@ -50,7 +50,7 @@ def test_on_call_pause_run_send_and_enqueue(strict, opened, complaints, settings
     page = opened(states.overview())
     click(page, "a[href$='/schedule/']")
     keep(page, "schedules-with-run-now")
-    click(page, "a[href$='/run/']")
+    click(page, "#content a[href$='/run/']")
     confirm("run-schedule")
     assert "/schedule/" in page.url
     assert page.locator(f"#content a[href*='/{Message.objects.get().pk}/change/']").count()

@@ -19,7 +19,7 @@ def share_of_axis(row):
 def test_three_clicks_from_the_overview_show_where_a_workflow_spent_its_time(strict, opened):
     job = a_long_workflow(1000, slow=412)
     page = opened(reverse("admin:app_list", args=["pgbus"]))
-    page.locator("#content").get_by_role("link", name="Jobs", exact=True).first.click()
+    page.locator("#nav-sidebar").get_by_role("link", name="Jobs", exact=True).first.click()
     page.locator(".pgbus-tabs a[href*='state=finished']").click()
     page.get_by_role("link", name=str(job.pk), exact=True).click()
     page.wait_for_url("**/change/**")
