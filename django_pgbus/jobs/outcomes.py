@@ -110,7 +110,8 @@ class Rescheduled:
     ended: float
     wait: AwaitedStep | None = None  # set if the job is a suspended workflow
     replacement: NewJob | None = None  # has the payload, queue and priority for the job's next attempt
-    shortage: str = ""  # the resource that the database ran out of, if that is why this failure uses no attempt
+    # What the database ran out of, if that caused the failure. It is not the job's fault, so it uses no attempt.
+    shortage: str = ""
     need: Need | None = None  # the code that this worker lacks; the job is then parked for `delay` seconds at most
 
 
@@ -119,7 +120,7 @@ class DeadLettered:
     """
     A job to dead-letter. `not_run` is True if this attempt never started, so that it must not be counted.
 
-    With the reason `EXPIRED` or `EXPECTED`, the job is archived as discarded instead.
+    The job is archived as discarded instead if it has `EXPIRED`, or if its task lists the exception as `EXPECTED`.
     """
 
     delivery: Delivery

@@ -11,7 +11,7 @@ a field of its stored rule. Claiming and parking each add 1 to the delivery numb
 
     event                              delivery  unstarted_delivery
     enqueued                           0         0
-    claimed, and parked for its key    2         2  (set by `still_unstarted()`)
+    claimed, and parked for its key    2         2  (set by `with_unstarted_mark()`)
     claimed, and started               3         2  (The numbers differ from now on.)
 """
 
@@ -58,8 +58,8 @@ class _Waiter(NamedTuple):
         return is_older_duplicate and runs_no_later and expires_no_sooner
 
 
-def still_unstarted(job: Delivery, stored: Constraints) -> Constraints:
-    """Return the constraints to park a claimed job with. They record if a `keep_last` job has never started."""
+def with_unstarted_mark(job: Delivery, stored: Constraints) -> Constraints:
+    """Return a claimed job's constraints for parking, so that a job that has never started can still be replaced."""
     key = stored.get(KeepLastKey)
     # A job counts as never started while its delivery number equals `unstarted_delivery`. The claim has added 1 to the
     # delivery number, and parking will add 1 more. If the two were equal before the claim, keep them equal.

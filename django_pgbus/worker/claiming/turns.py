@@ -52,7 +52,7 @@ class Due(NamedTuple):
 
 
 class Rates(NamedTuple):
-    """The jobs that have begun to wait for rate limits. Their notification names no queue."""
+    """A notification that jobs have begun to wait for rate limits. Unlike the other kinds, it names no queue."""
 
     queue: None = None
 
