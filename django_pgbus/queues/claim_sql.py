@@ -108,10 +108,10 @@ def _ready_for(pool: str, condition: str = "") -> str:
             SELECT ctid, id, task
             FROM pgbus_messages AS job
             WHERE {above_floor("job")}
-              AND job.leased_until IS NULL
-              AND CASE WHEN %({pool}_skipped_inlined)s::jsonb ? job.task THEN false
-                       ELSE job.task NOT IN (SELECT unnest(%({pool}_skipped_not_inlined)s::text[])) END {condition}
-            ORDER BY job.position
+              AND leased_until IS NULL
+              AND CASE WHEN %({pool}_skipped_inlined)s::jsonb ? task THEN false
+                       ELSE task NOT IN (SELECT unnest(%({pool}_skipped_not_inlined)s::text[])) END {condition}
+            ORDER BY position
             LIMIT %({pool}_limit)s::int
             FOR NO KEY UPDATE SKIP LOCKED
         ) AS ready
@@ -124,8 +124,8 @@ def _last_ready(pool: str) -> str:
     return f"""ARRAY(
         SELECT (
             SELECT position
-            FROM pgbus_messages AS last
-            WHERE {above_floor("last")} AND leased_until IS NULL
+            FROM pgbus_messages AS job
+            WHERE {above_floor("job")} AND leased_until IS NULL
             ORDER BY position DESC
             LIMIT 1
         )
@@ -137,7 +137,7 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     """
     Return the SQL of one claim for a queue group's children and threads, each with its own levels, floors and limit.
 
-    - `candidates` locks the candidates for the child processes. It is evaluated lazily, so it locks only the rows read.
+    - `offered` locks the candidates for the child processes. It is evaluated lazily, so it locks only the rows read.
     - `first_left` finds the first candidate that must stay in the queue: no child is free for it, and its task is not
       in `prefetch_tasks`.
     - `for_children` has the candidates before that one, or all of them if `first_left` is empty.
@@ -162,29 +162,30 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     is_marked: the SQL expression for the column of that name.
     """
     return f"""
-    WITH candidates AS MATERIALIZED ({_ready_for("children")}),
+    WITH offered AS MATERIALIZED ({_ready_for("children")}),
     first_left AS (
         SELECT nth - 1 AS jobs_before
-        FROM (SELECT task, row_number() OVER (ROWS UNBOUNDED PRECEDING) AS nth FROM candidates) AS job
+        FROM (SELECT task, row_number() OVER (ROWS UNBOUNDED PRECEDING) AS nth FROM offered) AS job
         WHERE nth > %(children_free)s::int AND task <> ALL (%(prefetch_tasks)s::text[])
         LIMIT 1
     ),
-    for_children AS (SELECT * FROM candidates LIMIT (SELECT jobs_before FROM first_left)),
-    for_threads AS MATERIALIZED ({_ready_for("threads", "AND job.id NOT IN (SELECT id FROM for_children)")}),
+    for_children AS (SELECT * FROM offered LIMIT (SELECT jobs_before FROM first_left)),
+    for_threads AS MATERIALIZED ({_ready_for("threads", "AND id NOT IN (SELECT id FROM for_children)")}),
     claimed AS (
         {_LEASE}
-        WHERE message.ctid = ANY (ARRAY(SELECT ctid FROM for_children UNION ALL SELECT ctid FROM for_threads))
+        WHERE ctid = ANY (ARRAY(SELECT ctid FROM for_children UNION ALL SELECT ctid FROM for_threads))
         {_RETURN_CLAIMED}
     ) {more_tables}
-    SELECT claimed.*, claimed.id IN (SELECT id FROM for_children) AS for_child, {is_marked} AS is_marked,
-           last_ready.*, EXISTS (SELECT FROM first_left) AS ran_out_of_children
+    SELECT claimed.*, id IN (SELECT id FROM for_children) AS for_child, {is_marked} AS is_marked,
+           ends.*, EXISTS (SELECT FROM first_left) AS ran_out_of_children
     FROM (SELECT {_last_ready("threads")} AS threads_last_ready,
-                 {_last_ready("children")} AS children_last_ready OFFSET 0) AS last_ready
+                 {_last_ready("children")} AS children_last_ready OFFSET 0) AS ends
     LEFT JOIN claimed ON true
     """
 
 
-# Leases ready jobs for the threads and the child processes of one queue group.
+# Leases ready jobs for the threads and the child processes of one queue group. With the settings that precede it behind a
+# pooler, it is close to the 4,096 characters up to which psycopg caches a statement.
 CLAIM_FOR_POOLS = Statement(sql=claim_for_pools(), locks=("messages",))
 
 
