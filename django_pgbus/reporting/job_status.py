@@ -218,6 +218,7 @@ DEAD_LETTER_REASONS: Final = {
     "exhausted": "The job failed its last attempt. It runs again only if an operator retries it.",
     "gave_up": "The job failed without using its remaining attempts. It runs again only if an operator retries it.",
 }
+DUPLICATE_REASON: Final = "The job was discarded as a duplicate, and will not run again."
 DISCARD_REASONS: Final = {
     "cancelled": "The job was cancelled by cancel() or by an operator, and will not run again.",
     "expired": "The job expired before it could run, or run again.",
@@ -236,7 +237,7 @@ def describe_job(job: Any, now: SystemSnapshot) -> DisplayStatus:
         case "dead":
             return describe_dead(job, now, DEAD_LETTER_REASONS.get(job.reason, job.reason))
         case "discarded" if duplicates.was_dropped(job.reason) or duplicates.named_job(job.reason):
-            return describe_finished(job.state, f"The job was discarded as a duplicate. {job.reason}")
+            return describe_finished(job.state, f"{DUPLICATE_REASON} {job.reason}")
         case "discarded":
             other = f"{FINISHED_REASONS[job.state]} {job.reason}"
             return describe_finished(job.state, DISCARD_REASONS.get(discard_reason(job.state, job.reason) or "", other))
