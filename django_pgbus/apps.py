@@ -19,7 +19,7 @@ from django.db.models.signals import post_migrate, pre_migrate, pre_save
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus import features
-from django_pgbus.conf import database, get_settings, has_postgres, is_test_run
+from django_pgbus.conf import database, has_postgres, has_readable_settings, is_test_run
 
 # Commands whose names start like these print unreadable settings as check E001. Other programs get an exception when
 # they start, because `runserver` and web servers need one to tell that the project cannot be loaded.
@@ -71,9 +71,7 @@ class PgbusConfig(AppConfig):
 
 def _exit_if_settings_are_unreadable() -> None:
     """Report E001 now if an invalid value would stop `django.setup()`, so that the system checks could not run."""
-    try:
-        get_settings()
-    except (TypeError, ValueError):
+    if not has_readable_settings():
         from django_pgbus.checks import check_settings
 
         sys.exit("\n".join(str(error) for error in check_settings()))

@@ -286,6 +286,15 @@ def get_settings() -> Settings:
     return _cached()
 
 
+def has_readable_settings() -> bool:
+    """Return whether `PGBUS` can be read. This caches nothing, because apps can still change it while Django starts."""
+    try:
+        _load(getattr(django_settings, "PGBUS", {}) or {})
+    except (TypeError, ValueError):
+        return False
+    return True
+
+
 def is_given(name: str) -> bool:
     """Return whether the project has chosen a value for this setting, even if it equals the default."""
     return (getattr(django_settings, "PGBUS", None) or {}).get(name) not in {None, ""}

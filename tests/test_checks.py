@@ -13,13 +13,14 @@ from types import SimpleNamespace
 
 import django
 import pytest
-from django.apps import apps
+from django.apps import AppConfig, apps
 from django.conf import settings as django_settings
 from django.core.checks import Tags, run_checks
 from django.db import connection, connections
 
 from django_pgbus import Limit, Rate, checks, features, limits_rate, task, workflows
 from django_pgbus.compat import task_backends
+from django_pgbus.conf import get_settings
 from django_pgbus.limits import checks as limit_checks
 from django_pgbus.tasks import checks as task_checks
 from django_pgbus.tasks import unused_rules
@@ -112,6 +113,14 @@ def test_a_command_reports_settings_that_would_stop_django_from_starting(tmp_pat
     assert ended.returncode == 1
     assert "pgbus.E001" in ended.stderr
     assert "Traceback" not in ended.stderr
+
+
+def test_an_app_can_still_change_the_settings_while_a_command_starts(settings, monkeypatch):
+    monkeypatch.setattr(sys, "argv", ["manage.py", "runworker"])
+    settings.PGBUS = {"THREADS": 2}
+    AppConfig.create("django_pgbus")
+    settings.PGBUS["THREADS"] = 3
+    assert get_settings().THREADS == 3
 
 
 @pytest.mark.ci
