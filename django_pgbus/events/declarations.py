@@ -59,20 +59,27 @@ def _declared() -> dict[str, Declaration]:
     }
 
 
-def _resolve(name: str, declaration: Declaration | None) -> str | None:
-    """Return this code's name for a handler that another release calls `name`, or None if this code lacks it."""
-    path = path_of(name, declaration)
+def _import_for_lookup(path: str) -> Handler | None:
+    """Return the handler at `path`, or None. Mark the handlers that importing it registers, for `_declared()` to omit."""
     loaded_before = set(handlers)
     # Never import another service's module, because that would subscribe its handlers here.
-    at_path = handler_at(path) if is_ours(path) else loaded_handler_at(path)
-    handler = handler_named(name) or at_path
+    handler = handler_at(path) if is_ours(path) else loaded_handler_at(path)
     for new_path in set(handlers) - loaded_before:
         _imported_for_lookup[new_path] = handlers[new_path]
-    if handler and handler.stored_name != name:
+    return handler
+
+
+def _resolve(name: str, declaration: Declaration | None) -> str | None:
+    """Return this code's name for a handler that another release calls `name`, or None if this code lacks it."""
+    at_path = _import_for_lookup(path_of(name, declaration))
+    handler = handler_named(name) or at_path
+    if handler is None:
+        return None
+    if handler.stored_name != name:
         # The handler was renamed and is still found, for example through `old_name = new_name`. So it belongs to this
         # release, even if only this lookup has imported it.
         _imported_for_lookup.pop(handler.path, None)
-    return handler.stored_name if handler else None
+    return handler.stored_name
 
 
 def _stored() -> set[str]:

@@ -9,8 +9,6 @@ so. Its name, queue and priority are those of the highest-ranked release, normal
 
 A worker of pgbus 0.3.0 stores no release. While one runs, every subscription is kept, since it may be that worker's. A
 renamed handler keeps its stored name, which is the only one that such a worker may be able to run.
-
-Throughout, `first_names` maps each name of a handler to its first name, which identifies it across renames (see `names.py`).
 """
 
 from __future__ import annotations
@@ -68,6 +66,22 @@ class _State:
         return {Row(one.handler, one.pattern, one.queue, one.priority, one.idempotent) for one in self.stored}
 
 
+@dataclass(frozen=True, slots=True)
+class _Renames:
+    """Identifies a handler by its *first name*, the one that it had before any rename. See `names.py`."""
+
+    first_names: Mapping[str, str]  # {any known name of a handler: its first name}
+
+    def first_name(self, name: str) -> str:
+        """Return the name that a handler had before any rename."""
+        return self.first_names.get(name, name)
+
+    def all_names(self, handlers: Collection[str]) -> set[str]:
+        """Return the given names, and every other name of the same handlers."""
+        wanted = {self.first_name(name) for name in handlers}
+        return {*handlers, *(name for name, first in self.first_names.items() if first in wanted)}
+
+
 class _Change(NamedTuple):
     """What one transaction did to the table."""
 
@@ -89,14 +103,13 @@ def reconcile(*, own: Collection[str] = (), rebinds: bool = False, waits: bool =
     # Do everything that imports modules before the transaction, because importing can be slow.
     before = _read_state()
     aliases = _unrecorded_aliases(before)
-    first_names = _first_names(before, aliases)
-    names.remember(first_names)
-    absent = _absent_handlers(before, first_names)
+    renames = _renames(before, aliases)
+    names.remember(renames.first_names)
+    absent = _absent_handlers(before, renames)
     # This plan only shows whether to write, and which rows to lock. `_update_table()` plans again under the locks.
-    planned = _wanted_rows(before, first_names, absent)
+    planned = _wanted_rows(before, renames, absent)
     if not own and planned == before.rows:  # No row differs, and none needs a new `declared_at`.
         return 0
-    own_first_names = {first_names.get(name, name) for name in own}
 
     def transition() -> _Change:
         with transaction.atomic(using=database()):
@@ -105,10 +118,9 @@ def reconcile(*, own: Collection[str] = (), rebinds: bool = False, waits: bool =
                 handlers=sorted({row.handler for row in planned | before.rows}),
                 lock_timeout=None if waits else SUBSCRIPTION_LOCK_TIMEOUT,
             )
-            if rebinds:
-                own_aliases = [name for name, first in first_names.items() if first in own_first_names]
-                sql.REBIND.count(handlers=[*own, *own_aliases])
-            return _update_table(aliases, absent, own_first_names)
+            if rebinds:  # Forget that an operator had unsubscribed the caller's handlers.
+                sql.REBIND.count(handlers=sorted(renames.all_names(own)))
+            return _update_table(aliases, absent, own_first_names={renames.first_name(name) for name in own})
 
     change = retrying(transition)
     for name in sorted(change.removed_handlers):
@@ -124,18 +136,18 @@ def _update_table(aliases: Mapping[str, str], absent: set[str], own_first_names:
 
     aliases: {stored name: this code's name} for the subscribed names that no release has recorded.
     absent: the handlers to unsubscribe, unless the new read shows that deployed code may have them after all.
-    own_first_names: the first names of the handlers in the caller's code.
+    own_first_names: the handlers in the caller's code, by the names that they had before any rename.
     """
     state = _read_state()
-    first_names = _first_names(state, aliases)
-    removed_handlers = absent & _undeclared_handlers(state, first_names)
+    renames = _renames(state, aliases)
+    removed_handlers = absent & _undeclared_handlers(state, renames)
     old_rows = state.rows
-    new_rows = _wanted_rows(state, first_names, removed_handlers)
+    new_rows = _wanted_rows(state, renames, removed_handlers)
     if stale := {row.identity for row in old_rows} - {row.identity for row in new_rows}:
         sql.DROP.count(handlers=[name for name, _ in stale], patterns=[pattern for _, pattern in stale])
     changed_rows = new_rows - old_rows
     # The caller's own rows are written even if they are unchanged, to update their `declared_at`.
-    own_rows = {row for row in new_rows if first_names.get(row.handler, row.handler) in own_first_names}
+    own_rows = {row for row in new_rows if renames.first_name(row.handler) in own_first_names}
     write(list(changed_rows | own_rows))
     return _Change(old_rows, new_rows, removed_handlers)
 
@@ -181,16 +193,16 @@ def _unrecorded_aliases(state: _State) -> dict[str, str]:
     return {name: local_name for name in sorted(unrecorded) if (local_name := HANDLERS.resolve(name, None))}
 
 
-def _first_names(state: _State, aliases: Mapping[str, str]) -> dict[str, str]:
-    """Return the first name for each name that a release knows, and for each of the unrecorded `aliases`."""
+def _renames(state: _State, aliases: Mapping[str, str]) -> _Renames:
+    """Combine the renames that the releases have recorded with those that only the `aliases` show."""
     recorded = names.first_names(state.view)
     unrecorded = {alias: recorded.get(local_name, local_name) for alias, local_name in aliases.items()}
-    return unrecorded | recorded
+    return _Renames(unrecorded | recorded)
 
 
-def _declarations_in_force(view: known.View, first_names: Mapping[str, str]) -> dict[str, list[known.Found]]:
+def _declarations_in_force(view: known.View, renames: _Renames) -> dict[str, list[known.Found]]:
     """
-    Return {first name: the handler's declaration in each release in force}.
+    Return {a handler's name before any rename: its declaration in each release in force}.
 
     Each list is in the order of `view.releases`. It starts with the highest-ranked release, normally the newest.
     """
@@ -200,20 +212,20 @@ def _declarations_in_force(view: known.View, first_names: Mapping[str, str]) -> 
         declarations += view.in_force(HANDLERS.name, name)
     by_handler = defaultdict(list)
     for found in sorted(declarations, key=lambda found: rank[found.release.fingerprint]):
-        by_handler[first_names[found.name]].append(found)
+        by_handler[renames.first_name(found.name)].append(found)
     return dict(by_handler)
 
 
-def _wanted_rows(state: _State, first_names: Mapping[str, str], removed: Collection[str]) -> set[Row]:
+def _wanted_rows(state: _State, renames: _Renames, removed: Collection[str]) -> set[Row]:
     """Return the rows that the subscriptions table should have. `removed` names the handlers to unsubscribe."""
-    in_force = _declarations_in_force(state.view, first_names)
+    in_force = _declarations_in_force(state.view, renames)
     # Like `in_force`, the next two dicts are keyed by first name, so a renamed handler has one entry.
     stored_rows = defaultdict(list)
     for row in state.rows:
-        stored_rows[first_names.get(row.handler, row.handler)].append(row)
+        stored_rows[renames.first_name(row.handler)].append(row)
     unbound_patterns = defaultdict(set)  # the patterns that an operator has removed
     for name, pattern in state.unbound:
-        unbound_patterns[first_names.get(name, name)].add(pattern)
+        unbound_patterns[renames.first_name(name)].add(pattern)
 
     wanted: set[Row] = set()
     # A handler that no release in force declares keeps its rows, unless it is in `removed`.
@@ -247,14 +259,14 @@ def _merged_rows(
     return {Row(name, pattern, terms["queue"], terms["priority"], idempotent) for pattern in patterns}
 
 
-def _absent_handlers(state: _State, first_names: Mapping[str, str]) -> set[str]:
+def _absent_handlers(state: _State, renames: _Renames) -> set[str]:
     """Return the handlers to unsubscribe: no deployed release declares them, and this worker cannot import them either."""
     if not known.has_own_release():  # Only a worker that has stored its release unsubscribes handlers.
         return set()
-    return {name for name in _undeclared_handlers(state, first_names) if _is_absent(name, state.view)}
+    return {name for name in _undeclared_handlers(state, renames) if _is_absent(name, state.view)}
 
 
-def _undeclared_handlers(state: _State, first_names: Mapping[str, str]) -> set[str]:
+def _undeclared_handlers(state: _State, renames: _Renames) -> set[str]:
     """Return the names of the subscribed handlers that no deployed code has any more."""
     now = state.view.now
     if now is None:  # No release is recorded, so nothing is known about the deployed code.
@@ -264,13 +276,13 @@ def _undeclared_handlers(state: _State, first_names: Mapping[str, str]) -> set[s
     releases_by_handler = defaultdict(list)
     for release in state.view.releases:
         for name in release.declarations.get(HANDLERS.name, ()):
-            releases_by_handler[first_names[name]].append(release)
-    in_force = _declarations_in_force(state.view, first_names)
+            releases_by_handler[renames.first_name(name)].append(release)
+    in_force = _declarations_in_force(state.view, renames)
     first_deployed_at = min(release.deployed_at for release in state.view.releases)
 
     def may_be_declared(row: Any) -> bool:
         """Return whether some deployed code may still have this subscription's handler."""
-        handler = first_names.get(row.handler, row.handler)
+        handler = renames.first_name(row.handler)
         if releases := releases_by_handler[handler]:
             return handler in in_force or _may_come_back(releases)
         # No release knows the handler, but a worker of 0.3.0 that is just restarting may have it. Keep the row for a grace

@@ -11,6 +11,11 @@ from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
 from django_pgbus.releases.sql import IS_DEPLOYING
 
 
+def _words_and_wildcards(topic: str) -> str:
+    """Return an array of the words that a matching pattern may contain: {orders, paid, *, #} for "orders.paid"."""
+    return f"string_to_array({topic} || '.*.#', '.')"
+
+
 def _subscribers(topic: str, prefixes: str, suffixes: str, words: str) -> str:
     """
     Return a query for the handlers of a topic, each once even if several of its patterns match.
@@ -20,8 +25,7 @@ def _subscribers(topic: str, prefixes: str, suffixes: str, words: str) -> str:
     if the topic contains all literal words of the pattern. The CASE enforces that order, because the planner assumes that
     the regular expression is the cheaper test.
 
-    The arguments are SQL expressions. `words` is an array of the topic's words and the two wildcards: for the topic
-    "orders.paid", it is {orders, paid, *, #}. A pattern with any other word, such as "*.eu.#", cannot match.
+    The arguments are SQL expressions. `words` comes from `_words_and_wildcards()`.
     """
     return f"""
         SELECT DISTINCT ON (subscription.handler)
@@ -51,7 +55,7 @@ PUBLISH = Statement(
         SELECT event.nth, event.id, event.topic, event.payload,
                string_to_array(event.prefixes, ' ') AS prefixes,
                string_to_array(event.suffixes, ' ') AS suffixes,
-               string_to_array(event.topic || '.*.#', '.') AS words
+               {_words_and_wildcards("event.topic")} AS words
         FROM unnest(%(ids)s::uuid[], %(topics)s::text[], %(payloads)s::text[], %(prefixes)s::text[],
                     %(suffixes)s::text[])
              WITH ORDINALITY AS event (id, topic, payload, prefixes, suffixes, nth)
@@ -107,7 +111,7 @@ _SUBSCRIBERS_OF_ONE = _subscribers(
     topic="%(topic)s::text",
     prefixes="string_to_array(%(prefixes)s::text, ' ')",
     suffixes="string_to_array(%(suffixes)s::text, ' ')",
-    words="string_to_array(%(topic)s::text || '.*.#', '.')",
+    words=_words_and_wildcards("%(topic)s::text"),
 )
 # The usual case of PUBLISH, which is cheaper to plan: one event without a delay. Returns one row per job.
 PUBLISH_ONE = Statement(
@@ -497,15 +501,18 @@ SUM_COUNTS = Statement(
 # While more jobs than this wait for a newer worker or new code, no claim is purged: an unchecked job may need it.
 MAX_PARKED_CHECKED = 10_000
 
+# Conditions on `copy`, a job of the same event as `claim`.
+#
+# The claims of the handler "shop.audit" say "shop.audit" or, with a tenant, "shop.audit@acme". Appending '@' to both sides
+# matches these two, but not "shop.audit_log".
+_HAS_SAME_HANDLER = "starts_with(claim.handler || '@', copy.task || '@')"
+# A renamed handler's jobs have its new name, but its claims keep the old one. So any claim of the event may be this job's.
+_HAS_RENAMED_HANDLER = "copy.task = ANY (%(renamed)s::text[])"
+_MAY_HAVE_SAME_HANDLER = f"({_HAS_SAME_HANDLER} OR {_HAS_RENAMED_HANDLER})"
+
 # Delete old completed claims. A claim is kept while a job or dead letter exists for the same event and handler, because
 # the handler could otherwise run again. OFFSET 0 makes PostgreSQL check the claims one by one, oldest first, until it
 # reaches the limit. With joins it would read all jobs and all claims.
-#
-# A job of the same event (`copy`) keeps a claim in two cases:
-# - It has the claim's handler. For the task "shop.audit", that is "shop.audit" or, with a tenant, "shop.audit@acme".
-#   Appending '@' to both sides lets starts_with() match these two, but not "shop.audit_log".
-# - Its task is in `renamed`, the new names of renamed handlers. Claims keep a handler's first name, so the statement
-#   cannot tell which claim is this job's, and keeps all claims of the event.
 #
 # `reached` is a deleted claim's completion time, in Unix seconds. The next call resumes there by passing it as `after`.
 PURGE_CLAIMS = Statement(
@@ -529,21 +536,21 @@ PURGE_CLAIMS = Statement(
               SELECT 1
               FROM pgbus_messages AS copy
               WHERE copy.event_id = claim.event_id
-                AND (starts_with(claim.handler || '@', copy.task || '@') OR copy.task = ANY (%(renamed)s::text[]))
+                AND {_MAY_HAVE_SAME_HANDLER}
               OFFSET 0
           )
           AND NOT EXISTS (
               SELECT 1
               FROM pgbus_delayed AS copy
               WHERE copy.event_id = claim.event_id
-                AND (starts_with(claim.handler || '@', copy.task || '@') OR copy.task = ANY (%(renamed)s::text[]))
+                AND {_MAY_HAVE_SAME_HANDLER}
               OFFSET 0
           )
           AND NOT EXISTS (
               SELECT 1
               FROM pgbus_dead_letters AS copy
               WHERE copy.event_id = claim.event_id
-                AND (starts_with(claim.handler || '@', copy.task || '@') OR copy.task = ANY (%(renamed)s::text[]))
+                AND {_MAY_HAVE_SAME_HANDLER}
               OFFSET 0
           )
         ORDER BY claim.completed_at
