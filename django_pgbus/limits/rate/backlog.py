@@ -22,7 +22,7 @@ class Backlog:
     This is only a hint: a claim reads the rows again. Three functions describe the queue group:
 
     rank: returns a queue's place in the claim order, or None if the group does not serve the queue.
-    lead: returns how many more jobs a level has supplied than others of equal rank and priority. Such levels take turns,
+    surplus: returns how many more jobs a level has supplied than others of equal rank and priority. Such levels take turns,
         so the one with the lowest number goes first.
     accepts: returns whether the group's pool runs a task.
     """
@@ -30,11 +30,11 @@ class Backlog:
     def __init__(
         self,
         rank: Callable[[str], int | None],
-        lead: Callable[[Level], int] = lambda level: 0,
+        surplus: Callable[[Level], int] = lambda level: 0,
         accepts: Callable[[str], bool] = lambda task: True,
     ) -> None:
         self._queue_rank = rank
-        self._lead = lead
+        self._surplus = surplus
         self._accepts = accepts
         self._heads: dict[str, list[Head]] = {}  # by key
         self._head_count = 0
@@ -131,7 +131,11 @@ class Backlog:
         return chosen
 
     def _peek(self, level: Level, limit: int, first_ready_id: int | None) -> list[Head]:
-        """Return up to `limit` of a level's oldest due heads that precede its first ready job. They stay in the heap."""
+        """
+        Return up to `limit` of a level's due heads, oldest first, without removing them.
+
+        A *head* is the first parked job of one rate key in one queue. Only those older than `first_ready_id` are returned.
+        """
         heads: list[Head] = []
         while len(heads) < limit:
             head = self._oldest_or_forget(level)
@@ -143,7 +147,7 @@ class Backlog:
         return heads
 
     def postpone(self, keys: Iterable[str]) -> None:
-        """Make the heads of these keys due no sooner than `RETRY_SECONDS` from now."""
+        """Make the first parked jobs of these keys due no sooner than `RETRY_SECONDS` from now."""
         soonest = time.monotonic() + RETRY_SECONDS
         self.update(
             {key: [head._replace(due=max(head.due, soonest)) for head in self._heads.get(key, ())] for key in keys}
@@ -152,7 +156,7 @@ class Backlog:
     def _claim_order(self, level: Level) -> tuple[int | None, int, int]:
         """Return a sort key for levels. The queue group claims from the level with the lowest value first."""
         # Sort by the order of the group's queues, then by priority, then by which level has supplied the fewest jobs.
-        return self._queue_rank(level.queue), -level.priority, self._lead(level)
+        return self._queue_rank(level.queue), -level.priority, self._surplus(level)
 
     def _due_levels(self) -> list[tuple[Level, Head]]:
         """Return each level that has a due head, with its oldest one."""

@@ -12,38 +12,44 @@ from django_pgbus.limits.rate import sql
 from django_pgbus.limits.rate.policy import MAX_BURST, Override, Rate
 from django_pgbus.postgres import Statement
 
+# A token lets one job start. It becomes *due* at a set time, and expires shortly afterwards.
 CLAIM_AHEAD_SECONDS: Final = 0.07  # a waiting job is claimed this long before its token is due
 BATCH_SECONDS: Final = 0.04  # the same claim also takes the tokens that are due up to this much later
-# A token is due at least this many round trips after it is taken, because its transaction must end first.
-ROUND_TRIPS_UNTIL_START: Final = 6
-# The commit may also wait for a disk or a standby. For that wait, this multiple of a recent commit's duration is added.
-COMMITS_UNTIL_START: Final = 1.25
-MAX_LEAD_SECONDS: Final = 0.5  # the most time that a token leaves for those round trips and the commit
 MAX_AHEAD_SECONDS: Final = 1.5  # no worker, including one of 0.2.0, takes a token that is due later than this
 OLD_WORKER_WAKE_SECONDS: Final = 0.2  # a worker of 0.2.0 moves a job to its queue this long before its token
 # A job may start late by this fraction of the delay that its rate limit tolerates (`Rate.allowance`). The rest covers
 # clock error and the time between checking the clock and calling the task.
 USABLE_ALLOWANCE: Final = 0.8
+
 # A job's token must be due at least this long before the job expires, or it could expire while it is passed to a thread.
 DEADLINE_MARGIN_SECONDS: Final = 0.02
 # A job is given up early if it would expire before its token is due. That check covers only near deadlines: up to this
 # many seconds after the last token that a claim could take now.
 DEADLINE_LOOKAHEAD_SECONDS: Final = 0.3
-# Under a high limit, ordinary tokens can expire before their jobs start. While such a limit is not being reached, jobs get
-# *long* tokens. A long token costs this many ordinary tokens, and stays valid for this many times `Rate.reserve` longer.
+
+# Under a high limit, a token can expire before its job starts. So a key that is below such a limit gives out *long* tokens.
+# With N = LONG_TOKEN_INTERVALS, a long token uses up N ordinary ones, and gets N * `Rate.reserve` extra seconds.
 #
-# For example, at 5,000 starts per second, each second leaves a reserve of 0.04 s unused, which is room for about 190 starts.
-# A long token lasts 8 * 0.04 = 0.32 s longer. Long tokens are 8 times further apart, so 0.32 s also contain about 190 of
-# them. Even if all those jobs start late, in the next period, they fit into its reserve.
+# The two factors cancel out, so the jobs that start late fit into the time that each period leaves unused (its reserve).
+# In round figures, at 5,000 starts per second:
+#
+#   the reserve       0.04 s, with an ordinary token every 0.2 ms: room for 200 starts
+#   the extra time    0.32 s, with a long token every 1.6 ms: at most 200 late starts
 LONG_TOKEN_INTERVALS: Final = 8
+
 MAX_CLOCK_DRIFT: Final = 0.0005  # seconds per second, the most that NTP slews a clock
 MAX_RELEASED: Final = 200  # how many earlier job ids `KeyState.released` keeps when one is added
 MAX_EXPIRED: Final = 1000  # the most expired jobs that one transaction handles
 MAX_GIVEN_BACK: Final = MAX_BURST  # the most expired tokens that a process remembers for one key
-# A token is postponed until after its commit if that commit would take more than this fraction of the token's valid time.
-MAX_COMMIT_FRACTION: Final = 0.25
 ROUNDING_SECONDS: Final = 1e-5  # storing a time in the database changes it by less than this
 
+# A token is due at least this many round trips after it is taken, because its transaction must end first.
+ROUND_TRIPS_UNTIL_START: Final = 6
+# The commit may also wait for a disk or a standby. For that wait, this multiple of a recent commit's duration is added.
+COMMITS_UNTIL_START: Final = 1.25
+MAX_LEAD_SECONDS: Final = 0.5  # the most time that a token leaves for those round trips and the commit
+# A token is postponed until after its commit if that commit would take more than this fraction of the token's valid time.
+MAX_COMMIT_FRACTION: Final = 0.25
 # The weight of a new measurement in the moving average of round trips. The average rises quickly and falls slowly, because
 # an estimate that is too low lets tokens expire.
 RISING_WEIGHT: Final = 1 / 2
@@ -129,6 +135,11 @@ class _DatabaseClock:
 clock: Final = _DatabaseClock()
 
 
+def _seconds_claimable_ahead(ahead: float) -> float:
+    """Return how many seconds into the future a claim may take tokens, including `ahead` extra seconds."""
+    return min(clock.claim_ahead + BATCH_SECONDS + ahead, MAX_AHEAD_SECONDS)
+
+
 def _stored_rate(row: Any) -> Rate | None:
     """Return the limit that was last applied to a key's row, or None if there is none yet."""
     return None if row.starts is None else Rate(to=row.starts, per=row.period, burst=row.burst)
@@ -208,26 +219,25 @@ class KeyState:
         return deadline is not None and deadline <= start + DEADLINE_MARGIN_SECONDS
 
     def take(self, rate: Rate) -> Token:
-        """
-        Take the next token, and advance `next_at`.
+        """Take the next token, and advance `next_at`."""
+        # A key with tokens to spare may give a *long* one, which uses up several ordinary ones and expires later. That is
+        # safe only if all workers leave `rate.reserve` seconds of each period unused, which those of pgbus 0.2.0 do not.
+        has_spare_tokens = self.is_below_limit and self.next_at < self.now + BATCH_SECONDS
+        may_have_old_workers = bool(self.released)  # They add every job that they promote to this list.
+        is_long = has_spare_tokens and not may_have_old_workers and rate.reserve > 0
 
-        Under a high limit, a token can expire before its job starts. While such a limit is not being reached, the token is
-        therefore *long*: it stays valid for longer, and counts as `LONG_TOKEN_INTERVALS` ordinary tokens.
-        """
-        # Long tokens keep to the limit only if all workers leave `rate.reserve` seconds of each period unused. Workers of
-        # pgbus 0.2.0 do not. They list each job that they promote in `released`, so an entry there may come from one.
-        may_have_old_workers = bool(self.released)
-        has_room = self.is_below_limit and self.next_at < self.now + BATCH_SECONDS
-        is_long = has_room and not may_have_old_workers and rate.reserve > 0
-        valid_for = rate.allowance * USABLE_ALLOWANCE
+        valid_seconds = rate.allowance * USABLE_ALLOWANCE
         if is_long:
-            valid_for += rate.reserve * LONG_TOKEN_INTERVALS
-        # The job cannot start until the commit, `clock.lead` from now. If that uses up much of `valid_for`, delay the token.
-        delay = clock.lead if clock.lead > valid_for * MAX_COMMIT_FRACTION else 0.0
+            valid_seconds += rate.reserve * LONG_TOKEN_INTERVALS
+
+        # The job cannot start before the commit. If that wait would use up much of the token's time, postpone the token.
+        seconds_until_commit = clock.lead
+        delay = seconds_until_commit if seconds_until_commit > valid_seconds * MAX_COMMIT_FRACTION else 0.0
+
         at = rate.token_at(self.next_at, self.now + delay)
         self.next_at = rate.advance(self.next_at, at, LONG_TOKEN_INTERVALS if is_long else 1)
         earliest = clock.monotonic(at)
-        return Token(earliest, earliest + valid_for, at, self.next_at, self.key, rate, self.override)
+        return Token(earliest, earliest + valid_seconds, at, self.next_at, self.key, rate, self.override)
 
     def give_back(self, unspent: Iterable[Token]) -> None:
         """Refund unspent tokens, newest first, by moving `next_at` back by up to one interval for each."""
@@ -253,11 +263,6 @@ class KeyState:
         due = self.now if rate is None else rate.token_at(self.next_at, self.now)
         # A worker of pgbus 0.2.0 may share this key, and needs the time before the token to move a job to its queue.
         self.wake_at = max(self.now, due - OLD_WORKER_WAKE_SECONDS)
-
-
-def _seconds_claimable_ahead(ahead: float) -> float:
-    """Return how many seconds into the future a claim may take tokens, including `ahead` extra seconds."""
-    return min(clock.claim_ahead + BATCH_SECONDS + ahead, MAX_AHEAD_SECONDS)
 
 
 def lock(keys: Iterable[str]) -> dict[str, KeyState]:
