@@ -17,13 +17,15 @@ from django_pgbus.brokers.inbox import receiving
 from django_pgbus.events import sql as event_sql
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.jobs import constraints, operations
-from django_pgbus.models import DeadLetter, Message, StoredStep, WorkflowMessage
+from django_pgbus.models import DeadLetter, Message, ProcessedEvent, StoredStep, WorkflowMessage
 from django_pgbus.tasks import redriving
 from django_pgbus.tasks.middleware import TenantAware
 from django_pgbus.workflows import waking
 from tests.brokers import inbox_tasks
-from tests.events.sample_handlers import claim_event, pick_up, picked_up, publish_once
+from tests.events.sample_handlers import ONCE, claim_event, pick_up, picked_up, publish_once
 from tests.support import queueing
+from tests.support.factories import BlockedExecutionFactory
+from tests.support.mutations import fails_if, without
 from tests.support.queueing import state
 from tests.workflows.waiting import dying_after_commit, receives, result, run_next, sleeper, unread
 
@@ -193,6 +195,21 @@ def test_a_tenants_claim_is_kept_while_a_duplicate_waits():
     with tenant("acme"):
         publish_once(event)
     assert not event_sql.PURGE_CLAIMS.rows(age="0 seconds", after=0, limit=10, renamed=[])
+
+
+@fails_if(without("PURGE_CLAIMS", ("WHERE event_id IS NOT NULL", "WHERE false")))
+def test_a_tenants_claim_is_kept_while_a_duplicate_is_parked():
+    def claims_after_purge():
+        event_sql.PURGE_CLAIMS.rows(age="0 seconds", after=0, limit=10, renamed=[])
+        return list(ProcessedEvent.objects.values_list("event_id", "handler"))
+
+    event = uuid4()
+    assert is_handled_in("acme", event)
+    assert is_handled_in("acme", uuid4())
+    duplicate = BlockedExecutionFactory(waits_for="feature", event_id=event, task=ONCE)
+    assert claims_after_purge() == [(event, f"{ONCE}@acme")]
+    duplicate.delete()
+    assert claims_after_purge() == []
 
 
 def test_ids_that_were_stored_without_a_tenant_still_match(settings):
