@@ -498,6 +498,22 @@ SUM_COUNTS = Statement(
 
 # --- retention ----------------------------------------------------------------------------------------
 
+
+def parked_for_upgrade(columns: str, *, limit: int | str) -> str:
+    """
+    Return a query for the first `limit` jobs that wait for a newer worker or new code, under the alias `blocked`.
+
+    A handler's job is parked for no other reason. No index finds parked jobs by event, so the caller searches these rows.
+    """
+    return f"""
+        SELECT {columns}
+        FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.waits_for = 'feature'
+        ORDER BY blocked.key, blocked.due_at, blocked.priority DESC, blocked.id
+        LIMIT {limit}
+    """
+
+
 # While more jobs than this wait for a newer worker or new code, no claim is purged: an unchecked job may need it.
 MAX_PARKED_CHECKED = 10_000
 
@@ -517,14 +533,7 @@ _MAY_HAVE_SAME_HANDLER = f"({_HAS_SAME_HANDLER} OR {_HAS_RENAMED_HANDLER})"
 # `reached` is a deleted claim's completion time, in Unix seconds. The next call resumes there by passing it as `after`.
 PURGE_CLAIMS = Statement(
     sql=f"""
-    -- A handler's job is parked only to wait for a newer worker or new code. No index finds these jobs by event.
-    WITH parked AS (
-        SELECT blocked.event_id
-        FROM pgbus_blocked_executions AS blocked
-        WHERE blocked.waits_for = 'feature'
-        ORDER BY blocked.key, blocked.due_at, blocked.priority DESC, blocked.id
-        LIMIT {MAX_PARKED_CHECKED + 1}
-    ),
+    WITH parked AS ({parked_for_upgrade("blocked.event_id", limit=MAX_PARKED_CHECKED + 1)}),
     old AS (
         SELECT claim.event_id, claim.handler
         FROM pgbus_processed_events AS claim

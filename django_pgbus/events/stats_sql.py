@@ -7,23 +7,18 @@ first `reach` rows. The jobs of one event are selected with BETWEEN, so that onl
 (see `batches/sql.py`).
 """
 
+from django_pgbus.events.sql import parked_for_upgrade
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
 
-# A handler job is parked only to wait for a newer worker (`waits_for = 'feature'`). No index lists parked jobs by event, so
-# this query reads the first `reach` jobs with that reason, and the enclosing statement picks the handler jobs among them.
-_PARKED = """SELECT 'parked' AS place, 'parked' AS state, parked.id, parked.event_id, parked.topic, parked.task,
+_PARKED_COLUMNS = """blocked.id, blocked.event_id, blocked.topic, blocked.task, blocked.queue, blocked.attempts,
+               blocked.suspect, blocked.due_at, blocked.key, blocked.enqueued_at"""
+# These rows include the jobs of tasks. The enclosing statement picks the handler jobs among them.
+_PARKED = f"""SELECT 'parked' AS place, 'parked' AS state, parked.id, parked.event_id, parked.topic, parked.task,
                    parked.queue, parked.attempts, parked.suspect, false AS discard_requested, NULL AS leased_until,
                    NULL AS worker, parked.due_at, '' AS reason, parked.key, parked.enqueued_at, NULL AS started_at,
                    NULL AS ended_at
-            FROM (
-                SELECT blocked.id, blocked.event_id, blocked.topic, blocked.task, blocked.queue, blocked.attempts,
-                       blocked.suspect, blocked.due_at, blocked.key, blocked.enqueued_at
-                FROM pgbus_blocked_executions AS blocked
-                WHERE blocked.waits_for = 'feature'
-                ORDER BY blocked.key, blocked.due_at, blocked.priority DESC, blocked.id
-                LIMIT %(reach)s::int
-            ) AS parked"""
+            FROM ({parked_for_upgrade(_PARKED_COLUMNS, limit="%(reach)s::int")}) AS parked"""
 
 # Count the event handlers' jobs in each state, up to `limit` + 1 per table. The oldest events are read first, so the
 # running jobs are usually counted even if the limit is reached.
