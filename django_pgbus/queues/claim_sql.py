@@ -138,18 +138,18 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     Return the SQL of one claim for a queue group's children and threads, each with its own levels, floors and limit.
 
     - `offered` locks the candidates for the child processes. It is evaluated lazily, so it locks only the rows read.
-    - `first_left` finds the first candidate that must stay in the queue: no child is free for it, and its task is not
+    - `no_child` finds the first candidate that must stay in the queue: no child is free for it, and its task is not
       in `prefetch_tasks`.
-    - `for_children` has the candidates before that one, or all of them if `first_left` is empty.
+    - `for_children` has the candidates before that one, or all of them if `no_child` is empty.
     - `for_threads` locks other jobs for the threads.
     - `claimed` leases the jobs of both pools.
 
-    For example, with two free children and five candidates that may not be prefetched, `first_left` is the third candidate,
+    For example, with two free children and five candidates that may not be prefetched, `no_child` finds the third candidate,
     and the children get the first two.
 
     A row has the columns of CLAIM, and:
 
-    - `ran_out_of_children`: whether `first_left` has found a job.
+    - `ran_out_of_children`: whether `no_child` has found a job.
     - `for_child`: whether the job was claimed for the children.
     - `is_marked`: for a Celery task, true if this claim has recorded its start, and false if the claim has only checked
       that it may start. Otherwise NULL.
@@ -163,13 +163,14 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     """
     return f"""
     WITH offered AS MATERIALIZED ({_ready_for("children")}),
-    first_left AS (
+    -- The first job for which no child is free. If there is none, the LIMIT of `for_children` is NULL, which means no limit.
+    no_child AS (
         SELECT nth - 1 AS jobs_before
         FROM (SELECT task, row_number() OVER (ROWS UNBOUNDED PRECEDING) AS nth FROM offered) AS job
         WHERE nth > %(children_free)s::int AND task <> ALL (%(prefetch_tasks)s::text[])
         LIMIT 1
     ),
-    for_children AS (SELECT * FROM offered LIMIT (SELECT jobs_before FROM first_left)),
+    for_children AS (SELECT * FROM offered LIMIT (SELECT jobs_before FROM no_child)),
     for_threads AS MATERIALIZED ({_ready_for("threads", "AND id NOT IN (SELECT id FROM for_children)")}),
     claimed AS (
         {_LEASE}
@@ -177,15 +178,15 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
         {_RETURN_CLAIMED}
     ) {more_tables}
     SELECT claimed.*, id IN (SELECT id FROM for_children) AS for_child, {is_marked} AS is_marked,
-           ends.*, EXISTS (SELECT FROM first_left) AS ran_out_of_children
+           ends.*, EXISTS (SELECT FROM no_child) AS ran_out_of_children
     FROM (SELECT {_last_ready("threads")} AS threads_last_ready,
                  {_last_ready("children")} AS children_last_ready OFFSET 0) AS ends
     LEFT JOIN claimed ON true
     """
 
 
-# Leases ready jobs for the threads and the child processes of one queue group. With the settings that precede it behind a
-# pooler, it is close to the 4,096 characters up to which psycopg caches a statement.
+# Leases ready jobs for the threads and the child processes of one queue group. Keep this SQL short: psycopg caches
+# only statements of up to 4,096 characters. This one nearly reaches that when settings are prepended for a pooler.
 CLAIM_FOR_POOLS = Statement(sql=claim_for_pools(), locks=("messages",))
 
 

@@ -30,9 +30,8 @@ from django_pgbus.queues import claim_sql, poll_rows
 from django_pgbus.queues.message import Delivery, Level, Token
 from django_pgbus.queues.poll_rows import LEASE_EXPIRED, READY, PollRows, SeenJob, Snapshot
 
-# A worker normally looks for jobs only above the last position that it claimed. It waits this long before it moves that
-# starting point forward, because a short transaction may still commit a job at a lower position without a NOTIFY
-# (busy producers skip most of them).
+# Claims scan only above a position called the floor. The floor moves up to a claimed job only after this delay, because a
+# short transaction may still commit a job at a lower position without a NOTIFY (busy producers skip most of them).
 FLOOR_DELAY_SECONDS: Final = 0.050
 # A poll also searches the positions that claims no longer scan, to find missed jobs and expired leases. It reads at
 # most this many rows per queue and priority. The value must match the LIMIT in claim_sql.POLL.
@@ -41,8 +40,8 @@ MAX_RESCAN_ROWS: Final = 5000
 # duration, so that rescans take at most about 5% of the time.
 MIN_RESCAN_PAUSE_SECONDS: Final = 0.95
 RESCAN_PAUSE_FACTOR: Final = 20
-# Saved floors become the bases once all older transactions have ended. A long transaction makes them pile up, so no more
-# are saved while this many are waiting.
+# A saved floor becomes the lower bound of rescans (the base) once the transactions that were open when it was saved have
+# ended. A long transaction makes saved floors pile up, so no more are saved while this many are waiting.
 MAX_SAVED_FLOORS: Final = 8
 
 
@@ -130,6 +129,14 @@ class Floor:
     def lower(self, below: int) -> None:
         """Make the next claim scan all positions greater than `below`, by lowering the floor if necessary."""
         self.floor = min(self.floor, below)
+
+    def start_claims_above(self, position: int) -> None:
+        """Raise the floor to this position, unless it is already higher."""
+        self.floor = max(self.floor, position)
+
+    def start_rescans_above(self, position: int) -> None:
+        """Raise the base to this position, unless it is already higher."""
+        self.base = max(self.base, position)
 
     def reach(self) -> int:
         """Return how far the claims have advanced: the highest recently claimed position, or the floor if that is higher."""
@@ -308,7 +315,8 @@ class Claimer:
         """
         Read the queues and priorities in use, the paused queues and the next due times, in one statement.
 
-        About once a second, the statement also searches `levels` for ready jobs and expired leases (a rescan).
+        About once a second, the statement also searches `levels` for ready jobs and expired leases (a rescan). Its
+        result also moves the positions at which later claims and rescans start.
         """
         began = time.monotonic()
         is_rescan = began >= self.next_rescan
@@ -317,25 +325,23 @@ class Claimer:
             self.floors.setdefault(level, Floor())
         # How far the claims have advanced in each level. The rescan looks for missed jobs up to these positions.
         reached = {level: self.floors[level].reach() for level in rescanned}
-        floors_have_moved = is_rescan and reached != self._last_saved_floors
-        saves_floors = floors_have_moved and len(self._saved_floors) < MAX_SAVED_FLOORS
-        found = self._send_poll(queues, reached, lease, is_rescan=is_rescan, take_xid=saves_floors)
+        take_xid = is_rescan and self._should_save_floors(reached)
+        found = self._send_poll(queues, reached, lease, is_rescan=is_rescan, take_xid=take_xid)
         if self._is_new_server(found.snapshot):
             self.forget()
             return PollResult(
                 levels={}, paused=set(), due_in={}, expired_leases=[], ready_levels=set(), new_server=True
             )
         polled = _result_of(found)
-        self._leased_below_base = {job.id: job.level for job in found.below_base if job.state != READY}
-        if rescanned:
-            self._move_floors(found, reached, polled.ready_levels)
-        if saves_floors and found.snapshot.xid is not None:
-            self._saved_floors.append(SavedFloors(reached, found.snapshot.xid))
-            self._last_saved_floors = reached
+        self._update_scan_state(found, reached, polled.ready_levels)
         if is_rescan:
             polled.was_rescan = True
             self._schedule_rescan(last_duration=time.monotonic() - began)
         return polled
+
+    def _should_save_floors(self, reached: dict[Level, int]) -> bool:
+        """Return whether these positions differ from the last saved ones, and there is room to save them."""
+        return reached != self._last_saved_floors and len(self._saved_floors) < MAX_SAVED_FLOORS
 
     def _send_poll(
         self, queues: Sequence[str], reached: dict[Level, int], lease: float, *, is_rescan: bool, take_xid: bool
@@ -389,27 +395,37 @@ class Claimer:
         sequence_went_back = snapshot.last_position < highest_seen
         return identity_changed or sequence_went_back
 
-    def _move_floors(self, found: PollRows, reached: dict[Level, int], ready_levels: set[Level]) -> None:
+    def _update_scan_state(self, found: PollRows, reached: dict[Level, int], ready_levels: set[Level]) -> None:
         """
-        After a rescan, update each level's floor and its base, the position at or below which no new job can appear.
+        Use the rows of a poll to decide what later claims and polls must read.
 
         reached: for each rescanned level, the position up to which the poll has searched for missed jobs.
         """
+        self._leased_below_base = {job.id: job.level for job in found.below_base if job.state != READY}
+        if reached:
+            self._move_scan_starts(found, reached, ready_levels)
+        if found.snapshot.xid is not None:
+            # Once all transactions older than `xid` have ended, no new job can appear at or below these positions.
+            self._saved_floors.append(SavedFloors(reached, found.snapshot.xid))
+            self._last_saved_floors = reached
+
+    def _move_scan_starts(self, found: PollRows, reached: dict[Level, int], ready_levels: set[Level]) -> None:
+        """After a rescan, update where each level's rescans start (its base) and where its claims start (its floor)."""
         safe_bases = self._pop_safe_bases(found.snapshot.xmin)
         for level, read_up_to in reached.items():
-            floor = self.floors[level]
+            scans = self.floors[level]
             jobs = found.below_floor[level]
-            # Later rescans start above the base, so the base may pass only positions that this rescan has read.
-            new_base = min(safe_bases.get(level, floor.base), read_up_to)
+            # Later rescans may skip only positions at which no new job can appear, and which this rescan has read.
+            new_base = min(safe_bases.get(level, scans.base), read_up_to)
             if len(jobs) >= MAX_RESCAN_ROWS:  # The rescan stopped early, at its row limit.
                 new_base = min(new_base, jobs[-1].position)
-            floor.base = max(floor.base, new_base)
+            scans.start_rescans_above(new_base)
             for job in jobs:
                 self._keep_track_of(job)
             # If the level has no ready job, move the floor past the dead rows that other workers left. Move it only to the
             # last position issued before the previous rescan, so that jobs committed since then are not skipped.
             if level not in ready_levels:
-                floor.floor = max(floor.floor, self._last_issued_position)
+                scans.start_claims_above(self._last_issued_position)
         self._last_issued_position = found.snapshot.last_position
 
     def _keep_track_of(self, job: SeenJob) -> None:

@@ -186,7 +186,7 @@ REQUEUE = Statement(
     SET leased_until = NULL,
         delivery = message.delivery + 1,
         attempts = {ATTEMPTS} - CASE WHEN mine.counted THEN 0 ELSE 1 END,
-        errors = CASE WHEN NOT mine.counted THEN message.errors ELSE {_ERRORS_WITH_WORKER_LOST} END,
+        errors = CASE WHEN mine.counted THEN {_ERRORS_WITH_WORKER_LOST} ELSE message.errors END,
         suspect = message.suspect OR mine.suspect,
         started = false,
         ready_at = statement_timestamp(),
@@ -258,7 +258,7 @@ REQUEUE_EXPIRED = Statement(
     UPDATE pgbus_messages AS message
     SET leased_until = NULL,
         attempts = {ATTEMPTS} - CASE WHEN judged.counted THEN 0 ELSE 1 END,
-        errors = CASE WHEN NOT judged.counted THEN message.errors ELSE {_ERRORS_WITH_WORKER_LOST} END,
+        errors = CASE WHEN judged.counted THEN {_ERRORS_WITH_WORKER_LOST} ELSE message.errors END,
         suspect = true,
         started = false,
         ready_at = statement_timestamp(),

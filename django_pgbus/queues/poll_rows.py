@@ -43,7 +43,8 @@ class PollRows:
     """
     The rows of one poll, by kind.
 
-    Claims scan a level above its *floor*. No new job can appear at or below its *base*, so polls search only above that.
+    The poll is given two queue positions for each level. The *floor* is how far claims have advanced. The *base* is the
+    position at or below which no new job can appear. They divide the jobs into three lists.
     """
 
     snapshot: Snapshot
@@ -52,9 +53,10 @@ class PollRows:
     due_in: dict[str, float] = field(default_factory=dict)  # seconds until each queue's next job is due
     has_rate_limited_jobs: bool = False  # some parked job waits for a rate limit
     has_unsupported_jobs: bool = False  # some parked job waits for a worker with newer code
-    below_floor: defaultdict[Level, list[SeenJob]] = field(default_factory=lambda: defaultdict(list))  # in queue order
-    above_floor: list[SeenJob] = field(default_factory=list)
-    below_base: list[SeenJob] = field(default_factory=list)  # the jobs that were looked up by id
+    below_base: list[SeenJob] = field(default_factory=list)  # position <= base; these jobs are looked up by id
+    # base < position <= floor, in queue order
+    below_floor: defaultdict[Level, list[SeenJob]] = field(default_factory=lambda: defaultdict(list))
+    above_floor: list[SeenJob] = field(default_factory=list)  # floor < position
 
 
 def parse(rows: Sequence[Any]) -> PollRows:

@@ -29,18 +29,17 @@ from django_pgbus.queues.message import Delivery, Level, Token
 
 class StartMarks(NamedTuple):
     """
-    The statements with which a claim also records that its jobs have started, which saves each run a statement.
+    The SQL to claim jobs and mark them as started in one step, which saves each run a statement.
 
-    The Celery integration supplies them. Both statements take the claim's parameters.
+    The Celery integration supplies both statements. They take the parameters of `claim_sql.claim_for_pools()`.
 
-    claim: extends `claim_sql.claim_for_pools()` to record the starts. It records none if it claims more jobs than there
-        are child processes free and up.
-    find: returns the fencing token of each job that this worker has leased and whose start `claim` may have recorded.
+    claim_and_mark: claims jobs and marks them. It marks none if it claims more jobs than there are idle, running children.
+    find_marked: after a lost reply, returns the fencing tokens of this worker's jobs that may have been marked.
     task_sets: further parameters of both statements, each a fixed set of task names.
     """
 
-    claim: Statement
-    find: Statement
+    claim_and_mark: Statement
+    find_marked: Statement
     task_sets: Mapping[str, Collection[str]]
 
 
@@ -78,6 +77,17 @@ def _levels_read_to_end(levels: list[Level], claimed: Claimed) -> list[Level]:
     return [*takewhile(lambda level: level != claimed.deliveries[-1].level, levels)]
 
 
+def _pass_skipped_jobs(claimer: Claimer, levels: list[Level], up_to: Mapping[Level, int], began: float) -> None:
+    """
+    Let a pool's floors pass the other pool's jobs, so that later claims do not reread them.
+
+    For example, if the threads took position 5 and skipped the children's 6 to 9, record 9 as claimed for the threads.
+    """
+    for level in levels:
+        if level in up_to:
+            claimer.floors[level].record_claim(began, up_to[level])
+
+
 class SplitClaimer:
     """Drives one `Claimer` for each `Pool` that is in use."""
 
@@ -106,12 +116,12 @@ class SplitClaimer:
         self._inlined_tasks = needs_child.copy()
         self._statements: dict[tuple[Statement, Pool], Statement] = {}  # the cache of `_with_task_names()`
         # The tasks that each pool skips, as SQL arrays.
-        self._skipped: dict[Pool, str] = {}
-        self._skipped_not_inlined: dict[Pool, str] = {}
+        self._skipped: dict[Pool, str] = {}  # all of them
+        self._skipped_not_inlined: dict[Pool, str] = {}  # only those that are missing from the SQL text
         self._known_task_count = -1  # the size of `needs_child` when those arrays were built; -1 until then
 
-        # A claim is *lost* if its reply never arrived. All jobs of a claim have the same `claimed_at`, so a leased job
-        # comes from a lost claim if no answered claim has returned its `claimed_at`.
+        # A claim is *lost* if its reply never arrived. The time `claimed_at` identifies a claim, so a leased job with a
+        # time that no reply has contained belongs to a lost claim.
         self._lost_claims: list[_LostClaim] = []
         self._answered_before_loss = 0  # the `claimed_at` of the last answered claim before the lost claims
         self._answered_since_loss: list[int] = []  # the `claimed_at` of each answered claim since then
@@ -226,7 +236,8 @@ class SplitClaimer:
         """
         Divide the rows of a claim among the pools, and advance each pool's floors.
 
-        `child_pool` is the pool that gets the `for_child` rows: `Pool.CHILDREN`, or `Pool.EITHER` for a serial group.
+        claimers: has every pool of the queue group, whereas `wanted` has only those that asked for jobs.
+        child_pool: the pool that gets the `for_child` rows: `Pool.CHILDREN`, or `Pool.EITHER` for a serial group.
         """
         summary = rows[0]  # Every row repeats the columns that describe the whole claim.
         rows_by_id = {row.id: row for row in rows if row.id is not None}
@@ -238,7 +249,7 @@ class SplitClaimer:
         if summary.ran_out_of_children:
             # Count the limit as reached, so that the short result is not mistaken for an empty queue.
             limits[child_pool] = len(rows_by_pool[child_pool])
-        all_below_limit = all(len(rows_by_pool[pool]) < limits.get(pool, 0) for pool in claimers)
+        all_pools_had_room = all(len(rows_by_pool[pool]) < limits.get(pool, 0) for pool in claimers)
         claimed_positions = {row.position for row in rows}
 
         result = {}
@@ -255,13 +266,10 @@ class SplitClaimer:
             has_more = len(deliveries) >= limit and not _took_last_jobs(deliveries, last_ready)
             result[pool] = Claimed(deliveries, has_more, ran_out_of_children)
 
-            # If all pools had room and none took a level's last job, its row was locked. Keep the floor below it.
-            locked_positions = set(last_ready.values()) - claimed_positions if all_below_limit else set()
-            # Let this pool's floors pass the jobs that it has skipped, so that later claims do not reread them. For example,
-            # if the threads took position 5 and skipped the children's 6 to 9, record 9 as claimed for the threads.
-            for level in _levels_read_to_end(levels, result[pool]):
-                if level in last_ready and last_ready[level] not in locked_positions:
-                    claimers[pool].floors[level].record_claim(began, last_ready[level])
+            passable = last_ready
+            if all_pools_had_room:  # Then a last job that no pool took was locked, so the floor must stay below it.
+                passable = {level: position for level, position in last_ready.items() if position in claimed_positions}
+            _pass_skipped_jobs(claimers[pool], _levels_read_to_end(levels, result[pool]), up_to=passable, began=began)
         return result
 
     def _send(self, params: dict[str, Any], lease: float, child_pool: Pool, *, may_record_starts: bool) -> list[Any]:
@@ -269,7 +277,7 @@ class SplitClaimer:
         if self._start_statements is None or not may_record_starts:
             return self._send_plain_claim(params, child_pool)
         try:
-            return self._with_task_names(self._start_statements.claim, child_pool).rows(**params)
+            return self._with_task_names(self._start_statements.claim_and_mark, child_pool).rows(**params)
         except BaseException:
             self._lost_claims.append(_LostClaim(time.monotonic() + lease, params))
             raise
@@ -297,7 +305,7 @@ class SplitClaimer:
         now = time.monotonic()
         for lost in self._lost_claims:
             assert self._start_statements is not None
-            leased = self._with_task_names(self._start_statements.find, Pool.CHILDREN).rows(**lost.params)
+            leased = self._with_task_names(self._start_statements.find_marked, Pool.CHILDREN).rows(**lost.params)
             requeue(
                 [(job.id, job.delivery, job.claimed_at) for job in leased if self._is_reply_missing(job.claimed_at)]
             )

@@ -317,37 +317,42 @@ SOONEST = Statement(
     """
 )
 
+# Means `(due_at, queue) <= (cutoff.due_at, cutoff.queue)`, written as a range of `due_at` for the index. Subtracting a
+# microsecond turns `<=` into `<` for the queues that sort after the cutoff's queue.
+_IS_WITHIN_CUTOFF = (
+    "waiting.due_at <= cutoff.due_at - (in_delayed.queue > cutoff.queue)::int * interval '1 microsecond'"
+)
+
 # One page of delayed jobs by due time, from one queue or from all. The index is on (queue, due_at), so this merges the
 # first entries of each queue. Jobs that are due at the same time keep their index order, so that pages do not overlap.
 #
 # The page ends at the n-th earliest job, where n = offset + limit. One queue could hold all n jobs, but reading n from
-# each queue could read the whole table. The statement therefore first finds a *bound*, a due time by which the page must
-# end. The n-th earliest job of any sample is such a bound, since more jobs can only make the n-th one earlier.
+# each queue could read the whole table. The statement therefore first finds a *cutoff*, a due time by which the page must
+# end. The n-th earliest job of any sample is such a cutoff, since more jobs can only make the n-th one earlier.
 #
 # For example, for a page that ends at job n = 1,000, with 10 queues (`in_delayed`):
 #
-# 1. `bound` samples the first n / 10 + 1 = 101 jobs (`share`) of each queue. If it finds at least 1,000, the due time of
-#    the 1,000th is the first bound: no job of the page is due later than that.
-# 2. `bound` repeats this with 8 times the share, 808, to find an earlier bound. It reads only jobs up to the current bound.
-# 3. The next share would exceed n, so the recursion ends. The main query merges the jobs up to the last bound.
-#
-# Jobs with the same due time are sorted by queue, so the bound is really a pair (due_at, queue). Subtracting a microsecond
-# turns `<=` into `<` for the queues that sort after the bound's queue.
+# 1. `cutoffs` samples the first n / 10 + 1 = 101 jobs of each queue. If it finds at least 1,000, the due time of
+#    the 1,000th is the first cutoff: no job of the page is due later than that.
+# 2. `cutoffs` repeats this with 8 times as many, 808, to find an earlier cutoff. It reads only jobs up to the current one.
+# 3. The next sample would exceed n, so the recursion ends. The main query merges the jobs up to the last cutoff.
 DUE_FIRST = Statement(
-    sql="""
+    sql=f"""
     WITH RECURSIVE in_delayed AS (
         SELECT coalesce(%(queue)s::text, (SELECT min(queue) FROM pgbus_delayed)) AS queue
         UNION ALL
         SELECT (SELECT min(delayed.queue) FROM pgbus_delayed AS delayed WHERE delayed.queue > in_delayed.queue)
         FROM in_delayed
         WHERE in_delayed.queue IS NOT NULL AND %(queue)s::text IS NULL
-    ), bound AS (
-        SELECT (%(offset)s::int + %(limit)s::int) / greatest(count(queue), 1) + 1 AS share,
+    ), cutoffs AS (
+        -- Start with a cutoff that excludes no job.
+        SELECT (%(offset)s::int + %(limit)s::int) / greatest(count(queue), 1) + 1 AS rows_per_queue,
                'infinity'::timestamptz AS due_at, max(queue) AS queue
         FROM in_delayed
         UNION ALL
-        SELECT bound.share * 8, coalesce(nth.due_at, bound.due_at), coalesce(nth.queue, bound.queue)
-        FROM bound
+        -- Sample each queue, and move the cutoff to the job that would end the page. The next sample is larger.
+        SELECT cutoff.rows_per_queue * 8, coalesce(nth.due_at, cutoff.due_at), coalesce(nth.queue, cutoff.queue)
+        FROM cutoffs AS cutoff
         LEFT JOIN LATERAL (
             SELECT entry.due_at, in_delayed.queue
             FROM in_delayed
@@ -355,18 +360,18 @@ DUE_FIRST = Statement(
                 SELECT waiting.due_at
                 FROM pgbus_delayed AS waiting
                 WHERE waiting.queue = in_delayed.queue
-                  AND waiting.due_at <= bound.due_at - (in_delayed.queue > bound.queue)::int * interval '1 microsecond'
+                  AND {_IS_WITHIN_CUTOFF}
                 ORDER BY waiting.due_at
-                LIMIT bound.share
+                LIMIT cutoff.rows_per_queue
             ) AS entry
             ORDER BY entry.due_at, in_delayed.queue
             OFFSET %(offset)s::int + %(limit)s::int - 1
             LIMIT 1
         ) AS nth ON true
-        WHERE bound.share < %(offset)s::int + %(limit)s::int
+        WHERE cutoff.rows_per_queue < %(offset)s::int + %(limit)s::int
     )
     SELECT head.id
-    FROM (SELECT due_at, queue FROM bound ORDER BY share DESC LIMIT 1) AS bound
+    FROM (SELECT due_at, queue FROM cutoffs ORDER BY rows_per_queue DESC LIMIT 1) AS cutoff
     CROSS JOIN in_delayed
     CROSS JOIN LATERAL (
         SELECT entry.id, entry.due_at, row_number() OVER () AS place
@@ -374,7 +379,7 @@ DUE_FIRST = Statement(
             SELECT waiting.id, waiting.due_at
             FROM pgbus_delayed AS waiting
             WHERE waiting.queue = in_delayed.queue
-              AND waiting.due_at <= bound.due_at - (in_delayed.queue > bound.queue)::int * interval '1 microsecond'
+              AND {_IS_WITHIN_CUTOFF}
             ORDER BY waiting.due_at
             LIMIT %(offset)s::int + %(limit)s::int
         ) AS entry

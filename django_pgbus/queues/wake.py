@@ -170,7 +170,7 @@ class _NotifyWorkersHook(CommitHook):
         """Add new jobs, keeping each level's lowest position of a ready job, and each queue's earliest due time."""
         for level, position in positions.items():
             lowest = self.lowest_positions.get(level, NO_READY_JOBS)
-            if not lowest or NO_READY_JOBS < position < lowest:
+            if lowest == NO_READY_JOBS or NO_READY_JOBS < position < lowest:
                 self.lowest_positions[level] = position
         for queue, seconds in due_in.items():
             at = time.monotonic() + seconds
@@ -255,35 +255,36 @@ def insert_and_notify(
     """
     Insert at most one job and, if it is ready, notify workers after the commit.
 
-    Where possible, a second statement (the *follow-up*) is sent in the insert's round trip, and runs after its commit.
+    Normally a second statement (the *follow-up*) notifies them. It is sent in the insert's round trip, and runs after its
+    commit. While jobs arrive fast, or if the level must first be written to `pgbus_levels`, `after_commit()` does so.
+
     Return the insert's row and the follow-up's row. The latter is None if the follow-up was not sent or has failed.
 
     insert: takes `queue` and `priority`, and returns the job's `position`, which is NULL unless the job is ready.
-    notifying_follow_up: notifies workers, as NOTIFY_NEW does. Its last column identifies the server.
-        While jobs arrive fast, or if the level must first be written to `pgbus_levels`, `after_commit()` notifies instead.
-    silent_follow_up: has no NOTIFY, and replaces `notifying_follow_up` in those two cases. Pass it only if the caller
-        needs something from the follow-up's row.
+    notifying_follow_up: the normal follow-up, such as NOTIFY_NEW. Its last column identifies the server.
+    silent_follow_up: the follow-up to send when `after_commit()` notifies. Pass it only if the caller needs its row.
     """
     level = Level(params["queue"], params["priority"])
     now = time.monotonic()
-    follow_up_server = None
+    notified_server = None
     follow_up_can_notify = _sent.coalescer.is_calm(level, now) and not _sent.levels_to_register([level], now)
     if follow_up_can_notify:
         start, end = _text_around_position(level)
         row, follow_up_row = row_then(insert, notifying_follow_up, **params, note_start=start, note_end=end)
         if follow_up_row:
-            follow_up_server = follow_up_row[-1]
+            notified_server = follow_up_row[-1]
     elif silent_follow_up:
         row, follow_up_row = row_then(insert, silent_follow_up, **params)
     else:
         row = insert.row(**params)
         follow_up_row = None
     if row is not None and row.position is not None:  # A ready job was inserted.
-        # After a failover, `after_commit()` is needed even if the follow-up has notified: it registers the level again.
-        if follow_up_server is None or _is_new_server(follow_up_server):
+        # After a failover, the follow-up's notification is not enough: `after_commit()` must register the level again.
+        has_notified = notified_server is not None and not _is_new_server(notified_server)
+        if has_notified:
+            _sent.coalescer.decide(level, row.position, time.monotonic())  # only to update the measured job rate
+        else:
             after_commit({level: row.position})
-        else:  # The follow-up has notified the workers. Call decide() only to update the measured job rate.
-            _sent.coalescer.decide(level, row.position, time.monotonic())
     return row, follow_up_row
 
 
