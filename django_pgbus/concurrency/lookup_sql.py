@@ -16,14 +16,19 @@ def _safe_json(text: str) -> str:
     return f"replace({text}, chr(92) || 'u', chr(92) || '/u')::json"  # chr(92) is the backslash.
 
 
-# Whether `job` belongs to the tenant, which is '' for the public schema. The payload's context stores the tenant under the
-# name of its `middleware`, which is NULL in a project without tenants.
-# A stored name may contain Unicode escapes, which `_safe_json()` alters. So it is compared both with the plain `tenant` and
-# with the escaped `tenant_json`, altered in the same way. `#>> '{}'` converts a JSON string to text.
+# The tenant that `job` stores in its payload, under the name of the tenants' `middleware`. It is '' for the public schema.
+_JOB_TENANT = f"coalesce({_safe_json('job.payload')} -> 'context' ->> %(middleware)s::text, '')"
+
+# JSON can spell a name with or without Unicode escapes, so `_JOB_TENANT` has two possible values for the wanted tenant.
+# `#>> '{}'` converts a JSON string to text.
+_PLAIN_NAME = "%(tenant)s::text"  # such as müller
+_ESCAPED_NAME = _safe_json("%(tenant_json)s::json::text") + " #>> '{}'"  # such as m/u00fcller
+
+# Whether `job` belongs to the wanted tenant. `middleware` is NULL in a project without tenants.
 _OF_TENANT = f"""(
     %(middleware)s::text IS NULL
-    OR coalesce({_safe_json("job.payload")} -> 'context' ->> %(middleware)s::text, '')
-       IN (%(tenant)s::text, {_safe_json("%(tenant_json)s::json::text")} #>> '{{}}')
+    OR {_JOB_TENANT}
+       IN ({_PLAIN_NAME}, {_ESCAPED_NAME})
 )"""
 
 # The job that holds `slot`, from whichever table it is in. A job that is parked for a slot is left to `_parked()`.

@@ -188,28 +188,32 @@ def awaited_keys(waits_for: str) -> str:
 # List up to `limit` keys that due jobs wait for, starting after the key `after`.
 AWAITED_KEYS = Statement(sql=awaited_keys("%(waits_for)s::text"))
 
+# Part of MAKE_DUE: whether a job that was parked before `candidate` still waits for a slot of the same key. This reads the
+# key's next 1,000 due jobs, and ignores those in paused queues.
+_EARLIER_JOB_WAITS = f"""EXISTS (
+    SELECT
+    FROM (
+        SELECT other.queue, other.parked_at
+        FROM pgbus_blocked_executions AS other
+        WHERE other.waits_for = 'semaphore' AND other.key = candidate.key AND other.due_at IS NULL
+        ORDER BY other.due_at, other.priority DESC, other.id
+        LIMIT 1000
+    ) AS ahead
+    WHERE ahead.parked_at < candidate.parked_at AND NOT {queue_paused("ahead.queue")}
+)"""
+
 # Mark parked jobs as due once their scheduled time has passed, so that they can get a slot or a uniqueness key. `due_at`
 # becomes NULL, which means due. Its old value goes to `parked_at`, from which the waiting time is measured. Only the
 # returned rows are locked.
 #
 # The exception is a job whose slot an operator has taken away (`released`). It must not get the slot back ahead of the jobs
 # that were parked before it. While any of those still waits, the released job is postponed by RELEASED_RECHECK
-# instead of becoming due. The check reads the key's next 1,000 due jobs, and ignores those in paused queues.
+# instead of becoming due.
 MAKE_DUE = Statement(
     sql=f"""
     WITH due AS MATERIALIZED (
         SELECT candidate.id,
-               CASE WHEN candidate.released THEN EXISTS (
-                   SELECT
-                   FROM (
-                       SELECT other.queue, other.parked_at
-                       FROM pgbus_blocked_executions AS other
-                       WHERE other.waits_for = 'semaphore' AND other.key = candidate.key AND other.due_at IS NULL
-                       ORDER BY other.due_at, other.priority DESC, other.id
-                       LIMIT 1000
-                   ) AS ahead
-                   WHERE ahead.parked_at < candidate.parked_at AND NOT {queue_paused("ahead.queue")}
-               ) END AS is_postponed
+               CASE WHEN candidate.released THEN {_EARLIER_JOB_WAITS} END AS is_postponed
         FROM unnest(%(queues)s::text[]) AS wanted (queue)
         CROSS JOIN LATERAL (
             SELECT waiting.id, waiting.key, waiting.released, waiting.parked_at
