@@ -54,7 +54,7 @@ class ParkResult(NamedTuple):
     def as_ended(self, id: int, *, constrained: bool = True) -> EndedJob:
         """Return the job to pass to `end.end`."""
         state: EndState = "discarded" if self.discarded else "waiting"
-        return EndedJob(id, state, self.batch, constrained, has_failure_task=self.has_failure_task)
+        return EndedJob(id, state, batch=self.batch, constrained=constrained, has_failure_task=self.has_failure_task)
 
 
 def park(parks: Iterable[ParkRequest]) -> dict[int, ParkResult]:
@@ -210,7 +210,7 @@ def discard(ids: Sequence[int]) -> list[EndedJob]:
         EndedJob(
             row.id,
             "discarded",
-            row.batch_id,
+            batch=row.batch_id,
             constrained=True,
             is_parent=row.is_parent,
             has_compensations=row.has_compensations,

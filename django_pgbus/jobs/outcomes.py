@@ -234,9 +234,13 @@ class HeldMessage:
     running: bool | None = None  # whether the job was running when the process exited; None if unknown
     started_at: float = 0.0
     # True if the run certainly never began. `started=False` is weaker: the run may have begun without the supervisor
-    # learning of it. This flag also makes the requeue undo the job's start mark. `RequeueRequest.never_ran` does not:
-    # that class has a separate field, `undo_start_mark`.
+    # learning of it.
     never_ran: bool = False
+
+    @property
+    def may_have_been_running(self) -> bool:
+        """Return True unless the job is known to have been waiting or finished when the process exited."""
+        return self.running is None or self.running
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

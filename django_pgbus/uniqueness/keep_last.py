@@ -137,5 +137,5 @@ def _archive(successors: dict[_Waiter, _Waiter]) -> set[int]:
     }
     if notes:
         sql.ARCHIVE_REPLACED.count(ids=list(notes), notes=list(notes.values()))
-        end(EndedJob(id, "discarded", None, constrained=True, parked_for=KeepLastKey.waits_for) for id in notes)
+        end(EndedJob(id, "discarded", constrained=True, parked_for=KeepLastKey.waits_for) for id in notes)
     return set(notes)
