@@ -22,6 +22,7 @@ from django_pgbus.jobs import constraints, recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.models import Archived, BlockedExecution, Message
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.tasks.middleware import TenantAware
 from django_pgbus.uniqueness import keep_last
 from tests.support.constrained import claim_and_pick_up, enqueue, parked, slots
 from tests.support.guards import run_without_blocking, started
@@ -70,6 +71,20 @@ def lowered(key): ...
 @limits_concurrency(to=2)
 @task
 def debounced(key): ...
+
+
+class Tenant(TenantAware):
+    name = "tenant"
+    selected = None
+
+    def capture(self):
+        return self.selected
+
+
+@pytest.fixture
+def select(settings, monkeypatch):
+    settings.PGBUS = {"MIDDLEWARE": [f"{__name__}.Tenant"]}
+    return lambda name: monkeypatch.setattr(Tenant, "selected", name)
 
 
 def park(declared=reindex, key="a"):
@@ -196,6 +211,34 @@ def test_a_job_that_was_parked_under_a_lowered_limit_is_replaced(monkeypatch):
     last = park(limited)
     assert parked() == [last]
     assert state(first) == "discarded"
+
+
+@fails_if(without_code("_with_lowered_limit(updated,", "_with_lowered_limit(stored,"))
+def test_a_job_that_was_parked_under_a_lowered_limit_is_replaced_within_its_tenant(select, monkeypatch):
+    select("globex")
+    started(reindex, "a")
+    of_other_tenant = park(limited)
+    select("acme")
+    started(reindex, "a")
+    slot_holder = started(limited, "b")
+    first = enqueue(limited, "a")
+
+    select(None)  # A worker claims jobs outside any tenant.
+    monkeypatch.setattr("django_pgbus.tasks.rules.find_task", lambda path: lowered)
+    claim_and_pick_up()  # The job loses the second slot.
+    assert BlockedExecution.objects.get(id=first).waits_for == "semaphore"
+    complete(slot_holder)
+    (waiting_for_key,) = claim_and_pick_up().parked
+    assert constraints.read(waiting_for_key.constraints).get(BoundLimit).to == 1
+    assert parked("acme:index-a") == [first]
+
+    select("acme")
+    last = enqueue(limited, "a")
+    select(None)
+    claim_and_pick_up()
+    assert state(first) == "discarded"
+    assert parked("acme:index-a") == [last]
+    assert parked("globex:index-a") == [of_other_tenant]
 
 
 def test_a_call_in_an_open_transaction_blocks_nobody_and_still_runs():
