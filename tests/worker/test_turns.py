@@ -279,7 +279,7 @@ def test_one_process_for_each_list_of_queues_looks_for_a_rate_limited_job(site, 
 @pytest.mark.needs_session("it listens")
 def test_running_workers_find_each_other_and_agree_on_a_line():
     with a_worker("default") as one, a_worker("default") as other:
-        lines = [running.process._consumer._turns for running in (one, other)]
-        until(lambda: len(lines[0]._queue_peers) == len(lines[1]._queue_peers) == 1)
-        until(lambda: all(any(list(line._idle_order.values())) for line in lines))
+        lines = [running.process._consumer._turns.order for running in (one, other)]
+        until(lambda: len(lines[0].queue_peers) == len(lines[1].queue_peers) == 1)
+        until(lambda: all(any(list(line._announcements.values())) for line in lines))
         until(lambda: sorted(len(line._find_processes_ahead("default")) for line in lines) == [0, 1])

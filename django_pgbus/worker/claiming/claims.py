@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 from uuid import UUID
 
 from django_pgbus.jobs import claim
@@ -34,6 +34,13 @@ from django_pgbus.worker.claiming.requeuer import Requeuer
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
 MAX_JOBS_PER_CLAIM: Final = 200
+
+
+class _SuspectClaim(NamedTuple):
+    """The result of trying to claim one suspect."""
+
+    capacity_used: int  # 0 or 1
+    has_more: bool  # suspects may still be queued
 
 
 @dataclass(slots=True, kw_only=True)
@@ -98,20 +105,18 @@ class Claims:
     def _claim_before_ready(self, group: QueueGroup, levels: list[Level]) -> _StillToClaim:
         """Claim what goes before a group's ready jobs: a suspect, rate-limited jobs, and jobs that older workers parked."""
         capacity = self._free_capacity(group)
-        has_suspects = bool(group.suspects)
-        if capacity and has_suspects and self.demand.suspects.may_claim():
+        has_suspects = bool(group.suspect_levels)
+        if capacity and has_suspects and self.demand.suspect_gate.may_claim():
             if group.threads.buffered:
                 # A buffered job could start beside the suspect and cause a crash itself, so let the buffer empty first.
                 return _StillToClaim(ready=None, has_suspects=True, has_parked=False)
-            claimed = self._claim_suspect(group)
-            # More suspects may follow a claimed one.
-            has_suspects = bool(claimed.deliveries) or claimed.ran_out_of_children
-            if claimed.deliveries and self.demand.suspects.admit(claimed.deliveries[0]):
-                capacity -= 1
+            suspect_claim = self._claim_suspect(group)
+            capacity -= suspect_claim.capacity_used
+            has_suspects = suspect_claim.has_more
 
         limit = min(capacity, MAX_JOBS_PER_CLAIM)
         # Rate-limited jobs must start on time, so `pacer` may allow some even if prefetched jobs have filled the group.
-        if rate_limited_capacity := min(self.pacer.room(group), MAX_JOBS_PER_CLAIM):
+        if rate_limited_capacity := min(self.pacer.rate_limited_to_claim(group), MAX_JOBS_PER_CLAIM):
             rate_limited_count = self._claim_rate_limited(group, levels, rate_limited_capacity)
             limit = max(0, limit - rate_limited_count)
             levels = group.levels(set(levels))  # Sort again: the claim may have changed the order of the queues.
@@ -122,9 +127,14 @@ class Claims:
             return _StillToClaim(ready=None, has_suspects=has_suspects, has_parked=True)
         return _StillToClaim(ready=Wanted(levels, limit), has_suspects=has_suspects, has_parked=has_parked)
 
-    def _claim_suspect(self, group: QueueGroup) -> Claimed:
+    def _claim_suspect(self, group: QueueGroup) -> _SuspectClaim:
         """Claim one suspect, if there is any."""
-        return self._claim_from_queues({group: Wanted(group.suspects, limit=1)})[group]
+        claimed = self._claim_from_queues({group: Wanted(group.suspect_levels, limit=1)})[group]
+        if not claimed.deliveries:  # A suspect that needs a child process stays queued while none is free.
+            return _SuspectClaim(capacity_used=0, has_more=claimed.ran_out_of_children)
+        # The intake may already have parked, discarded or requeued the job, which then needs no thread.
+        is_held = self.demand.suspect_gate.occupy_if_held(claimed.deliveries[0])
+        return _SuspectClaim(capacity_used=1 if is_held else 0, has_more=True)
 
     def _claim_rate_limited(self, group: QueueGroup, levels: list[Level], limit: int) -> int:
         """Claim the jobs whose rate limit lets them start, straight from the parked jobs. Return their number."""
@@ -137,6 +147,16 @@ class Claims:
         self.pacer.on_claimed(group, chosen, len(deliveries))
         return len(deliveries)
 
+    def _promote(self, key: str, limit: int) -> dict[Level, int]:
+        """Queue the jobs parked under `key`. Return the position of the first in each level (queue and priority)."""
+        first_positions: dict[Level, int] = {}
+        for row in claim.promote_supported(key, limit):
+            level = Level(row.queue, row.priority, row.suspect)
+            if not row.suspect:  # A suspect must be claimed alone, so leave it to a later claim.
+                first_positions.setdefault(level, row.position)
+            self.notifications.add_ready(level, row.position)  # A later claim must find any job that the caller leaves.
+        return first_positions
+
     def _claim_parked_by_older_worker(self, group: QueueGroup, limit: int) -> None:
         """
         Promote and claim jobs that were parked because an older worker could not run them.
@@ -148,22 +168,19 @@ class Claims:
         queue, _ = requirements.parse_key(key)
         if queue in self.levels.paused_queues or not claim.is_supported(key):
             return
-        # A temporary claimer makes the scan start at the first promoted job of each level, without moving the usual floors.
+        first_positions = self._promote(key, limit)
+        # A claimer scans the positions above its *floors*. Use a temporary one, so that later claims skip no job.
         one_off_claimer = Claimer()
-        for row in claim.promote_supported(key, limit):
-            level = Level(row.queue, row.priority, row.suspect)
-            if not row.suspect:  # A suspect must be claimed alone, so leave it to a later claim.
-                one_off_claimer.floors.setdefault(level, Floor(floor=row.position - 1))
-            # Notify this process, so that a later claim finds the job if this one does not take it.
-            self.notifications.unread.append(["ready", *level, row.position])
-        levels = list(one_off_claimer.floors)
+        for level, position in first_positions.items():
+            one_off_claimer.floors[level] = Floor(floor=position - 1)
+        levels = list(first_positions)
         wanted = {group: Wanted(levels, limit)}
         # A job may need a thread or a child process. The group's *sibling* serves the same queues with the other pool.
         if levels and group.sibling and not group.is_throttled:
             wanted[group.sibling] = Wanted(levels, min(limit, self._free_capacity(group.sibling)))
         # A trigger parks a claimed job unless the worker has registered the features that the job requires. The first
         # heartbeat registers them. If this claim comes before that, the jobs are parked again, and a later poll finds them.
-        claimed = self._claim_from_queues(wanted, one_off_claimer)
+        claimed = self._claim_from_queues(wanted, scan_from=one_off_claimer)
         if sum(len(one.deliveries) for one in claimed.values()) == limit:
             self.demand.parked_keys[group].append(key)  # More jobs may be parked under this key.
 

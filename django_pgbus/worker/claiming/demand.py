@@ -29,7 +29,7 @@ class Demand:
     pacer: RatePacer
 
     turns: Turns  # the notified work that another process may do first
-    suspects: SuspectGate
+    suspect_gate: SuspectGate
     notified: NotifiedJobs = field(default_factory=NotifiedJobs)  # the levels that need one claim
     fast_poll: FastPoll = field(default_factory=FastPoll)  # the levels that need repeated claims
     backlogged: set[QueueGroup] = field(default_factory=set)  # the groups whose last claim may have left jobs
@@ -42,7 +42,7 @@ class Demand:
     def needs_claim(self, is_listening: Callable[[], bool]) -> bool:
         """Return whether any level may have a job to claim now."""
         self.notified.add_due_rechecks()
-        has_rate_limited = any(map(self.pacer.room, self.groups))
+        has_rate_limited = any(map(self.pacer.rate_limited_to_claim, self.groups))
         if has_rate_limited and not is_listening():
             # Ready jobs may have to start before the rate-limited ones. Without notifications, any level may have some.
             self.may_have_work = True
@@ -60,7 +60,7 @@ class Demand:
 
     def _levels_to_claim(self) -> dict[QueueGroup, list[Level]]:
         """Return the levels that each group must read: all if jobs may be anywhere, and otherwise the notified ones."""
-        if self.may_have_work or self.suspects.waiting:
+        if self.may_have_work or self.suspect_gate.waiting:
             self.may_have_work = False  # Reset first, so that a concurrent on_capacity() call is not overwritten.
             return {group: group.levels() for group in self.groups}
         notified = {*self.notified.pending, *self.fast_poll.levels}
@@ -71,7 +71,7 @@ class Demand:
         for group in self.groups:
             if group in self.backlogged:  # Its last claim may have left jobs in any level.
                 levels[group] = group.levels()
-            elif any(group.serves(level.queue) for level in notified) or self.pacer.room(group):
+            elif any(group.serves(level.queue) for level in notified) or self.pacer.rate_limited_to_claim(group) > 0:
                 levels[group] = group.levels(notified_or_deferred)
         return levels
 
@@ -88,15 +88,16 @@ class Demand:
 
     def on_limit_reached(self, group: QueueGroup) -> None:
         """Record that `group` may have left jobs for lack of capacity."""
-        # A notified job should start as soon as a thread is free. A group without a sibling does not report every thread
-        # that goes idle, so poll for a short while. A group with a sibling does, and that report causes the next claim.
-        if group.sibling is None and any(group.serves(level.queue) for level in self.notified.pending):
+        if group.sibling is not None:
+            return  # Such a group requests the next claim itself, whenever one of its threads goes idle.
+        # A thread of this group may go idle unnoticed. Keep claiming briefly, so that a notified job gets that thread.
+        if any(group.serves(level.queue) for level in self.notified.pending):
             self.fast_poll.open()
 
     def end_claim(self, *, has_more: bool, has_suspects: bool) -> None:
         """Forget the notifications that the claim has handled, and request another claim if jobs may be left."""
         self.notified.end_claim(self.claimer.any_pool_has_claimed)
         if not has_suspects:
-            self.suspects.waiting = False
-        if has_more or self.suspects.waiting:
+            self.suspect_gate.waiting = False
+        if has_more or self.suspect_gate.waiting:
             self.may_have_work = True

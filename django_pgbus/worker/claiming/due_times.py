@@ -50,14 +50,18 @@ class DueTimes:
         self._queues_to_read.update(queues)
         self.read_at = min(self.read_at, time.monotonic() + seconds)
 
+    def _read(self) -> None:
+        """Read the due times that `schedule_read()` has asked for."""
+        queues = sorted(self._queues_to_read)
+        self._queues_to_read = set()
+        self.read_at = float("inf")
+        for queue, seconds in NEXT_DUE.tuples(queues=queues):
+            self.add(queue, seconds)
+
     def take(self) -> dict[str, float]:
         """Remove and return {queue: due time} for the queues that have a due job."""
-        if time.monotonic() >= self.read_at:  # `schedule_read()` has asked for fresh due times.
-            queues = sorted(self._queues_to_read)
-            self._queues_to_read = set()
-            self.read_at = float("inf")
-            for queue, seconds in NEXT_DUE.tuples(queues=queues):
-                self.add(queue, seconds)
+        if time.monotonic() >= self.read_at:
+            self._read()
         if (now := time.monotonic()) < self.soonest:
             return {}
         due = {queue: at for queue, at in self._due_at.items() if at <= now}

@@ -43,6 +43,10 @@ class Notifications:
     unread: deque[Any] = field(default_factory=deque)
     peers: deque[list[list[str]]] = field(default_factory=lambda: deque(maxlen=1))  # the latest list of live processes
 
+    def add_ready(self, level: Level, position: int) -> None:
+        """Notify only this process that a job is ready."""
+        self.unread.append(["ready", *level, position])
+
     def can_wait(self, notification: Any) -> bool:
         """
         Return whether the consumer need not be woken for this notification. Any thread may call this.
@@ -59,7 +63,7 @@ class Notifications:
     def read(self) -> None:
         """Apply the unread notifications. Those of an unknown form are ignored, as newer pgbus versions may send them."""
         if self.peers:
-            self.demand.turns.set_peers(self.peers.pop())
+            self.demand.turns.order.set_peers(self.peers.pop())
         changed_limits: set[tuple[str, str]] = set()
         while self.unread:
             notification = self.unread.popleft()
@@ -74,7 +78,7 @@ class Notifications:
                 case ["rescheduled", str(queue), float() | int() as seconds]:  # This process has delayed a job.
                     self._on_rescheduled(queue, seconds)
                 case ["rate"]:  # A job has begun to wait for a rate limit.
-                    self.demand.turns.add(Rates())
+                    self.demand.turns.defer(Rates())
                 case ["limit", str(waits_for), str(key)]:  # A limit was overridden.
                     changed_limits.add((waits_for, key))
                 case ["queue", str()]:  # A queue was paused or resumed.
@@ -102,9 +106,9 @@ class Notifications:
             return  # This process claimed the job before it read the notification.
         self.claimer.lower(level, position)  # The job may lie below the position at which claims start to scan.
         if is_calm and not level.suspect:
-            self.demand.turns.add(level, position)
+            self.demand.turns.defer(level, position)
         else:
-            self.demand.suspects.waiting |= level.suspect
+            self.demand.suspect_gate.waiting |= level.suspect
             self.demand.fast_poll.open(level)
 
     def _on_rescheduled(self, queue: str, seconds: float) -> None:

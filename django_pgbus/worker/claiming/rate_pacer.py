@@ -74,28 +74,27 @@ class RatePacer:
         waiting_for_token = self.paced.count(group)  # These jobs are claimed, and each will need a thread.
         return waiting_for_token >= max(1, group.free_threads())
 
-    def room(self, group: QueueGroup) -> int:
+    def rate_limited_to_claim(self, group: QueueGroup) -> int:
         """
         Return how many parked, rate-limited jobs to claim for `group` now.
 
-        Claimed jobs wait for a thread in the group's buffer. A rate-limited job goes to the front of that buffer, so that it
-        starts on time. Prefetched ordinary jobs must not keep such jobs out. So a group of threads may exceed its capacity,
-        until its buffer holds as many rate-limited jobs as ordinary ones.
+        Even a full group may take one rate-limited job for each ordinary job that it has prefetched. With 4 ordinary jobs in
+        its buffer, up to 4 rate-limited ones may wait in front of them. Otherwise prefetching would make those start late.
         """
         backlog = self._backlogs[group]
         if backlog.next_due() != CLAIMABLE_NOW:
             return 0
-        # The first ordinary job in the threads' buffer, and how many more rate-limited jobs may be put in front of it.
-        next_buffered, room_at_front = group.threads.overtakable()
-        if next_buffered and not backlog.precedes(next_buffered):
-            return 0  # A rate-limited job would overtake a buffered job that should start first.
-        room = group.capacity()
-        if not group.has_children:
-            room = max(room, room_at_front)
-        already_at_front = group.threads.buffered_first  # the rate-limited jobs that are waiting for a thread
-        if already_at_front > room:
-            return 0  # The threads have enough to do. Waiting lets one later statement claim more jobs.
-        return max(0, room - self._reserved(group))
+        first_prefetched, free_places_in_front = group.threads.overtakable()
+        if first_prefetched and not backlog.precedes(first_prefetched):
+            return 0  # A rate-limited job would overtake a prefetched job that should start first.
+        free_places = group.capacity()  # The buffered jobs are already subtracted from both counts of places.
+        if not group.has_children:  # In the process pool, a rate-limited job is claimed only for a free child.
+            free_places = max(free_places, free_places_in_front)
+        buffered_rate_limited = group.threads.buffered_first
+        if buffered_rate_limited > free_places:
+            return 0  # More jobs are waiting than a claim could add. One later statement can claim a larger batch.
+        claimed_but_not_buffered = self._reserved(group)  # These jobs wait for a rate token or a row lock.
+        return max(0, free_places - claimed_but_not_buffered)
 
     def choose(
         self, group: QueueGroup, limit: int, floors: dict[Level, int], paused: set[str]

@@ -26,7 +26,7 @@ class SuspectGate:
         """Return whether to claim a suspect. The previous one must have ended, or have run for a whole lease period."""
         return self.waiting and not self._is_occupied()
 
-    def admit(self, suspect: Delivery) -> bool:
+    def occupy_if_held(self, suspect: Delivery) -> bool:
         """Make the next suspect wait for this newly claimed one. Return False if the process no longer holds it."""
         if not self._held.has(suspect):
             return False

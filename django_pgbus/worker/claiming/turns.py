@@ -1,10 +1,10 @@
 """
 Decide which worker process acts on a notification, so that idle processes add little to the cost of a job.
 
-Processes that share queues tell each other which of their queue groups are idle, in `turn` notifications. PostgreSQL
-delivers those in the same order to everyone, so all agree on an order of the idle processes, the *idle order*. The
-process that became idle last is first in that order, and acts on a notification at once. The others act after a delay, in
-case the first has died. The time at which a process acts is its *turn*. If no process is idle, all act at once.
+Processes that share queues announce which of their queue groups are idle, and so agree on an *idle order* (see
+`idle_order.py`). The process that became idle last is first in that order, and acts on a notification at once. The others
+act after a delay, in case the first has died. The time at which a process acts is its *turn*. If no process is idle, all
+act at once.
 
 For example, A, B and C become idle in that order, and then a job is enqueued. C claims at once, while B and A defer the
 notification. If B still finds the job at its turn, it announces that C is *late*, and C no longer counts as idle.
@@ -16,7 +16,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Container, Iterable, Sequence
-from functools import lru_cache
 from typing import Final, NamedTuple
 from uuid import UUID
 
@@ -26,7 +25,7 @@ from django_pgbus import signals
 from django_pgbus.postgres.retrying import is_connection_loss
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.worker.config import QueueGroupSpec, parse_queues
+from django_pgbus.worker.claiming.idle_order import IdleOrder
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
 # The seconds for which a process defers a notification if 0, 1, 2 or 3+ idle processes are to act before it. The last
@@ -38,9 +37,7 @@ BUSY_AFTER_SECONDS: Final = 0.03  # A group counts as idle for this long into a 
 REJOIN_SECONDS: Final = 0.05  # the least time from announcing "busy" to announcing "idle", to limit notifications
 REJOIN_IF_LATE_SECONDS: Final = 5.0  # the least time from being reported as late to announcing "idle"
 STEP_ASIDE_SECONDS: Final = 0.01  # how long a busy process leaves a new job to peers that have announced nothing yet
-MAX_PEERS: Final = 1000
 MAX_LATE_PEERS: Final = 100  # the most process ids to report as late, because a notification holds at most 8,000 bytes
-MAX_CACHED_QUEUES: Final = 10_000
 NEVER: Final = float("inf")
 LONG_AGO: Final = float("-inf")
 
@@ -60,38 +57,12 @@ class Rates(NamedTuple):
 Work = Level | Due | Rates  # What a notification is about. A `Level` stands for its ready jobs.
 
 
-class Peer(NamedTuple):
-    """A live worker process."""
-
-    supervisor: str | None
-    groups: tuple[QueueGroupSpec, ...]
-
-
 class _Deferred(NamedTuple):
     """The notifications of one piece of work on which this process has not acted yet."""
 
     since: float  # the monotonic time of the first notification
     first_position: int  # the queue position of the job that the first notification named, or 0
     latest_position: int  # the same for the latest notification
-
-
-@lru_cache(MAX_PEERS)
-def _parse_groups(queues: str) -> tuple[QueueGroupSpec, ...]:
-    """Parse the `--queues` text of a process. Return no groups if the text is not valid here."""
-    try:
-        return parse_queues(queues, threads=1)
-    except ValueError:  # The process only consumes streams, or a newer pgbus version has written the text.
-        return ()
-
-
-def _overlap(one: QueueGroupSpec, other: QueueGroupSpec) -> bool:
-    """Return whether two queue groups have a queue in common."""
-    return any(one.serves(pattern) and other.serves(pattern) for pattern in (*one.queues, *other.queues))
-
-
-def _is_covered(own: QueueGroupSpec, others: list[QueueGroupSpec]) -> bool:
-    """Return whether one of the `others` lists all the queues of `own`, and excludes no more than `own` does."""
-    return any(set(own.queues) <= set(other.queues) and set(other.excluded) <= set(own.excluded) for other in others)
 
 
 def _with_sibling(group: QueueGroup) -> list[QueueGroup]:
@@ -117,50 +88,31 @@ class Turns:
         Start without any known peers.
 
         reserved: counts the jobs that were claimed for a queue group and have not been passed to it yet.
-        find_peers: requests the list of live processes, which later arrives through `set_peers()`.
+        find_peers: requests the list of live processes, which later arrives through `order.set_peers()`.
         """
         self._id = str(worker)
         # A group's *number* is its index in this list. A group with child processes is left out, because its *sibling*,
         # the group that serves the same queues with threads, stands for both.
         self._groups = [group for group in groups if not group.has_children]
         self._reserved = reserved
-        self._find_peers = find_peers
-        self._peers: dict[str, Peer] = {}
-        self._queue_peers: set[str] = set()  # the other processes that share a queue with this one
-        # {process id: the numbers of its idle groups}. The last entry acts first. A busy process has an empty list, and a
-        # process that has announced nothing yet has no entry.
-        self._idle_order: dict[str, list[int]] = {}
-        self._announced_idle: list[int] = []  # the groups that this process last announced as idle
+        self.order = IdleOrder(self._id, [group.spec for group in self._groups], find_peers)
         self._takes_turns = False  # if False, this process acts on every notification at once
-        self._must_announce = False  # send a `turn` notification even if nothing has changed
+
+        # The notified work:
+        self._deferred: dict[Work, _Deferred] = {}  # waits for this process's turn
+        self._acting_on: dict[Work, _Deferred] = {}  # returned by the latest `take()`
+        self._step_aside_until = 0.0  # until then, this process waits even if it is first; see `_step_aside_if_busy()`
+
+        # When to send the next announcement:
+        self._must_announce = False  # send one even if nothing has changed
         self._busy_since: dict[int, float] = {}  # by group number
         self._may_announce_idle_at = 0.0  # when a group that was announced as busy may be announced as idle again
-        self._step_aside_until = 0.0  # until then, this process waits even if it is first; see `_step_aside_if_busy()`
-        self._deferred: dict[Work, _Deferred] = {}
-        self._acting_on: dict[Work, _Deferred] = {}  # the work that the latest `take()` has returned
-        # The processes that were ahead of this one but did not claim a notified job. The next announcement names them.
-        self._late_peers: set[str] = set()
-        # The queue position of a notified job that this process has claimed, leaving its level empty; or 0. The next
-        # announcement includes it, so that the other processes can drop their deferred notification of that job.
-        self._emptied_position = 0
-        self._processes_ahead = lru_cache(MAX_CACHED_QUEUES)(self._find_processes_ahead)
 
-    # --- the order of idle processes --------------------------------------------------------------------
+        # What it will report besides the idle groups:
+        self._late_peers: set[str] = set()  # the processes that were ahead of this one but did not claim a notified job
+        self._emptied_position = 0  # the position of a notified job whose claim here has emptied its level, or 0
 
-    def set_peers(self, rows: Iterable[Sequence[str]]) -> None:
-        """Store the id, supervisor and queues of every live process."""
-        peers = {id: Peer(supervisor, _parse_groups(queues)) for id, supervisor, queues in rows}
-        if peers == self._peers:
-            return
-        for id in self._peers.keys() - peers.keys():
-            self._idle_order.pop(id, None)
-        self._peers = peers
-        self._queue_peers = {id for id, peer in peers.items() if id != self._id and self._shares_queue_with(peer)}
-        self._processes_ahead.cache_clear()
-
-    def _shares_queue_with(self, peer: Peer) -> bool:
-        """Return whether another process serves any queue of this one."""
-        return any(_overlap(spec, own.spec) for spec in peer.groups for own in self._groups)
+    # --- receiving announcements ------------------------------------------------------------------------
 
     def on_turn(self, id: str, idle: list[int], late: list[str], emptied_position: int, *, needs_help: bool) -> None:
         """
@@ -172,35 +124,24 @@ class Turns:
         emptied_position: the position of a notified job that the sender has claimed, leaving its level empty; or 0.
         needs_help: the sender has more jobs than it can take, so every process is to act at once.
         """
-        if id not in self._idle_order and id not in self._peers:
-            self._find_peers()  # The sender is new, so its queues are not known yet.
-        self._put_first(id, idle)
-        self._mark_late(late)
-        self._processes_ahead.cache_clear()
-        if id not in self._queue_peers:
+        self.order.put_first(id, idle)
+        if late:
+            self.order.mark_busy(late)
+        if self._id in late:
+            self._on_reported_late()
+        if id not in self.order.queue_peers:
             return  # The rest matters only if the sender is another process that shares a queue with this one.
         if emptied_position:
             self._drop_deferred_job(emptied_position)
         if needs_help:
             self._make_all_due()
 
-    def _put_first(self, id: str, idle: list[int]) -> None:
-        """Store the numbers of a process's idle groups, and make that process the first to act on notifications."""
-        # The dict's last entry acts first, so remove the entry and append it again.
-        self._idle_order.pop(id, None)
-        self._idle_order[id] = idle
-        if len(self._idle_order) > MAX_PEERS:
-            oldest_id = next(iter(self._idle_order))
-            del self._idle_order[oldest_id]
-
-    def _mark_late(self, late: list[str]) -> None:
-        """Treat these processes as busy, because they did not claim a notified job in time. They may include this one."""
-        self._idle_order.update({other: [] for other in self._idle_order if other in late})
-        if self._id in late:
-            self._announced_idle = []
-            self._may_announce_idle_at = time.monotonic() + REJOIN_IF_LATE_SECONDS
-            # An earlier announcement of this process may still arrive and mark it as idle again, so send a newer one.
-            self._must_announce = True
+    def _on_reported_late(self) -> None:
+        """Count as busy for a while, because this process did not claim a notified job in time."""
+        self.order.set_announced_idle([])
+        self._may_announce_idle_at = time.monotonic() + REJOIN_IF_LATE_SECONDS
+        # An earlier announcement of this process may still arrive and mark it as idle again, so send a newer one.
+        self._must_announce = True
 
     def _drop_deferred_job(self, position: int) -> None:
         """Drop the deferred work whose latest notification named this job, because another process has claimed the job."""
@@ -213,38 +154,18 @@ class Turns:
 
     def forget(self) -> None:
         """Forget which processes are idle, because notifications may have been lost."""
-        self._idle_order.clear()
-        self._processes_ahead.cache_clear()
-        self._must_announce = bool(self._queue_peers)
+        self.order.clear()
+        self._must_announce = bool(self.order.queue_peers)
+
+    # --- when this process has its turn -----------------------------------------------------------------
 
     def count_ahead(self, queue: str | None) -> int:
         """Return how many idle processes act before this one on a notification for `queue` (None if it names no queue)."""
-        return len(self._processes_ahead(queue)) if self._takes_turns else 0
+        return len(self.order.processes_ahead(queue)) if self._takes_turns else 0
 
     def _acts_first(self, work: Work) -> bool:
         """Return whether no idle process acts on this work before this process does."""
         return self.count_ahead(work.queue) == 0
-
-    def _find_processes_ahead(self, queue: str | None) -> list[str]:
-        """Return the processes that have an idle group for a queue, and act on its notifications before this one."""
-        ahead = []
-        for id, idle_numbers in reversed(self._idle_order.items()):  # Start with the process that acts first.
-            if id == self._id:
-                # This process's latest announcement may not have arrived yet, so a group must be idle in both lists.
-                idle_groups = [self._groups[number].spec for number in self._announced_idle if number in idle_numbers]
-                if self._any_serves(idle_groups, queue):
-                    break  # The remaining processes act after this one.
-            elif id in self._queue_peers:
-                idle_groups = [spec for number, spec in enumerate(self._peers[id].groups) if number in idle_numbers]
-                if self._any_serves(idle_groups, queue):
-                    ahead.append(id)
-        return ahead
-
-    def _any_serves(self, specs: list[QueueGroupSpec], queue: str | None) -> bool:
-        """Return whether one of these groups serves `queue`. For None, they must serve every queue of this process."""
-        if queue is not None:
-            return any(spec.serves(queue) for spec in specs)
-        return all(_is_covered(own.spec, specs) for own in self._groups)
 
     def _turn_at(self, work: Work) -> float:
         """Return the monotonic time at which to act on a notification. Idle processes ahead of this one act first."""
@@ -252,20 +173,14 @@ class Turns:
         if count_ahead == 0:
             return self._step_aside_until  # This is normally in the past, which means at once.
         delay = DELAYS[min(count_ahead, len(DELAYS) - 1)]
-        if self._is_behind_one_other_supervisor(work.queue):
+        if self.order.is_behind_one_other_supervisor(work.queue):
             # The processes of one supervisor often die together, so do not wait for each of them in turn.
             delay = min(delay, OTHER_SUPERVISOR_SECONDS)
         return self._deferred[work].since + delay
 
-    def _is_behind_one_other_supervisor(self, queue: str | None) -> bool:
-        """Return whether all processes ahead of this one belong to a single other supervisor."""
-        supervisors = {self._peers[id].supervisor for id in self._processes_ahead(queue)}
-        own = self._peers.get(self._id)
-        return len(supervisors) == 1 and own is not None and own.supervisor not in supervisors
-
     # --- deferred work ----------------------------------------------------------------------------------
 
-    def add(self, work: Work, position: int = 0, *, since: float | None = None) -> None:
+    def defer(self, work: Work, position: int = 0, *, since: float | None = None) -> None:
         """Defer notified work until `take()` returns it. A repeated notification keeps the due time of the first."""
         if known := self._deferred.get(work):
             self._deferred[work] = _Deferred(known.since, known.first_position, latest_position=position)
@@ -277,7 +192,7 @@ class Turns:
         """Return whether this work is already deferred. Any thread may call this."""
         return work in self._deferred
 
-    def discard(self, kind: type[Work]) -> None:
+    def drop_deferred(self, *, kind: type[Work]) -> None:
         """Drop all work of one kind, because a poll has looked for it."""
         self._deferred = {work: one for work, one in self._deferred.items() if not isinstance(work, kind)}
 
@@ -290,7 +205,7 @@ class Turns:
 
         is_active: whether this process takes turns with the others. If not, it does not wait for those ahead of it.
         """
-        self._takes_turns = is_active and bool(self._queue_peers)
+        self._takes_turns = is_active and bool(self.order.queue_peers)
         now = time.monotonic()
         if self._deferred:
             self._step_aside_if_busy(now)
@@ -309,16 +224,15 @@ class Turns:
         A group still counts as idle for the first BUSY_AFTER_SECONDS of a job. Announce it as busy now, so that the new job
         need not share a CPU with the running one.
         """
-        busy = [number for number in self._announced_idle if not self._is_idle(number)]
+        busy = [number for number in self.order.announced_idle if not self._is_idle(number)]
         if not busy:
             return
         queues_to_act_on = {work.queue for work in self._deferred if self._acts_first(work)}
         stepping_aside = [number for number in busy if self._group_serves(number, queues_to_act_on)]
         if not stepping_aside:
             return
-        self._send(idle=[number for number in self._announced_idle if number not in stepping_aside])
-        unannounced = self._queue_peers - self._idle_order.keys()
-        if unannounced:  # These processes may be idle, so give them time to claim the job.
+        self._send(idle=[number for number in self.order.announced_idle if number not in stepping_aside])
+        if self.order.unannounced_peers():  # These processes may be idle, so give them time to claim the job.
             self._step_aside_until = now + STEP_ASIDE_SECONDS
 
     def _group_serves(self, number: int, queues: Iterable[str | None]) -> bool:
@@ -341,7 +255,7 @@ class Turns:
         for job in deliveries:
             notified = self._acting_on.get(job.level)
             if notified and notified.first_position == job.position:  # No process ahead has claimed the notified job.
-                self._late_peers.update(self._processes_ahead(job.queue)[:MAX_LATE_PEERS])
+                self._late_peers.update(self.order.processes_ahead(job.queue)[:MAX_LATE_PEERS])
                 return
 
     def on_emptied(self, levels: Iterable[Level], has_claimed: Callable[[Level, int], bool]) -> None:
@@ -364,7 +278,7 @@ class Turns:
     def could_rejoin(self) -> bool:
         """Return whether a group that was announced as busy is idle again. Any thread may read this."""
         return self._takes_turns and any(
-            number not in self._announced_idle and self._is_idle(number) for number in range(len(self._groups))
+            number not in self.order.announced_idle and self._is_idle(number) for number in range(len(self._groups))
         )
 
     def announce(self, backlogged: Container[QueueGroup]) -> float:
@@ -381,7 +295,7 @@ class Turns:
         needs_help = False
         groups = self._groups if self._takes_turns else []
         for number, group in enumerate(groups):
-            was_announced_idle = number in self._announced_idle
+            was_announced_idle = number in self.order.announced_idle
             if self._is_idle(number):
                 self._busy_since.pop(number, None)
                 if was_announced_idle or now >= self._may_announce_idle_at:
@@ -399,7 +313,7 @@ class Turns:
                 if now < counts_as_busy_at:
                     idle.append(number)
                     next_at = min(next_at, counts_as_busy_at)
-        has_news = idle != self._announced_idle or bool(self._late_peers)
+        has_news = idle != self.order.announced_idle or bool(self._late_peers)
         if has_news or (self._must_announce and self._takes_turns):
             self._send(idle, needs_help=needs_help)
         # The consumer must also wake when it is this process's turn to act on a deferred notification.
@@ -424,15 +338,14 @@ class Turns:
 
     def _send(self, idle: list[int], *, needs_help: bool = False) -> None:
         """Send a `turn` notification. `on_turn()` describes its fields."""
-        newly_busy = set(self._announced_idle).difference(idle)
+        newly_busy = set(self.order.announced_idle).difference(idle)
         if newly_busy:
             self._may_announce_idle_at = time.monotonic() + REJOIN_SECONDS
         notification = ["turn", self._id, idle, sorted(self._late_peers), self._emptied_position, needs_help]
-        self._announced_idle = idle
+        self.order.set_announced_idle(idle)
         self._late_peers = set()
         self._emptied_position = 0
         self._must_announce = False
-        self._processes_ahead.cache_clear()
         try:
             wake.notify([notification])
         except DatabaseError as error:  # A full notification queue must not keep this process from claiming.

@@ -124,7 +124,7 @@ class Consumer(ConnectedLoop):
             claimer=self._claimer,
             pacer=self._pacer,
             turns=self._turns,
-            suspects=SuspectGate(held, plan.lease),
+            suspect_gate=SuspectGate(held, plan.lease),
         )
         self._poller = Poller(
             plan=plan,
@@ -242,7 +242,7 @@ class Consumer(ConnectedLoop):
             if self._due_times.is_unannounced(queue):  # There is no other process to wait for.
                 due_queues.add(queue)
             else:
-                self._turns.add(Due(queue), since=due_at)
+                self._turns.defer(Due(queue), since=due_at)
 
         is_in_line = self._may_claim_now and self._is_listening() and not self._plan.burst
         for work, position in self._turns.take(is_active=is_in_line).items():
@@ -269,7 +269,7 @@ class Consumer(ConnectedLoop):
         levels = {Level(queue, priority, suspect) for queue, priority, suspect, _ in moved}
         for level in levels:
             self._demand.notified.add(level)
-            self._demand.suspects.waiting |= level.suspect
+            self._demand.suspect_gate.waiting |= level.suspect
         wake.register_levels(levels)
         self._levels.add(levels)
         serving = (group for group in self._groups if any(group.spec.serves(level.queue) for level in levels))
@@ -337,7 +337,7 @@ class Consumer(ConnectedLoop):
 
     def floors(self, group: QueueGroup) -> dict[Level, int]:
         """Return the levels that `group` claims from, each with the position above which the next claim will look."""
-        return self._claims.floors(group, (*group.levels(), *group.suspects))
+        return self._claims.floors(group, (*group.levels(), *group.suspect_levels))
 
     def on_notifications(self, notifications: list[Any]) -> None:
         """Queue notifications from other processes. The loop reads them between claims, never during one."""

@@ -66,7 +66,7 @@ class QueueGroup:
         self._ranks: list[list[Level]] = []  # each set of levels that take turns, in claim order
         # The leads above 0, by rank and priority. They include levels whose jobs all wait for rate limits.
         self._leads: dict[tuple[int | None, int], dict[Level, int]] = {}
-        self.suspects: list[Level] = []
+        self.suspect_levels: list[Level] = []
         self._executor = executor
         self._on_outcome = on_outcome
         self._on_started = on_started
@@ -129,7 +129,7 @@ class QueueGroup:
             (level for level, paused in levels.items() if not paused and level.queue in ranks),
             key=lambda level: (ranks[level.queue], -level.priority, level.queue),
         )
-        self.suspects = [level for level in served if level.suspect]
+        self.suspect_levels = [level for level in served if level.suspect]
         self._ranks = [
             list(equals)
             for _, equals in groupby(

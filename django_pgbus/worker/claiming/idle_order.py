@@ -1,0 +1,137 @@
+"""
+Track the order in which idle worker processes get the chance to claim a notified job.
+
+Each process *announces* which of its queue groups are idle, in a `turn` notification, and so becomes the first in the order.
+PostgreSQL delivers the announcements to everyone in the same sequence, so all processes agree. `turns.py` sends them, and
+decides how long to wait for the processes ahead.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+from django_pgbus.worker.config import QueueGroupSpec, parse_queues
+
+MAX_PEERS: Final = 1000
+MAX_CACHED_QUEUES: Final = 10_000
+
+
+class Peer(NamedTuple):
+    """A live worker process."""
+
+    supervisor: str | None
+    groups: tuple[QueueGroupSpec, ...]
+
+
+@lru_cache(MAX_PEERS)
+def _parse_groups(queues: str) -> tuple[QueueGroupSpec, ...]:
+    """Parse the `--queues` text of a process. Return no groups if the text is not valid here."""
+    try:
+        return parse_queues(queues, threads=1)
+    except ValueError:  # The process only consumes streams, or a newer pgbus version has written the text.
+        return ()
+
+
+def _overlap(one: QueueGroupSpec, other: QueueGroupSpec) -> bool:
+    """Return whether two queue groups have a queue in common."""
+    return any(one.serves(pattern) and other.serves(pattern) for pattern in (*one.queues, *other.queues))
+
+
+def _is_covered(own: QueueGroupSpec, others: list[QueueGroupSpec]) -> bool:
+    """Return whether one of the `others` lists all the queues of `own`, and excludes no more than `own` does."""
+    return any(set(own.queues) <= set(other.queues) and set(other.excluded) <= set(own.excluded) for other in others)
+
+
+class IdleOrder:
+    """
+    Knows which idle processes act on a notification before this one. The latest to announce itself acts first.
+
+    An announcement names a queue group by its *number*, which is its index among the groups of its process.
+    """
+
+    def __init__(self, own_id: str, own_groups: Sequence[QueueGroupSpec], find_peers: Callable[[], None]) -> None:
+        """`find_peers` requests the list of live processes, which later arrives through `set_peers()`."""
+        self._own_id = own_id
+        self._own_groups = own_groups
+        self._find_peers = find_peers
+        self._peers: dict[str, Peer] = {}  # all live processes, by id
+        self.queue_peers: set[str] = set()  # the other processes that share a queue with this one
+        # {process id: the numbers of its idle groups}, from the oldest announcement received to the newest.
+        self._announcements: dict[str, list[int]] = {}
+        self.announced_idle: list[int] = []  # the numbers of the groups that this process last announced as idle
+        # Every method that changes a field above must clear this cache.
+        self.processes_ahead = lru_cache(MAX_CACHED_QUEUES)(self._find_processes_ahead)
+
+    def set_peers(self, rows: Iterable[Sequence[str]]) -> None:
+        """Store the id, supervisor and queues of every live process."""
+        peers = {id: Peer(supervisor, _parse_groups(queues)) for id, supervisor, queues in rows}
+        if peers == self._peers:
+            return
+        for id in self._peers.keys() - peers.keys():
+            self._announcements.pop(id, None)
+        self._peers = peers
+        self.queue_peers = {id for id, peer in peers.items() if id != self._own_id and self._shares_queue_with(peer)}
+        self.processes_ahead.cache_clear()
+
+    def _shares_queue_with(self, peer: Peer) -> bool:
+        """Return whether another process serves any queue of this one."""
+        return any(_overlap(spec, own) for spec in peer.groups for own in self._own_groups)
+
+    def put_first(self, id: str, idle_numbers: list[int]) -> None:
+        """Store a process's announcement of its idle groups. As the newest, it makes that process the first to act."""
+        if id not in self._announcements and id not in self._peers:
+            self._find_peers()  # The process is new, so its queues are not known yet.
+        self._announcements.pop(id, None)  # Otherwise the entry would keep its old place in the dict.
+        self._announcements[id] = idle_numbers
+        if len(self._announcements) > MAX_PEERS:
+            oldest_id = next(iter(self._announcements))
+            del self._announcements[oldest_id]
+        self.processes_ahead.cache_clear()
+
+    def mark_busy(self, ids: list[str]) -> None:
+        """Treat these processes as having no idle group, until their next announcement."""
+        self._announcements.update({id: [] for id in self._announcements if id in ids})
+        self.processes_ahead.cache_clear()
+
+    def set_announced_idle(self, idle_numbers: list[int]) -> None:
+        """Store the groups that this process announces as idle, before PostgreSQL delivers that announcement."""
+        self.announced_idle = idle_numbers
+        self.processes_ahead.cache_clear()
+
+    def clear(self) -> None:
+        """Forget all announcements received."""
+        self._announcements.clear()
+        self.processes_ahead.cache_clear()
+
+    def unannounced_peers(self) -> set[str]:
+        """Return the processes that share a queue with this one, and from which no announcement has arrived."""
+        return self.queue_peers - self._announcements.keys()
+
+    def _find_processes_ahead(self, queue: str | None) -> list[str]:
+        """Return the processes that have an idle group for a queue, and act on its notifications before this one."""
+        ahead = []
+        for id, idle_numbers in reversed(self._announcements.items()):  # Start with the process that acts first.
+            if id == self._own_id:
+                # This process's latest announcement may not have arrived yet, so a group must be idle in both lists.
+                idle_groups = [self._own_groups[number] for number in self.announced_idle if number in idle_numbers]
+                if self._any_serves(idle_groups, queue):
+                    break  # The remaining processes act after this one.
+            elif id in self.queue_peers:
+                idle_groups = [spec for number, spec in enumerate(self._peers[id].groups) if number in idle_numbers]
+                if self._any_serves(idle_groups, queue):
+                    ahead.append(id)
+        return ahead
+
+    def _any_serves(self, specs: list[QueueGroupSpec], queue: str | None) -> bool:
+        """Return whether one of these groups serves `queue`. For None, they must serve every queue of this process."""
+        if queue is not None:
+            return any(spec.serves(queue) for spec in specs)
+        return all(_is_covered(own, specs) for own in self._own_groups)
+
+    def is_behind_one_other_supervisor(self, queue: str | None) -> bool:
+        """Return whether all processes ahead of this one belong to a single other supervisor."""
+        supervisors = {self._peers[id].supervisor for id in self.processes_ahead(queue)}
+        own = self._peers.get(self._own_id)
+        return len(supervisors) == 1 and own is not None and own.supervisor not in supervisors
