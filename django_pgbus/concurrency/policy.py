@@ -179,10 +179,10 @@ class BoundLimit(Bound):
     def describe(self, formats: Formats) -> str:
         """Describe the rule in the user's language."""
         return ngettext(
-            "at most %(number)s job with this key runs at once; a running job is presumed dead after %(age)s "
-            "without a heartbeat",
-            "at most %(number)s jobs with this key run at once; a running job is presumed dead after %(age)s "
-            "without a heartbeat",
+            "at most %(number)s job with this key runs at once; if a job's worker stops responding, the job "
+            "loses its slot unless it starts again within %(age)s of its last heartbeat",
+            "at most %(number)s jobs with this key run at once; if a job's worker stops responding, the job "
+            "loses its slot unless it starts again within %(age)s of its last heartbeat",
             self.to,
         ) % {"number": formats.number(self.to), "age": formats.age(self.duration)}
 
