@@ -5,7 +5,7 @@ from django_pgbus.queues.fragments import first_parked
 
 # In these statements, `keys` is either an array of keys or NULL for all keys. Each case has its own branch of a UNION ALL.
 
-# A key is halted while a dead letter holds its slot. Up to `reach` slots of ordered jobs are examined.
+# A key is halted while a dead letter holds its slot. Up to `max_examined_slots` slots of ordered jobs are examined.
 _HALTED = """
     SELECT slot.key, slot.message_id
     FROM (
@@ -15,7 +15,7 @@ _HALTED = """
             SELECT key, message_id FROM pgbus_semaphore_slots
             WHERE ordered AND %(keys)s::text[] IS NULL
             ORDER BY key, ordinal
-            LIMIT %(reach)s::int
+            LIMIT %(max_examined_slots)s::int
         )
     ) AS slot
     JOIN pgbus_dead_letters AS letter ON letter.id = slot.message_id

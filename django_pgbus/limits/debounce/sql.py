@@ -6,6 +6,22 @@ _FIRST_CALL_AT = "coalesce(waiting.first_call_at, waiting.enqueued_at)"
 _LAST_CALL_AT = "greatest(waiting.enqueued_at, excluded.enqueued_at)"
 _MAX_DUE_AT = f"{_FIRST_CALL_AT} + %(at_most)s::interval"  # NULL without `at_most`
 
+# If a job can expire, its payload starts with the option `due_in`, the seconds from `enqueued_at` to the due time (see
+# formats/document.py). This is the new call's payload with that number updated.
+_PAYLOAD_WITH_NEW_DUE_IN = f"""regexp_replace(
+    excluded.payload::text,
+    '^[{{]"options":[{{]"due_in":[^,]+',
+    '{{"options":{{"due_in":' || extract(epoch FROM postponed.due_at - {_LAST_CALL_AT})
+)::json"""
+
+# Once `at_most` has passed, the job's id is appended to its key, so later calls find no conflict and insert a new job.
+# Otherwise overlapping transactions could keep the row locked forever.
+_KEY_RELEASED_AFTER_MAX_WAIT = f"""CASE
+    WHEN {_MAX_DUE_AT} <= statement_timestamp()
+    THEN waiting.debounce_key || '/' || waiting.id
+    ELSE waiting.debounce_key
+END"""
+
 # Inserts one delayed job per key, or updates the job that already waits with that key. The keys must be distinct. They
 # are taken in ascending order, so two callers that pass many keys cannot deadlock.
 #
@@ -17,10 +33,6 @@ _MAX_DUE_AT = f"{_FIRST_CALL_AT} + %(at_most)s::interval"  # NULL without `at_mo
 # - `enqueued_at` becomes the time of the last call. An admin action that was confirmed before that call then treats the
 #   job as new, and skips it.
 # - `due_at` is postponed. greatest() keeps a call that has waited for the lock from moving it back.
-# - `payload`: if the job can expire, its payload starts with the option `due_in`, the seconds from `enqueued_at` to the
-#   due time (see formats/document.py). regexp_replace() updates that number.
-# - `debounce_key` gets the job's id appended once `at_most` has passed, so later calls find no conflict and insert a new
-#   job. Otherwise overlapping transactions could keep the row locked forever.
 DEBOUNCE = Statement(
     sql=f"""
     WITH asked AS (
@@ -42,19 +54,10 @@ DEBOUNCE = Statement(
             first_call_at = {_FIRST_CALL_AT},
             enqueued_at = {_LAST_CALL_AT},
             (due_at, payload) = (
-                SELECT postponed.due_at,
-                       regexp_replace(
-                           excluded.payload::text,
-                           '^[{{]"options":[{{]"due_in":[^,]+',
-                           '{{"options":{{"due_in":' || extract(epoch FROM postponed.due_at - {_LAST_CALL_AT})
-                       )::json
+                SELECT postponed.due_at, {_PAYLOAD_WITH_NEW_DUE_IN}
                 FROM least(greatest(waiting.due_at, excluded.due_at), {_MAX_DUE_AT}) AS postponed (due_at)
             ),
-            debounce_key = CASE
-                WHEN {_MAX_DUE_AT} <= statement_timestamp()
-                THEN waiting.debounce_key || '/' || waiting.id
-                ELSE waiting.debounce_key
-            END
+            debounce_key = {_KEY_RELEASED_AFTER_MAX_WAIT}
         RETURNING waiting.id, split_part(waiting.debounce_key, '/', 1) AS key, waiting.enqueued_at, waiting.due_at
     )
     SELECT stored.key,
