@@ -7,6 +7,7 @@ from django_pgbus.queues.fragments import (
     HAS_FAILURE_TASK,
     IS_PARENT,
     JOB,
+    PARKED_BY_QUEUE,
     SERVER_IDENTITY,
     is_ordered,
     job,
@@ -589,10 +590,9 @@ END_OF_RANGE = Statement(
 
 # --- The statements that find the jobs to purge -------------------------------------------------------------
 
-# Counts the jobs of one queue, reading at most `limit` + 1 rows of each table. Parked jobs are read from all queues and
-# then filtered, so their count may be too low if `parked_scanned` exceeds `limit`.
+# Counts the jobs of one queue, reading at most `limit` + 1 rows of each table.
 CONTENTS = Statement(
-    sql="""
+    sql=f"""
     WITH queued AS (
         SELECT count(*) AS number, count(message.leased_until) AS running
         FROM (
@@ -612,15 +612,18 @@ CONTENTS = Statement(
             LIMIT %(limit)s::int + 1
         ) AS job
     ), parked AS (
-        SELECT count(*) AS scanned, count(*) FILTER (WHERE job.queue = %(queue)s::text) AS number
+        SELECT count(*) AS number
         FROM (
             SELECT queue
             FROM pgbus_blocked_executions
+            -- With `=` instead of BETWEEN, the planner would drop the ORDER BY and could scan the table.
+            WHERE queue BETWEEN %(queue)s::text AND %(queue)s::text AND {PARKED_BY_QUEUE}
+            ORDER BY queue
             LIMIT %(limit)s::int + 1
         ) AS job
     )
     SELECT statement_timestamp() AS now, queued.number AS queued, queued.running, delayed.number AS delayed,
-           parked.number AS parked, parked.scanned AS parked_scanned
+           parked.number AS parked
     FROM queued, delayed, parked
     """
 )

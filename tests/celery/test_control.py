@@ -18,6 +18,7 @@ from django.utils import timezone
 from kombu import Exchange, Queue
 
 from django_pgbus.contrib.celery import control
+from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, Delayed, Message
 from django_pgbus.testing import run_enqueued
 from tests.celery import control_tasks, tasks
@@ -25,7 +26,7 @@ from tests.celery.app import app
 from tests.celery.conftest import PGBUS
 from tests.processes.harness import ROOT, subprocess_database_settings, until
 from tests.settings import CELERY_APPS, WORKER_APPS
-from tests.support.factories import IdleWorkerFactory, MessageFactory
+from tests.support.factories import BlockedExecutionFactory, IdleWorkerFactory, MessageFactory
 
 pytestmark = pytest.mark.django_db
 
@@ -286,6 +287,14 @@ def test_a_send_does_not_count_the_queue_length(monkeypatch):
         tasks.add.apply_async((1, 1), connection=broker)
     assert Message.objects.count() == 1
     assert not counted
+
+
+def test_the_message_count_includes_parked_jobs_behind_the_backlog_of_other_queues(monkeypatch):
+    monkeypatch.setattr(operations, "MAX_COUNTED_ROWS", 3)
+    for queue in ["bulk", "other"] * 4 + ["celery"] * 2:
+        BlockedExecutionFactory(queue=queue)
+    with app.connection_for_write() as broker:
+        assert broker.default_channel.queue_declare("celery", passive=True).message_count == 2
 
 
 def test_purge_cancels_only_the_waiting_celery_jobs_of_a_queue(monkeypatch):
