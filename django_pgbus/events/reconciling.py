@@ -189,15 +189,21 @@ def _unrecorded_aliases(state: _State) -> dict[str, str]:
     For example, a worker of 0.3.0, which records no release, has subscribed "shop.audit". This code has renamed the
     handler to `log` and kept `audit = log`. The result is {"shop.audit": "shop.log"}.
     """
-    unrecorded = {row.handler for row in state.stored} - names.first_names(state.view).keys()
+    recorded_names = names.first_names(state.view).keys()
+    unrecorded = {row.handler for row in state.stored} - recorded_names
     return {name: local_name for name in sorted(unrecorded) if (local_name := HANDLERS.resolve(name, None))}
 
 
 def _renames(state: _State, aliases: Mapping[str, str]) -> _Renames:
-    """Combine the renames that the releases have recorded with those that only the `aliases` show."""
-    recorded = names.first_names(state.view)
-    unrecorded = {alias: recorded.get(local_name, local_name) for alias, local_name in aliases.items()}
-    return _Renames(unrecorded | recorded)
+    """
+    Map every name of a handler to its *first name*, the one before any rename, so that it counts as one handler.
+
+    The releases have recorded most names. `aliases` adds the result of `_unrecorded_aliases()`.
+    """
+    first_name_of = names.first_names(state.view)  # {any recorded name: first name}
+    # An alias gets the same first name as the handler that it refers to in this code.
+    first_name_of_alias = {alias: first_name_of.get(handler, handler) for alias, handler in aliases.items()}
+    return _Renames(first_name_of_alias | first_name_of)
 
 
 def _declarations_in_force(view: known.View, renames: _Renames) -> dict[str, list[known.Found]]:

@@ -87,10 +87,15 @@ class Demand:
             self.turns.on_emptied(levels, self.claimer.has_claimed)
 
     def on_limit_reached(self, group: QueueGroup) -> None:
-        """Record that `group` may have left jobs for lack of capacity."""
-        if group.sibling is not None:
-            return  # Such a group requests the next claim itself, whenever one of its threads goes idle.
-        # A thread of this group may go idle unnoticed. Keep claiming briefly, so that a notified job gets that thread.
+        """
+        Make sure that a notified job for which `group` had no room gets the group's next idle thread.
+
+        A group that shares its queues with another pool (its `sibling`) reports each thread that goes idle, which causes a
+        claim. Other groups normally report only their last busy thread, so poll briefly on their behalf.
+        """
+        reports_each_idle_thread = group.sibling is not None  # See `QueueGroup._on_thread_idle()`.
+        if reports_each_idle_thread:
+            return
         if any(group.serves(level.queue) for level in self.notified.pending):
             self.fast_poll.open()
 

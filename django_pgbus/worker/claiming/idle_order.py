@@ -79,12 +79,12 @@ class IdleOrder:
         """Return whether another process serves any queue of this one."""
         return any(_overlap(spec, own) for spec in peer.groups for own in self._own_groups)
 
-    def put_first(self, id: str, idle_numbers: list[int]) -> None:
+    def put_first(self, id: str, idle_group_numbers: list[int]) -> None:
         """Store a process's announcement of its idle groups. As the newest, it makes that process the first to act."""
         if id not in self._announcements and id not in self._peers:
             self._find_peers()  # The process is new, so its queues are not known yet.
         self._announcements.pop(id, None)  # Otherwise the entry would keep its old place in the dict.
-        self._announcements[id] = idle_numbers
+        self._announcements[id] = idle_group_numbers
         if len(self._announcements) > MAX_PEERS:
             oldest_id = next(iter(self._announcements))
             del self._announcements[oldest_id]
@@ -95,9 +95,9 @@ class IdleOrder:
         self._announcements.update({id: [] for id in self._announcements if id in ids})
         self.processes_ahead.cache_clear()
 
-    def set_announced_idle(self, idle_numbers: list[int]) -> None:
+    def set_announced_idle(self, idle_group_numbers: list[int]) -> None:
         """Store the groups that this process announces as idle, before PostgreSQL delivers that announcement."""
-        self.announced_idle = idle_numbers
+        self.announced_idle = idle_group_numbers
         self.processes_ahead.cache_clear()
 
     def clear(self) -> None:
@@ -110,16 +110,23 @@ class IdleOrder:
         return self.queue_peers - self._announcements.keys()
 
     def _find_processes_ahead(self, queue: str | None) -> list[str]:
-        """Return the processes that have an idle group for a queue, and act on its notifications before this one."""
+        """
+        Return the processes that have an idle group for a queue, and act on its notifications before this one.
+
+        The latest process to announce acts first, so read the announcements from the newest back to this process's own.
+        """
         ahead = []
-        for id, idle_numbers in reversed(self._announcements.items()):  # Start with the process that acts first.
+        for id, idle_group_numbers in reversed(self._announcements.items()):
             if id == self._own_id:
-                # This process's latest announcement may not have arrived yet, so a group must be idle in both lists.
-                idle_groups = [self._own_groups[number] for number in self.announced_idle if number in idle_numbers]
+                # A process receives its own announcements after a delay. Count a group as idle only if both the last one
+                # sent and the last one received say so.
+                last_sent, last_received = self.announced_idle, idle_group_numbers
+                idle_groups = [self._own_groups[number] for number in last_sent if number in last_received]
                 if self._any_serves(idle_groups, queue):
                     break  # The remaining processes act after this one.
             elif id in self.queue_peers:
-                idle_groups = [spec for number, spec in enumerate(self._peers[id].groups) if number in idle_numbers]
+                peer_groups = self._peers[id].groups
+                idle_groups = [spec for number, spec in enumerate(peer_groups) if number in idle_group_numbers]
                 if self._any_serves(idle_groups, queue):
                     ahead.append(id)
         return ahead

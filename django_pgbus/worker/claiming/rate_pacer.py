@@ -78,21 +78,24 @@ class RatePacer:
         """
         Return how many parked, rate-limited jobs to claim for `group` now.
 
-        Even a full group may take one rate-limited job for each ordinary job that it has prefetched. With 4 ordinary jobs in
-        its buffer, up to 4 rate-limited ones may wait in front of them. Otherwise prefetching would make those start late.
+        Prefetching must not make rate-limited jobs start late. They therefore wait for a thread in a buffer of their own,
+        and overtake the ordinary jobs that were prefetched. Even a full group may hold one for each prefetched job: with
+        4 prefetched jobs and 1 rate-limited job waiting, it has room for 3 more.
         """
         backlog = self._backlogs[group]
         if backlog.next_due() != CLAIMABLE_NOW:
             return 0
-        first_prefetched, free_places_in_front = group.threads.overtakable()
+        first_prefetched, room_to_overtake = group.threads.overtakable()
         if first_prefetched and not backlog.precedes(first_prefetched):
             return 0  # A rate-limited job would overtake a prefetched job that should start first.
-        free_places = group.capacity()  # The buffered jobs are already subtracted from both counts of places.
+        free_places = group.capacity()
         if not group.has_children:  # In the process pool, a rate-limited job is claimed only for a free child.
-            free_places = max(free_places, free_places_in_front)
-        buffered_rate_limited = group.threads.buffered_first
-        if buffered_rate_limited > free_places:
-            return 0  # More jobs are waiting than a claim could add. One later statement can claim a larger batch.
+            free_places = max(free_places, room_to_overtake)
+        # To save statements, refill the buffer of rate-limited jobs in batches, once at least half of it is free.
+        used_places = group.threads.buffered_first
+        is_over_half_full = used_places > free_places
+        if is_over_half_full:
+            return 0
         claimed_but_not_buffered = self._reserved(group)  # These jobs wait for a rate token or a row lock.
         return max(0, free_places - claimed_but_not_buffered)
 

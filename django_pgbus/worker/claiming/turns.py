@@ -103,14 +103,17 @@ class Turns:
         self._acting_on: dict[Work, _Deferred] = {}  # returned by the latest `take()`
         self._step_aside_until = 0.0  # until then, this process waits even if it is first; see `_step_aside_if_busy()`
 
-        # When to send the next announcement:
+        # An *announcement* tells the other processes which groups of this one are idle. When to send the next:
         self._must_announce = False  # send one even if nothing has changed
         self._busy_since: dict[int, float] = {}  # by group number
         self._may_announce_idle_at = 0.0  # when a group that was announced as busy may be announced as idle again
 
-        # What it will report besides the idle groups:
-        self._late_peers: set[str] = set()  # the processes that were ahead of this one but did not claim a notified job
-        self._emptied_position = 0  # the position of a notified job whose claim here has emptied its level, or 0
+        # The next announcement also reports these two, to spare the other processes a useless wait or claim.
+        # The processes that missed their turn to claim a notified job. The others stop waiting for them.
+        self._late_peers: set[str] = set()
+        # If this process has claimed a level's last notified job and left the level empty, that job's position; otherwise 0.
+        # The others drop their notification of that job.
+        self._emptied_position = 0
 
     # --- receiving announcements ------------------------------------------------------------------------
 
@@ -221,17 +224,18 @@ class Turns:
         """
         Leave new work to an idle process, if this process is first to act on it but has just started a job.
 
-        A group still counts as idle for the first BUSY_AFTER_SECONDS of a job. Announce it as busy now, so that the new job
-        need not share a CPU with the running one.
+        The new job then need not share a CPU with the running one. Other processes are normally told that a group is busy
+        only after BUSY_AFTER_SECONDS, so tell them now.
         """
-        busy = [number for number in self.order.announced_idle if not self._is_idle(number)]
-        if not busy:
+        announced_idle = self.order.announced_idle
+        newly_busy = [group_number for group_number in announced_idle if not self._is_idle(group_number)]
+        if not newly_busy:
             return
-        queues_to_act_on = {work.queue for work in self._deferred if self._acts_first(work)}
-        stepping_aside = [number for number in busy if self._group_serves(number, queues_to_act_on)]
+        queues = {work.queue for work in self._deferred if self._acts_first(work)}
+        stepping_aside = [group_number for group_number in newly_busy if self._group_serves(group_number, queues)]
         if not stepping_aside:
             return
-        self._send(idle=[number for number in self.order.announced_idle if number not in stepping_aside])
+        self._send(idle=[group_number for group_number in announced_idle if group_number not in stepping_aside])
         if self.order.unannounced_peers():  # These processes may be idle, so give them time to claim the job.
             self._step_aside_until = now + STEP_ASIDE_SECONDS
 
