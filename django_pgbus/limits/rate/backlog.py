@@ -79,8 +79,10 @@ class Backlog:
         return soonest
 
     def _update_heaps(self) -> None:
-        """Move the heads whose time has come to `_due`. Leave `_due` empty if all of its entries are stale."""
+        """Move due heads to `_due`, and keep stale heads from deciding the result of `next_due()`."""
         now = time.monotonic()
+        # The top of `_not_yet_due` must be a current head, because it gives the next due time. So a stale head moves
+        # too, even if it is not due. It is dropped from `_due` later.
         while self._not_yet_due:
             due, head = self._not_yet_due[0]
             if due > now and self._is_current(head):

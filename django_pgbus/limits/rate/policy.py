@@ -71,15 +71,16 @@ class Rate(Rule):
     @property
     def reserve(self) -> float:
         """
-        Return the seconds added to each period as room for late starts. Rates below `RESERVE_FROM` a second need none.
+        Return the seconds added to each period so that some jobs can start even later than `allowance` permits.
 
-        At a high rate, a process takes many tokens at once, and the last of those jobs may start late, in the next period.
-        Spacing all starts slightly further apart leaves room for them there, so that no period exceeds the limit.
-        `tokens.LONG_TOKEN_INTERVALS` has an example.
+        The allowance covers a short delay of every job. At a high rate, a process takes many tokens at once, so a job may
+        be delayed for longer, into the next period. The reserve keeps room for it there. For example, at 5,000 starts per
+        second it is 0.04 s, or about 200 starts. Low rates need none, so it is phased in as the rate rises.
         """
+        full_reserve = RESERVE_SHARE * min(self.seconds, 1.0)  # A longer period does not make the delays longer.
         starts_per_second = self.to / self.seconds
-        growth = (starts_per_second - RESERVE_FROM) / (RESERVE_FULL_AT - RESERVE_FROM)
-        return min(max(growth, 0.0), 1.0) * RESERVE_SHARE * min(self.seconds, 1.0)
+        ramp = (starts_per_second - RESERVE_FROM) / (RESERVE_FULL_AT - RESERVE_FROM)
+        return min(max(ramp, 0.0), 1.0) * full_reserve
 
     @property
     def interval(self) -> float:

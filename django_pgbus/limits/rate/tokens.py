@@ -27,10 +27,12 @@ DEADLINE_MARGIN_SECONDS: Final = 0.02
 # many seconds after the last token that a claim could take now.
 DEADLINE_LOOKAHEAD_SECONDS: Final = 0.3
 
-# Under a high limit, a token can expire before its job starts. So a key that is below such a limit gives out *long* tokens.
-# With N = LONG_TOKEN_INTERVALS, a long token uses up N ordinary ones, and gets N * `Rate.reserve` extra seconds.
+# At thousands of starts per second, a token can expire before its job starts. To prevent that, a key that uses only part
+# of its limit gives out *long* tokens, which let their jobs start later.
 #
-# The two factors cancel out, so the jobs that start late fit into the time that each period leaves unused (its reserve).
+# Those late starts must fit into the *reserve*, the time that each period leaves unused (`Rate.reserve`). A long token's
+# extra time is N times the reserve, where N = LONG_TOKEN_INTERVALS. But long tokens are also N times as far apart as
+# ordinary ones, so no more jobs start late than the reserve has room for.
 # In round figures, at 5,000 starts per second:
 #
 #   the reserve       0.04 s, with an ordinary token every 0.2 ms: room for 200 starts
@@ -219,9 +221,14 @@ class KeyState:
         return deadline is not None and deadline <= start + DEADLINE_MARGIN_SECONDS
 
     def take(self, rate: Rate) -> Token:
-        """Take the next token, and advance `next_at`."""
-        # A key with tokens to spare may give a *long* one, which uses up several ordinary ones and expires later. That is
-        # safe only if all workers leave `rate.reserve` seconds of each period unused, which those of pgbus 0.2.0 do not.
+        """
+        Take the next token, which is a time window in which one job may start, and advance `next_at`.
+
+        An ordinary token lasts for most of `rate.allowance`, the delay that the limit tolerates in every start. A key
+        with tokens to spare may trade several for one *long* token, which is less likely to expire. At 5,000 starts per
+        second, an ordinary token lasts 0.024 s. A long one costs 8 of them, and each adds `rate.reserve` (0.04 s) to it.
+        """
+        # Late starts of long tokens need room in the next period. Workers of pgbus 0.2.0 leave no reserve for them.
         has_spare_tokens = self.is_below_limit and self.next_at < self.now + BATCH_SECONDS
         may_have_old_workers = bool(self.released)  # They add every job that they promote to this list.
         is_long = has_spare_tokens and not may_have_old_workers and rate.reserve > 0
@@ -249,11 +256,11 @@ class KeyState:
             if was_taken_last:
                 self.next_at -= interval
             else:
-                # Other jobs hold later tokens, which may be due up to MAX_AHEAD_SECONDS from now. To stay clear of them,
-                # refund only the part of this token's interval that lies beyond that time. For example, a token
-                # that is due now and has an interval of 60 s refunds 58.5 s.
-                used = max(0.0, self.now + MAX_AHEAD_SECONDS - token.at)
-                self.next_at -= max(0.0, interval - used)
+                # Another job holds a later token, and a full refund would give out that job's start time a second time.
+                # Such tokens are due within MAX_AHEAD_SECONDS (1.5 s), so refund only the part of the interval after that.
+                # For example, a token that is due now and has an interval of 60 s refunds 60 - 1.5 = 58.5 s.
+                not_refundable = max(0.0, self.now + MAX_AHEAD_SECONDS - token.at)
+                self.next_at -= max(0.0, interval - not_refundable)
         if self.wake_at is not None:  # Jobs wait for this key, and their next token may now be due sooner.
             self.mark_awaited()
 
