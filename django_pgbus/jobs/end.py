@@ -118,20 +118,21 @@ def complete_transactional(success: Success, *, may_commit: bool = False) -> boo
         "result": success.result,
         "ran_for": f"{success.ran_for:.6f}",
     }
-    if may_commit and not _needs_more_statements(success) and can_append_commit():
-        return _archive_and_commit(run, params)
+    if may_commit:
+        if _needs_more_statements(success):
+            # Avoid the savepoint with which `_store()` undoes a refused outcome: the caller rolls back on False anyway.
+            return _archive(params) and _end_succeeded(success)
+        if can_append_commit():
+            return _archive_and_commit(run, params)
 
-    def write(sorted_outcomes: Sequence[Success]) -> dict[int, bool]:
-        """Archive the job. Return {its id: False}, for "not discarded", or {} if it has lost its lease."""
-        ((archived,),) = outcome_sql.SUCCEED_ONE.tuples(**params)
-        return {run.id: False} if archived else {}
+    was_discarded_by_id = {run.id: False}  # what `_store()` expects for the jobs that were written
+    return run.id in _store(lambda _: was_discarded_by_id if _archive(params) else {}, [success], "succeeded")
 
-    if may_commit and _needs_more_statements(success):
-        # `_store()` would create a savepoint, to undo the archiving if a hook refuses the outcome. None is needed here,
-        # because the caller rolls back its whole transaction if the result is False.
-        was_archived = bool(write([success]))
-        return was_archived and _end_succeeded(success)
-    return bool(_store(write, [success], "succeeded"))
+
+def _archive(params: dict[str, str]) -> bool:
+    """Archive a job without committing. Return False if the job had lost its lease."""
+    ((archived,),) = outcome_sql.SUCCEED_ONE.tuples(**params)
+    return bool(archived)
 
 
 def _archive_and_commit(run: Delivery, params: dict[str, str]) -> bool:

@@ -395,37 +395,43 @@ class Claimer:
         sequence_went_back = snapshot.last_position < highest_seen
         return identity_changed or sequence_went_back
 
-    def _update_scan_state(self, found: PollRows, reached: dict[Level, int], ready_levels: set[Level]) -> None:
+    def _update_scan_state(self, found: PollRows, rescanned_floors: dict[Level, int], ready_levels: set[Level]) -> None:
         """
         Use the rows of a poll to decide what later claims and polls must read.
 
-        reached: for each rescanned level, the position up to which the poll has searched for missed jobs.
+        rescanned_floors: how far the poll has searched each level for missed jobs. That is the floor, or the recently
+            claimed position to which the floor is about to rise.
         """
         self._leased_below_base = {job.id: job.level for job in found.below_base if job.state != READY}
-        if reached:
-            self._move_scan_starts(found, reached, ready_levels)
+        if rescanned_floors:
+            self._move_scan_starts(found, rescanned_floors, ready_levels)
         if found.snapshot.xid is not None:
-            # Once all transactions older than `xid` have ended, no new job can appear at or below these positions.
-            self._saved_floors.append(SavedFloors(reached, found.snapshot.xid))
-            self._last_saved_floors = reached
+            # Let later rescans skip these positions. No new job can appear there once all transactions older than `xid`
+            # have ended, and `_pop_safe_floors()` then returns them.
+            self._saved_floors.append(SavedFloors(rescanned_floors, found.snapshot.xid))
+            self._last_saved_floors = rescanned_floors
 
-    def _move_scan_starts(self, found: PollRows, reached: dict[Level, int], ready_levels: set[Level]) -> None:
-        """After a rescan, update where each level's rescans start (its base) and where its claims start (its floor)."""
-        safe_bases = self._pop_safe_bases(found.snapshot.xmin)
-        for level, read_up_to in reached.items():
-            scans = self.floors[level]
+    def _move_scan_starts(self, found: PollRows, rescanned_floors: dict[Level, int], ready_levels: set[Level]) -> None:
+        """
+        After a rescan, move each level's two scan starts, so that later scans read fewer dead rows.
+
+        Claims start at the *floor*. Rescans start at the *base*, an earlier floor below which no new job can appear.
+        """
+        safe_floors = self._pop_safe_floors(found.snapshot.xmin)
+        for level, read_up_to in rescanned_floors.items():
+            scan_starts = self.floors[level]
             jobs = found.below_floor[level]
             # Later rescans may skip only positions at which no new job can appear, and which this rescan has read.
-            new_base = min(safe_bases.get(level, scans.base), read_up_to)
+            new_base = min(safe_floors.get(level, scan_starts.base), read_up_to)
             if len(jobs) >= MAX_RESCAN_ROWS:  # The rescan stopped early, at its row limit.
                 new_base = min(new_base, jobs[-1].position)
-            scans.start_rescans_above(new_base)
+            scan_starts.start_rescans_above(new_base)
             for job in jobs:
                 self._keep_track_of(job)
             # If the level has no ready job, move the floor past the dead rows that other workers left. Move it only to the
             # last position issued before the previous rescan, so that jobs committed since then are not skipped.
             if level not in ready_levels:
-                scans.start_claims_above(self._last_issued_position)
+                scan_starts.start_claims_above(self._last_issued_position)
         self._last_issued_position = found.snapshot.last_position
 
     def _keep_track_of(self, job: SeenJob) -> None:
@@ -437,16 +443,16 @@ class Claimer:
             # requeueing skips a locked row, so the job may still be there at the next poll.
             self._leased_below_base[job.id] = job.level
 
-    def _pop_safe_bases(self, xmin: int) -> dict[Level, int]:
+    def _pop_safe_floors(self, xmin: int) -> dict[Level, int]:
         """
         Return, for each queue and priority, a position at or below which no new job can appear.
 
         Remove the saved floors whose older transactions have all ended, and return the newest of them.
         """
-        safe_bases: dict[Level, int] = {}
+        safe_floors: dict[Level, int] = {}
         while self._saved_floors and self._saved_floors[0].xid <= xmin:
-            safe_bases = self._saved_floors.popleft().floors
-        return safe_bases
+            safe_floors = self._saved_floors.popleft().floors
+        return safe_floors
 
 
 def _result_of(found: PollRows) -> PollResult:

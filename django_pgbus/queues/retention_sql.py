@@ -25,12 +25,13 @@ END"""
 
 # True unless the job is a workflow with a child among the dead letters. A bulk retry of dead letters skips such a child,
 # and needs the workflow's steps to recognize it. As above, the child is found by its `batch_id` or else by its id.
-# CASE, BETWEEN and OFFSET only steer the planner.
+# CASE and OFFSET only steer the planner.
 _HAS_NO_DEAD_CHILD = """NOT EXISTS (
     SELECT
     FROM pgbus_steps AS step
     WHERE step.job_id = job.id
       AND CASE WHEN step.batch_id IS NOT NULL AND step.state <> 'done' THEN EXISTS (
+              -- The equal bounds are deliberate: this means `=`, but the planner estimates it as a narrow range.
               SELECT FROM pgbus_dead_letters WHERE batch_id BETWEEN step.batch_id AND step.batch_id
               UNION ALL
               SELECT
@@ -40,11 +41,11 @@ _HAS_NO_DEAD_CHILD = """NOT EXISTS (
     OFFSET 0
 )"""
 
-# True unless the job is the first link of a chain that has an unfinished, dead or recently archived link. The first link
-# must stay as long as the others, because a chain is looked up by that job's id.
+# A chain is looked up by the id of its first link, so the purge must keep that link as long as the others.
+# True if the job is the first link of a chain that has an unfinished, dead or recently archived link.
 # Its payload contains `"chain":{"ids":[1,2,3]`, starting with its own id. The regular expression extracts those ids.
-_STARTS_NO_KEPT_CHAIN = """
-CASE WHEN strpos(job.payload::text, '"chain":{"ids":[' || job.id || ',') = 0 THEN true ELSE NOT EXISTS (
+_STARTS_KEPT_CHAIN = """
+CASE WHEN strpos(job.payload::text, '"chain":{"ids":[' || job.id || ',') = 0 THEN false ELSE EXISTS (
     SELECT
     FROM unnest(string_to_array(
         substring(job.payload::text FROM '"chain":[{]"ids":[[]([0-9]{1,18}(?:,[0-9]{1,18})+)[]]'), ','
@@ -75,7 +76,7 @@ PURGE_ARCHIVE = Statement(
           AND NOT EXISTS (SELECT FROM pgbus_compensations WHERE job_id = job.id OFFSET 0) -- `settle()` needs the outcome
           AND {_NO_PARENT_NEEDS_RESULT}
           AND {_HAS_NO_DEAD_CHILD}
-          AND {_STARTS_NO_KEPT_CHAIN}
+          AND NOT {_STARTS_KEPT_CHAIN}
         ORDER BY finished_at
         LIMIT (SELECT %(limit)s::int)
         FOR UPDATE OF job SKIP LOCKED

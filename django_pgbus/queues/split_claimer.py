@@ -70,16 +70,17 @@ def _took_last_jobs(deliveries: list[Delivery], last_ready: Mapping[Level, int])
     return {job.position for job in deliveries}.issuperset(last_ready.values())
 
 
-def _levels_read_to_end(levels: list[Level], claimed: Claimed) -> list[Level]:
-    """Return the levels before the one in which the claim stopped at its limit, or all if it has left no jobs."""
+def _emptied_levels(levels: list[Level], claimed: Claimed) -> list[Level]:
+    """Return the levels that the claim has emptied for one pool. A claim reads the levels in the given order."""
     if not claimed.has_more:
         return levels
+    # The claim stopped in the level of its last job, so only the earlier levels are empty.
     return [*takewhile(lambda level: level != claimed.deliveries[-1].level, levels)]
 
 
-def _pass_skipped_jobs(claimer: Claimer, levels: list[Level], up_to: Mapping[Level, int], began: float) -> None:
+def _advance_floors(claimer: Claimer, levels: list[Level], up_to: Mapping[Level, int], began: float) -> None:
     """
-    Let a pool's floors pass the other pool's jobs, so that later claims do not reread them.
+    Keep a pool's later claims from rereading the other pool's jobs, by letting its scan starts (floors) rise above them.
 
     For example, if the threads took position 5 and skipped the children's 6 to 9, record 9 as claimed for the threads.
     """
@@ -266,10 +267,13 @@ class SplitClaimer:
             has_more = len(deliveries) >= limit and not _took_last_jobs(deliveries, last_ready)
             result[pool] = Claimed(deliveries, has_more, ran_out_of_children)
 
-            passable = last_ready
-            if all_pools_had_room:  # Then a last job that no pool took was locked, so the floor must stay below it.
-                passable = {level: position for level, position in last_ready.items() if position in claimed_positions}
-            _pass_skipped_jobs(claimers[pool], _levels_read_to_end(levels, result[pool]), up_to=passable, began=began)
+            # Later claims need not reread an emptied level, so its floor may rise to its last ready job.
+            new_floors = last_ready
+            if all_pools_had_room:
+                # No limit stopped the claim, so it left a ready job only if another transaction had locked it. Keep the
+                # floor below such a job, so that the next claim tries it again.
+                new_floors = {level: last for level, last in last_ready.items() if last in claimed_positions}
+            _advance_floors(claimers[pool], _emptied_levels(levels, result[pool]), up_to=new_floors, began=began)
         return result
 
     def _send(self, params: dict[str, Any], lease: float, child_pool: Pool, *, may_record_starts: bool) -> list[Any]:

@@ -323,6 +323,8 @@ _IS_WITHIN_CUTOFF = (
     "waiting.due_at <= cutoff.due_at - (in_delayed.queue > cutoff.queue)::int * interval '1 microsecond'"
 )
 
+_PAGE_END = "%(offset)s::int + %(limit)s::int"  # the number of jobs up to the end of the page
+
 # One page of delayed jobs by due time, from one queue or from all. The index is on (queue, due_at), so this merges the
 # first entries of each queue. Jobs that are due at the same time keep their index order, so that pages do not overlap.
 #
@@ -345,8 +347,9 @@ DUE_FIRST = Statement(
         FROM in_delayed
         WHERE in_delayed.queue IS NOT NULL AND %(queue)s::text IS NULL
     ), cutoffs AS (
-        -- Start with a cutoff that excludes no job.
-        SELECT (%(offset)s::int + %(limit)s::int) / greatest(count(queue), 1) + 1 AS rows_per_queue,
+        -- To read few rows, find a *cutoff*: a (due_at, queue) pair that no job of the page sorts after. Each round adds
+        -- a row, with a cutoff at least as early. The first row, (infinity, last queue), excludes no job.
+        SELECT ({_PAGE_END}) / greatest(count(queue), 1) + 1 AS rows_per_queue,
                'infinity'::timestamptz AS due_at, max(queue) AS queue
         FROM in_delayed
         UNION ALL
@@ -365,13 +368,16 @@ DUE_FIRST = Statement(
                 LIMIT cutoff.rows_per_queue
             ) AS entry
             ORDER BY entry.due_at, in_delayed.queue
-            OFFSET %(offset)s::int + %(limit)s::int - 1
+            OFFSET {_PAGE_END} - 1
             LIMIT 1
         ) AS nth ON true
-        WHERE cutoff.rows_per_queue < %(offset)s::int + %(limit)s::int
+        WHERE cutoff.rows_per_queue < {_PAGE_END}
+    ), final_cutoff AS (
+        -- The sample grows in every round, so the last round has the largest.
+        SELECT due_at, queue FROM cutoffs ORDER BY rows_per_queue DESC LIMIT 1
     )
     SELECT head.id
-    FROM (SELECT due_at, queue FROM cutoffs ORDER BY rows_per_queue DESC LIMIT 1) AS cutoff
+    FROM final_cutoff AS cutoff
     CROSS JOIN in_delayed
     CROSS JOIN LATERAL (
         SELECT entry.id, entry.due_at, row_number() OVER () AS place
@@ -381,7 +387,7 @@ DUE_FIRST = Statement(
             WHERE waiting.queue = in_delayed.queue
               AND {_IS_WITHIN_CUTOFF}
             ORDER BY waiting.due_at
-            LIMIT %(offset)s::int + %(limit)s::int
+            LIMIT {_PAGE_END}
         ) AS entry
     ) AS head
     ORDER BY head.due_at, in_delayed.queue, head.place

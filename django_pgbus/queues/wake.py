@@ -97,12 +97,13 @@ class Coalescer:
             return Send.BUSY if is_busy else Send.CALM
 
     def is_calm(self, key: Hashable, now: float) -> bool:
-        """Return whether the next commit is expected to need a calm notification. Sending one is never wrong."""
+        """Return whether traffic is low enough to notify for every commit. A wrong True only costs a notification."""
         traffic = self.traffic.get(key)
         if traffic is None or now - traffic.committed_at >= MAX_BUSY_GAP_SECONDS:
             return True
-        # Add the next job to the bucket. Subtract nothing for the elapsed time, as other producers may have added jobs.
-        return traffic.bucket + 1 <= BURST_JOBS and now >= traffic.skip_until
+        # The bucket drains over time, but assume that it has not, as other producers may have added jobs meanwhile.
+        next_job_fits = traffic.bucket + 1 <= BURST_JOBS
+        return next_job_fits and now >= traffic.skip_until
 
     def record_busy(self, key: Hashable, began: float) -> None:
         """Start skipping notifications. Call this once a busy one has been sent, with a time from before it was sent."""
@@ -255,14 +256,18 @@ def insert_and_notify(
     """
     Insert at most one job and, if it is ready, notify workers after the commit.
 
-    Normally a second statement (the *follow-up*) notifies them. It is sent in the insert's round trip, and runs after its
-    commit. While jobs arrive fast, or if the level must first be written to `pgbus_levels`, `after_commit()` does so.
+    To save a round trip, a second statement (the *follow-up*) can be sent with the insert, to run after its commit.
+    Workers are notified in one of two ways:
+
+    - Normally by `notifying_follow_up`.
+    - By `after_commit()` while jobs arrive fast, or if the level must first be written to `pgbus_levels`.
 
     Return the insert's row and the follow-up's row. The latter is None if the follow-up was not sent or has failed.
 
     insert: takes `queue` and `priority`, and returns the job's `position`, which is NULL unless the job is ready.
     notifying_follow_up: the normal follow-up, such as NOTIFY_NEW. Its last column identifies the server.
-    silent_follow_up: the follow-up to send when `after_commit()` notifies. Pass it only if the caller needs its row.
+    silent_follow_up: for a caller whose follow-up also reads something, the same query without the notification. It is
+        sent when `after_commit()` notifies. For example, ANY_PARKED then replaces ANY_PARKED_AND_NOTIFY.
     """
     level = Level(params["queue"], params["priority"])
     now = time.monotonic()

@@ -114,6 +114,7 @@ class BoundKey(Bound):
 
     def without_rejection(self) -> BoundKey:
         """Make the job wait for the key before each run, without being dropped or replaced."""
+        # With "while_executing", "reject" refuses only to start the job while the key is held, so the job waits.
         return BoundKey(key=self.key, name=self.name, strategy="while_executing", on_conflict="reject")
 
     @property
