@@ -125,8 +125,11 @@ def complete_transactional(success: Success, *, may_commit: bool = False) -> boo
         if can_append_commit():
             return _archive_and_commit(run, params)
 
-    was_discarded_by_id = {run.id: False}  # what `_store()` expects for the jobs that were written
-    return run.id in _store(lambda _: was_discarded_by_id if _archive(params) else {}, [success], "succeeded")
+    def write(_: Sequence[Success]) -> dict[int, bool]:
+        """Return {id: whether the job was discarded} if the job is archived, as `_store()` expects."""
+        return {run.id: False} if _archive(params) else {}
+
+    return run.id in _store(write, [success], "succeeded")
 
 
 def _archive(params: dict[str, str]) -> bool:

@@ -31,7 +31,7 @@ _HAS_NO_DEAD_CHILD = """NOT EXISTS (
     FROM pgbus_steps AS step
     WHERE step.job_id = job.id
       AND CASE WHEN step.batch_id IS NOT NULL AND step.state <> 'done' THEN EXISTS (
-              -- The equal bounds are deliberate: this means `=`, but the planner estimates it as a narrow range.
+              -- The equal bounds are deliberate: they mean `=`, but steer the planner. See batches/sql.py.
               SELECT FROM pgbus_dead_letters WHERE batch_id BETWEEN step.batch_id AND step.batch_id
               UNION ALL
               SELECT

@@ -120,7 +120,8 @@ class IdleOrder:
             if id == self._own_id:
                 # A process receives its own announcements after a delay. Count a group as idle only if both the last one
                 # sent and the last one received say so.
-                last_sent, last_received = self.announced_idle, idle_group_numbers
+                last_sent = self.announced_idle
+                last_received = idle_group_numbers
                 idle_groups = [self._own_groups[number] for number in last_sent if number in last_received]
                 if self._any_serves(idle_groups, queue):
                     break  # The remaining processes act after this one.
