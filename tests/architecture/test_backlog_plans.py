@@ -56,7 +56,6 @@ EXEMPT = (
     # These go through the backlog on purpose, to purge or move a queue, or to list the jobs of a test.
     "contrib.celery.receiving_sql.REMAINING",
     "contrib.celery.sql.WAITING",
-    "jobs.sql.CONTENTS",
     "jobs.sql.FIND_PURGEABLE",
     "testing.sql.*",
     # Pausing a rate key goes through all slots once, and so does a sweep during the pause.
