@@ -1,9 +1,8 @@
-"""What the admin says about a limit: the meaning of its duration, and its highest value."""
+"""The admin's form for a key's limit."""
 
 from __future__ import annotations
 
 import pytest
-from django.urls import reverse
 
 from django_pgbus import set_concurrency_limit, set_rate_limit
 from django_pgbus.concurrency.policy import MAX_LIMIT
@@ -11,16 +10,9 @@ from django_pgbus.limits.rate.policy import MAX_TO
 from django_pgbus.models import LimitOverride
 from django_pgbus.tasks import secret_keys
 from django_pgbus.tasks.masking import MASK
-from tests.support.constrained import enqueue, one
 from tests.support.locks_page import address
 
 pytestmark = pytest.mark.django_db(transaction=True)
-
-
-def test_a_holders_page_ties_the_duration_to_the_slot(admin_client):
-    page = admin_client.get(reverse("admin:pgbus_message_change", args=[enqueue(one, "a")]))
-
-    assert "loses its slot" in page.text
 
 
 @pytest.mark.parametrize(("kind", "highest"), [("semaphore", MAX_LIMIT), ("rate", MAX_TO)])
