@@ -39,7 +39,12 @@ class Allocation(NamedTuple):
 
 def insert(jobs: Sequence[NewJob], allocation: Allocation | None = None) -> list[AdmissionResult]:
     """
-    Insert jobs for `create()`, or for a hook that it has called. Jobs without rules take the cheapest statement.
+    Insert jobs for `create()`, or for a hook that it has called. Use the cheapest statement that can store them.
+
+    - With an `allocation`, a feature supplies the statement.
+    - A single new job that is ready, has no rule (such as a limit) and is in no batch gets a short statement.
+    - Other jobs without an id or constraints are inserted in chunks.
+    - `_admit()` stores the rest.
 
     Only the first job is examined to choose the statement. `create()` says which jobs may be passed together.
     """

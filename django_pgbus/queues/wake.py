@@ -217,6 +217,7 @@ def notify_of_commit(
     notifications: list[list[Any]] = []
     busy_keys = []
     for key, position, notification in added:
+        # CALM makes workers claim once, and BUSY makes them poll for a while. While they poll, NOTHING needs to be sent.
         send = _sent.coalescer.decide(key, position, now) if coalesced else Send.CALM
         if send is Send.CALM:
             notifications.append(Calm(notification))

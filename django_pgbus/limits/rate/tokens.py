@@ -226,10 +226,10 @@ class KeyState:
 
         An ordinary token lasts for most of `rate.allowance`, the delay that the limit tolerates in every start. A key
         with tokens to spare may trade several for one *long* token, which is less likely to expire. At 5,000 starts per
-        second, an ordinary token lasts 0.024 s. A long one costs 8 of them, and each adds `rate.reserve` (0.04 s) to it.
+        second, an ordinary token lasts 0.024 s. A long token costs 8 ordinary ones, and lasts 8 * 0.04 s longer.
         """
-        # Late starts of long tokens need room in the next period. Workers of pgbus 0.2.0 leave no reserve for them.
         has_spare_tokens = self.is_below_limit and self.next_at < self.now + BATCH_SECONDS
+        # Give no long token while workers of pgbus 0.2.0 may run, because they leave no room for late starts.
         may_have_old_workers = bool(self.released)  # They add every job that they promote to this list.
         is_long = has_spare_tokens and not may_have_old_workers and rate.reserve > 0
 
