@@ -11,11 +11,13 @@ from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
+from django_pgbus import set_concurrency_limit
 from django_pgbus.actions.keys import DISCARD_LOCK
 from django_pgbus.jobs import recover
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
 from django_pgbus.postgres.keys import shown as shown_name
 from django_pgbus.postgres.keys import stored
+from django_pgbus.reporting.keys import concurrency_keys
 from tests.admin.conftest import Login
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.support.constrained import alone, claim_and_pick_up, enqueue, keys, one, parked, run, slots, two, unique
@@ -426,3 +428,15 @@ def test_nothing_is_released_or_discarded_if_the_log_entry_fails(
             admin_client.post(url, {"post": "yes", "up_to": second})
     assert (slots(), parked(), keys()) == (before, [second], {"a": lock})
     assert (Semaphore.objects.count(), BlockedExecution.objects.count(), Message.objects.count()) == (1, 1, 2)
+
+
+def test_listing_an_idle_key_with_an_override_takes_no_further_query() -> None:
+    enqueue(one, "busy")
+    with CaptureQueriesContext(connection) as without_override:
+        concurrency_keys()
+    set_concurrency_limit("idle", 3)
+    with CaptureQueriesContext(connection) as with_override:
+        listed = concurrency_keys()
+    assert [(key.key, key.override) for key in listed] == [("busy", None), ("idle", 3)]
+    assert len(with_override) == len(without_override)
+    assert [key.key for key in concurrency_keys(limit=1)] == ["busy"]
