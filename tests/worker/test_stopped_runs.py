@@ -18,7 +18,7 @@ from asgiref.sync import SyncToAsync, sync_to_async
 from django.db import connections, transaction
 
 from django_pgbus import task
-from django_pgbus.execution import programs
+from django_pgbus.execution import programs, scope
 from django_pgbus.execution.executor import Executor, Requeued, Superseded
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs.outcomes import Cancelled
@@ -140,6 +140,23 @@ async def async_program(name):
 
 async def aquery(name):
     await sync_to_async(query)(name)
+
+
+async def aquery_before_any_timeout(name):
+    """Block the event loop until the statement has begun, because connecting can take longer than a short timeout."""
+    connected = threading.Event()
+
+    def work():
+        execute("SELECT 1")
+        connected.set()
+        query(name)
+
+    async def block_the_loop():
+        until(lambda: connected.is_set() and scope.current().statements)
+
+    blocking = asyncio.create_task(block_the_loop())
+    await sync_to_async(work)()
+    await blocking
 
 
 async def aquery_in_a_thread(name):
@@ -273,7 +290,7 @@ def test_programs_and_statement_end_for_a_cancelled_async_run(worker, what):
 
 
 def test_programs_and_statement_end_for_an_async_run_that_times_out(worker):
-    worker.start(astarts_briefly, "aquery", "stopped")
+    worker.start(astarts_briefly, "aquery_before_any_timeout", "stopped")
     assert "TaskTimeout" in outcome_of_stopped(worker).error
 
 
@@ -293,7 +310,7 @@ def handles(entry):
 
 
 async def handles_async(entry):
-    await aquery("stopped")
+    await aquery_before_any_timeout("stopped")
 
 
 @pytest.mark.parametrize("handler", [handles, handles_async])
