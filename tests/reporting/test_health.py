@@ -271,5 +271,5 @@ def test_status_shows_that_the_purge_of_event_claims_is_paused(well: Worker) -> 
     SubscriptionFactory()
     [warning] = warnings()
     assert warning in document("status")["reasons"]
-    jobs[0].delete()
+    BlockedExecution.objects.first().delete()
     assert not warnings()
