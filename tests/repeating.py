@@ -3,6 +3,8 @@ After a failure, print a command that repeats the tests of the failing process i
 
 Each parallel run divides the tests differently, so a test that fails only after a certain other one would pass the next
 time. The command keeps the run's own arguments, because importing a test module can declare tasks and handlers.
+
+If PGBUS_REPEAT_FILE is set, append a command for only the failed tests to that file. `.ci/run` prints the file at its end.
 """
 
 from __future__ import annotations
@@ -54,6 +56,13 @@ class Recorder:
     def __init__(self) -> None:
         self.tests: dict[str, list[str]] = defaultdict(list)
         self.count_at_last_failure: dict[str, int] = {}
+        self.failed: set[str] = set()
+        # Removed from the environment, because some tests start pytest runs that fail on purpose.
+        self.repeat_file = os.environ.pop("PGBUS_REPEAT_FILE", None)
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        if report.failed:
+            self.failed.add(report.nodeid)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         process = report.node.gateway.id if hasattr(report, "node") else "main"
@@ -62,12 +71,22 @@ class Recorder:
             tests.append(report.nodeid)
         if report.failed:
             self.count_at_last_failure[process] = len(tests)
+            self.failed.add(report.nodeid)
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
-        variables = [f"{name}={shlex.quote(os.environ[name])}" for name in VARIABLES if name in os.environ]
         for process, count in self.count_at_last_failure.items():
             with tempfile.NamedTemporaryFile("w", prefix=f"pgbus-{process}-", suffix=".txt", delete=False) as file:
                 file.writelines(f"{test}\n" for test in self.tests[process][:count])
             arguments = [*map(str, config.invocation_params.args), "-n0", f"--in-order={file.name}"]
             terminalreporter.write_line(f"To repeat the {count} tests of the process {process} in their order:")
-            terminalreporter.write_line(" ".join([" ", *variables, "python3 dev.py test", shlex.join(arguments)]))
+            terminalreporter.write_line(f"  {command_for(arguments)}")
+        if self.repeat_file and self.failed:
+            options = ["--all"] if config.getoption("all", False) else []
+            with Path(self.repeat_file).open("a") as commands:
+                commands.write(command_for([*options, *sorted(self.failed)]) + "\n")
+
+
+def command_for(arguments: list[str]) -> str:
+    """Return the shell command that runs pytest with these arguments, on the versions of this run."""
+    variables = [f"{name}={shlex.quote(os.environ[name])}" for name in VARIABLES if name in os.environ]
+    return " ".join([*variables, "python3 dev.py test", shlex.join(arguments)])

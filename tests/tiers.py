@@ -7,6 +7,8 @@ The three fixed test tiers, as a pytest plugin. Each command also runs the tiers
 
 A run that names files, or passes `-k`, `-m` or `--last-failed`, gets the matching tests of the first two tiers. If only
 release tests match, it gets those.
+
+`--part` narrows any run to the files of one part of `.ci/run`.
 """
 
 from __future__ import annotations
@@ -27,6 +29,42 @@ from hypothesis import settings
 ROOT = Path(__file__).parents[1]
 QUICK = [line for line in (ROOT / "tests" / "quick.txt").read_text().splitlines() if line.startswith("tests/")]
 QUICK_FILES = frozenset(ROOT / entry.partition("::")[0] for entry in QUICK)
+# A file belongs to the part that lists it, or else its nearest folder. Paths decide rather than markers, so that a part
+# need not import the files of the others. Move entries to keep the parts similar in length.
+PARTS = {
+    "core": (
+        "tests/architecture",
+        "tests/compatibility",
+        "tests/concurrency",
+        "tests/contract",
+        "tests/events",
+        "tests/jobs",
+        "tests/limits",
+        "tests/queues",
+        "tests/streams",
+        "tests/uniqueness",
+        "tests/worker",
+    ),
+    "features": ("tests",),
+    "processes": (
+        "tests/brokers/test_inbox_processes.py",
+        "tests/celery/test_startup.py",
+        "tests/celery/test_workers.py",
+        "tests/compatibility/test_mixed_celery.py",
+        "tests/compatibility/test_mixed_workers.py",
+        "tests/developing",
+        "tests/docs/test_quick_start.py",
+        "tests/docs/test_tutorial.py",
+        "tests/live/test_nginx.py",
+        "tests/live/test_restarts.py",
+        "tests/live/test_servers.py",
+        "tests/pooler",
+        "tests/processes",
+        "tests/releases/test_deploys.py",
+        "tests/site",
+    ),
+}
+PART_BY_PATH = {ROOT / path: part for part, paths in PARTS.items() for path in paths}
 # Pages, metrics and searches give up after about a second, which a busy machine can exceed. Quick tests raise these limits.
 READ_LIMITS = (
     "admin.common.limits.STATEMENT_TIMEOUT_MS",
@@ -65,6 +103,7 @@ def examples(*, full: int, quick: int = 10) -> int:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--all", action="store_true", help="Run every tier, and property tests at full depth.")
+    parser.addoption("--part", choices=list(PARTS), help="Run only the files of this part of .ci/run.")
     parser.addoption("--areas", help="Has no effect, because the tiers are fixed.")
 
 
@@ -105,8 +144,14 @@ def tier_of(item: pytest.Item) -> str:
     return "quick" if is_listed and markers.isdisjoint({"ci", "mutation"}) else "ci"
 
 
+def part_of(file: Path) -> str | None:
+    return next((PART_BY_PATH[path] for path in (file, *file.parents) if path in PART_BY_PATH), None)
+
+
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Import only the quick tier's files in a quick run, because each process needs many seconds to import them all."""
+    """Import only the files of the part or the quick tier, because each process needs many seconds to import them all."""
+    if config.option.part and collection_path.is_file() and part_of(collection_path) != config.option.part:
+        return True
     if is_quick_run(config) and not any(file.is_relative_to(collection_path) for file in QUICK_FILES):
         return True
     return None
@@ -121,6 +166,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         deselect(config, items, lambda item: tier_of(item) != "quick")
     elif not config.option.all and any(tier_of(item) != "release" for item in items):
         deselect(config, items, lambda item: tier_of(item) == "release")
+    if config.option.part:  # pytest never ignores a file that an argument names.
+        deselect(config, items, lambda item: part_of(item.path) != config.option.part)
     start_with_process_tests(items, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")))
     allow_release_tests_more_time(items)
     return result

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.tiers import QUICK, ROOT
+from tests.tiers import PART_BY_PATH, QUICK, ROOT
 
 SAMPLE = """
 import time
@@ -62,6 +62,35 @@ def test_the_arguments_choose_the_tiers(arguments, expected, tmp_path):
 def test_a_failure_outside_the_quick_tier_can_be_rerun(tmp_path):
     for arguments in (["-k", "test_unlisted"], ["--last-failed"]):
         assert run_sample(tmp_path, arguments, unlisted="assert False") == {"test_unlisted": "FAILED"}
+
+
+def test_every_path_of_a_part_exists():
+    assert [path for path in PART_BY_PATH if not path.exists()] == []
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("names_files", [False, True])
+def test_each_file_is_in_one_part(names_files, tmp_path):
+    files = {
+        "tests/compatibility/test_new.py": "core",
+        "tests/compatibility/test_mixed_workers.py": "processes",
+        "tests/new_subject/test_other.py": "features",
+    }
+    for file, part in files.items():
+        (tmp_path / file).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / file).write_text(f"def test_of_{part}(): ...")
+    arguments = list(files) if names_files else ["-k", "test_of_"]
+
+    for part in files.values():
+        assert run_sample(tmp_path, [f"--part={part}", *arguments]) == {f"test_of_{part}": "PASSED"}
+
+
+@pytest.mark.ci
+def test_a_part_does_not_import_the_files_of_another(tmp_path):
+    (tmp_path / "tests/events").mkdir(parents=True)
+    (tmp_path / "tests/events/test_broken.py").write_text("raise ImportError")
+
+    assert run_sample(tmp_path, ["--part=features", "-m", "ci"]) == CI_RESULTS
 
 
 def run_sample(tmp_path, arguments, unlisted="..."):
