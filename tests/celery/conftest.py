@@ -15,6 +15,7 @@ PGBUS = {"CELERY_APP": "tests.celery.app"}
 def celery_app(settings):
     settings.PGBUS = PGBUS
     app.set_current()
+    app.finalize()  # Otherwise a test's jobs would depend on whether an earlier test has run a task.
     return app
 
 

@@ -24,6 +24,8 @@ from tests.workflows.scripted import stored
 
 pytestmark = [COMMITTED]
 
+HOUR = 3600
+
 here = SimpleNamespace()
 
 
@@ -119,9 +121,16 @@ async def starts_threads_async(cleans_up=False):
         here.in_cleanup = is_cancelled(), await asyncio.to_thread(is_cancelled)
 
 
-@task(max_attempts=1, timeout=0.3)
+@task(max_attempts=1, timeout=HOUR)
 async def times_out():
+    here.loop = asyncio.get_running_loop()
     await starts_threads_async.func()
+
+
+def advance_clock(loop, seconds):
+    """Move the clock of an event loop forward, so that its timers fire."""
+    clock = loop.time
+    loop.call_soon_threadsafe(setattr, loop, "time", lambda: clock() + seconds)
 
 
 def seen_after_the_end(result, ways):
@@ -150,11 +159,12 @@ def test_threads_of_a_successful_job_see_no_cancellation():
 
 
 def test_a_timeout_is_not_a_cancellation():
+    ways = WAYS | ASYNC_WAYS
     result = times_out.enqueue()
     with a_worker():
-        seen = seen_after_the_end(result, here.started)
-    assert set(WAYS) <= set(seen)
-    assert not any(seen.values())
+        until(lambda: here.started == set(ways))
+        advance_clock(here.loop, HOUR)
+        assert seen_after_the_end(result, ways) == dict.fromkeys(ways, False)
     assert (result.errors[-1].exception_class.__name__, here.in_cleanup) == ("TaskTimeout", (False, False))
 
 
