@@ -8,7 +8,9 @@ from collections import Counter
 import pytest
 
 from tools.chaos import failover
+from tools.chaos.failover import cluster
 from tools.chaos.failover.checks import CHECKS, EFFECTS, STEADY_KINDS, Commit, Order, Records, Report
+from tools.chaos.failover.programs import Programs, SetupError
 from tools.chaos.run import as_json
 
 pytestmark = pytest.mark.release
@@ -102,3 +104,23 @@ def test_a_later_run_does_not_hide_a_failure():
 def test_a_missing_etcd_ends_the_scenario_with_status_2(monkeypatch, tmp_path):
     monkeypatch.setenv("PATH", str(tmp_path))
     assert failover.main([]) == 2
+
+
+def test_a_cluster_that_does_not_start_reports_the_end_of_each_log(monkeypatch, tmp_path):
+    program = tmp_path / "server"
+    program.write_text('#!/bin/sh\necho first line; seq 100; echo "cannot use ${1##*/}" >&2\n')
+    program.chmod(0o755)
+    servers = cluster.Cluster(Programs(tmp_path, program, program, None), tmp_path, tmp_path, synchronous=False)
+
+    def no_primary():
+        for process in (servers._etcd, *(node.patroni for node in servers.nodes)):
+            process.wait()
+
+    monkeypatch.setattr(servers, "primary", no_primary)
+    monkeypatch.setattr(cluster, "_listens", lambda port: True)
+    monkeypatch.setattr(cluster, "TIMEOUT_SECONDS", 0)
+    with pytest.raises(SetupError) as raised:
+        servers.start()
+    for name in ("etcd", "node1", "node2", "node3"):
+        assert f"cannot use {name}" in str(raised.value)
+    assert "first line" not in str(raised.value)

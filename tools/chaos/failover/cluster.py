@@ -20,6 +20,7 @@ from tools.chaos.failover.programs import Programs, SetupError, identity
 
 HOST: Final = "127.0.0.1"
 TIMEOUT_SECONDS: Final = 240.0
+LOG_LINES: Final = 30  # of each server, shown when the cluster does not start
 TIMING: Final = {"ttl": 20, "loop_wait": 2, "retry_timeout": 8}  # Patroni accepts no lower ttl.
 
 T = TypeVar("T")
@@ -98,9 +99,17 @@ class Cluster:
         self.programs, self.folder, self.logs, self.synchronous = programs, folder, logs, synchronous
         self.nodes: list[Node] = []
         self._etcd: subprocess.Popen[bytes] | None = None
+        self._log_files: list[Path] = []
 
     def start(self) -> None:
-        """Start the servers, and wait until both standbys are streaming."""
+        """Start the servers, and wait until both standbys are streaming. A SetupError includes the end of each log."""
+        try:
+            self._start()
+        except (SetupError, OSError) as error:
+            ends = [_end_of(log) for log in self._log_files]
+            raise SetupError("\n\n".join([f"The cluster did not start: {error}", *ends])) from error
+
+    def _start(self) -> None:
         if user := self.programs.user:
             os.chown(self.folder, user.uid, user.gid)
         client, peer, *ports = _free_ports(8)
@@ -142,8 +151,10 @@ class Cluster:
         return len(states) == 2 and (("sync",) in states) == self.synchronous
 
     def _spawn(self, name: str, *command: str | Path) -> subprocess.Popen[bytes]:
+        file = self.logs / f"{name}.log"
         # The environment is not inherited: PATRONI_*, ETCD_* and PG* variables would override the configuration.
-        with (self.logs / f"{name}.log").open("w") as log:
+        with file.open("w") as log:
+            self._log_files.append(file)
             return subprocess.Popen(
                 command,
                 cwd=self.folder,
@@ -200,6 +211,11 @@ def promotion_lsn(promoted: Node) -> int:
         r"SELECT split_part(pg_read_file('pg_wal/00000002.history'), E'\t', 2)::pg_lsn - '0/0'"
     )
     return int(position)
+
+
+def _end_of(log: Path) -> str:
+    lines = log.read_text(errors="replace").splitlines()
+    return "\n".join([f"--- The end of {log.name}", *lines[-LOG_LINES:]])
 
 
 def _free_ports(number: int) -> list[int]:
