@@ -138,6 +138,7 @@ def test_only_tasks_with_acks_late_run_again_after_a_crash(celery_worker, holdin
 
 
 @pytest.mark.parametrize("pool", ["threads", "prefork"])
+@pytest.mark.full_start
 def test_a_worker_sends_its_signals_keeps_connections_and_waits_for_its_tasks(celery_worker, holding, tmp_path, pool):
     worker = celery_worker("--threads=1", "--grace=0", settings={"CELERY_WORKER_POOL": pool}, logs_drain=True)
     (process,), where = worker.ready(), ended(tasks.surroundings.delay())
@@ -190,6 +191,7 @@ def test_a_child_that_is_being_forked_at_a_stop_runs_its_shutdown_hooks(celery_w
     assert set(stopped) == set(senders(tmp_path, "worker_process_init"))
 
 
+@pytest.mark.full_start
 def test_a_worker_whose_children_cannot_start_shows_that_until_one_does(celery_worker, tmp_path):
     def not_ready():
         with closing(HTTPConnection("127.0.0.1", port, timeout=10)) as probe:
@@ -230,6 +232,7 @@ def test_a_task_that_waits_for_a_child_to_start_outlasts_recycling_but_not_a_sto
 
 
 @pytest.mark.parametrize("options", [["--processes=2"], ["--pool=thread", "--max-jobs=1"]])
+@pytest.mark.full_start
 def test_a_worker_is_ready_and_shuts_down_once(celery_worker, tmp_path, options):
     results = [add.delay(n, n) for n in range(2)]
     assert celery_worker("--burst", "--threads=1", *options).wait() == 0

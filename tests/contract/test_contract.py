@@ -78,6 +78,7 @@ def run_cell(cell, job):
 @pytest.mark.timeout(280)
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.parametrize("cells", list(groups()))
+@pytest.mark.full_start
 def test_every_promise_holds(cells, runworker, settings, tmp_path):  # noqa: F811
     settings.PGBUS = PGBUS
     (tmp_path / journal.FILE).touch()

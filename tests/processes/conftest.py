@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -14,11 +15,24 @@ from django_pgbus.embedded import EmbeddedPostgresError, find_binaries
 from django_pgbus.queues import wake
 from tests.processes.harness import RunWorker, prepare_runs, started
 from tests.processes.server import Server, own_server
+from tests.tiers import by_depth
+
+
+def start_options(request: pytest.FixtureRequest) -> tuple[str, ...]:
+    """
+    Return the options with which a test's worker sets Django up once, instead of once in each process.
+
+    Mark a test `full_start` if it is about starting, or about what a spawned process does differently from a forked one:
+    its imports, memory, output buffers and exit, and how it and its supervisor notice each other's death.
+    """
+    if request.node.get_closest_marker("full_start"):
+        return ()
+    return by_depth(quick=("--preload", "--skip-checks"), full=())
 
 
 @pytest.fixture
 def runworker(
-    transactional_db: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    request: pytest.FixtureRequest, transactional_db: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[Callable[..., RunWorker]]:
     """
     Return a function that starts `manage.py runworker` on the test database with the given options.
@@ -30,7 +44,7 @@ def runworker(
     monkeypatch.setattr(wake, "_sent", wake._RecentlySent())  # Forget notifications sent by earlier tests.
     prepare_runs()
     with started(tmp_path, connection.settings_dict) as start:
-        yield start
+        yield partial(start, *start_options(request))
 
 
 @pytest.fixture
@@ -64,7 +78,9 @@ def server(django_db_blocker: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[
 
 
 @pytest.fixture
-def runworker_there(server: Server, tmp_path: Path) -> Iterator[Callable[..., RunWorker]]:
+def runworker_there(
+    request: pytest.FixtureRequest, server: Server, tmp_path: Path
+) -> Iterator[Callable[..., RunWorker]]:
     """Return a function that starts `manage.py runworker` on the test's dedicated server."""
     with started(tmp_path, server.settings) as start:
-        yield start
+        yield partial(start, *start_options(request))

@@ -14,7 +14,11 @@ from tests.settings import WORKER_APPS
 from tests.support import stored
 from tests.support.factories import MessageFactory
 
-pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+pytestmark = [
+    pytest.mark.processes,
+    pytest.mark.full_start,
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
+]
 
 AT_START, ON_FIRST_USE = "tests.processes.unimportable.tasks", "tests.processes.broken_module"
 

@@ -14,6 +14,7 @@ from tests.processes.harness import count, execute, row, runs, until
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
 
+@pytest.mark.full_start
 def test_a_burst_runs_all_jobs_and_exits_with_0(runworker):
     enqueue_many(tasks.note, [(("note",), {})] * 300)
     for _ in range(20):
@@ -52,6 +53,7 @@ def test_a_burst_does_not_rescan_a_freshly_vacuumed_table_for_each_batch(runwork
 
 
 @pytest.mark.release
+@pytest.mark.full_start
 def test_a_burst_with_nothing_to_do_exits_with_0(runworker):
     assert runworker("--burst").wait() == 0
 
@@ -64,6 +66,7 @@ def test_a_burst_in_which_a_job_failed_exits_with_1(runworker):
     assert count("pgbus_dead_letters") == 1
 
 
+@pytest.mark.full_start
 def test_a_burst_whose_process_a_job_kills_continues_and_exits_with_1(runworker):
     tasks.leaves.enqueue("killer", 0)
     enqueue_many(tasks.note, [(("note",), {})] * 20)

@@ -180,6 +180,7 @@ def test_a_worker_survives_repeated_termination_of_all_its_sessions(runworker, h
     assert worker.stop() == 0
 
 
+@pytest.mark.full_start
 def test_a_worker_that_is_started_before_its_database_waits_for_it(server, runworker_there):
     tasks.note.enqueue("early")
     server.stop()
@@ -191,6 +192,7 @@ def test_a_worker_that_is_started_before_its_database_waits_for_it(server, runwo
 
 
 @pytest.mark.release
+@pytest.mark.full_start
 def test_a_worker_that_waits_for_its_database_obeys_signals(server, runworker_there):
     server.stop()
     worker = runworker_there()

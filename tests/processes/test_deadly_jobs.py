@@ -13,6 +13,7 @@ from tests.processes.harness import alive, count, dead, execute, is_archived, is
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
 
+@pytest.mark.full_start
 def test_a_job_that_ends_its_process_runs_out_of_attempts_whatever_its_exit_code(runworker):
     worker = runworker("--threads=1")
     worker.ready()
@@ -72,6 +73,7 @@ def test_exits_by_exception_are_failures_and_the_process_goes_on(runworker):
     assert worker.stop() == 0
 
 
+@pytest.mark.full_start
 def test_a_dead_process_is_noticed_at_once_even_if_its_child_lives_on(runworker):
     worker = runworker("--threads=1", pgbus={"VISIBILITY_TIMEOUT": 60})
     (child,) = worker.ready()

@@ -9,7 +9,11 @@ import pytest
 from tests.processes.harness import archived, finished
 from tests.settings import WORKER_APPS
 
-pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+pytestmark = [
+    pytest.mark.processes,
+    pytest.mark.full_start,
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
+]
 
 
 @pytest.fixture

@@ -28,7 +28,11 @@ from tests.processes.harness import (
 )
 from tests.processes.workers import reported, warm_up
 
-pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+pytestmark = [
+    pytest.mark.processes,
+    pytest.mark.full_start,
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
+]
 
 
 def test_jobs_of_a_killed_process_are_requeued_at_once_and_the_process_is_replaced(runworker):

@@ -8,7 +8,11 @@ from django_pgbus import __version__
 from tests.processes.harness import is_dead, until
 from tests.tasks import troubled
 
-pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+pytestmark = [
+    pytest.mark.processes,
+    pytest.mark.full_start,
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
+]
 
 
 def test_buffered_output_survives_a_hard_timeout_and_a_kill(runworker):

@@ -57,6 +57,7 @@ def survivors(folder, name):
     return [pid for pid in map(int, (folder / name).read_text().split()) if alive(pid)]
 
 
+@pytest.mark.full_start
 def test_one_worker_runs_threads_coroutines_and_children(runworker):
     worker = runworker(POOL, "--threads=2")
     [process] = worker.ready()
@@ -93,6 +94,7 @@ def test_a_group_of_one_is_serial_and_in_order_across_pools(runworker, holding):
     assert result(pool_tasks.in_coroutine.enqueue())["pid"] == process
 
 
+@pytest.mark.full_start
 def test_a_task_that_is_imported_late_gets_a_process_with_a_pool(runworker):
     """The module is not an app's `tasks`, so the first process starts without a template."""
     jobs = [pool_tasks.in_child.enqueue(), pool_tasks.anywhere.enqueue()]
@@ -182,6 +184,7 @@ def test_a_lost_template_or_idle_child_costs_no_job(runworker, holding):
 
 
 @pytest.mark.parametrize("with_supervisor", [False, True])
+@pytest.mark.full_start
 def test_children_never_outlive_their_worker(runworker, tmp_path, with_supervisor):
     worker = runworker(POOL, "--threads=1")
     [process] = worker.ready()
@@ -228,6 +231,7 @@ def test_a_full_process_pool_does_not_hold_up_thread_jobs_of_its_queue(runworker
     assert {archived(finished(job).id)["attempts"] for job in waiting} == {1}
 
 
+@pytest.mark.full_start
 def test_children_are_spawned_where_a_fork_is_unsafe(runworker):
     worker = runworker(POOL, "--threads=1", pgbus={"POOL_START_METHOD": "spawn"})
     [process] = worker.ready()

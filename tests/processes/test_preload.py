@@ -14,7 +14,11 @@ from tests.processes.harness import alive, archived, finished, is_dead, runs, se
 from tests.settings import WORKER_APPS
 from tests.support.redis_server import redis_server
 
-pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+pytestmark = [
+    pytest.mark.processes,
+    pytest.mark.full_start,
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
+]
 
 
 @pytest.fixture

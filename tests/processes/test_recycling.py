@@ -39,6 +39,7 @@ def test_a_process_is_replaced_after_max_jobs_and_nothing_is_lost_or_doubled(run
     assert " died" not in worker.log
 
 
+@pytest.mark.full_start
 def test_a_process_that_uses_too_much_memory_is_replaced(runworker):
     worker = runworker("--threads=1", "--max-memory=200M")
     children = worker.ready()
@@ -98,6 +99,7 @@ def test_a_burst_runs_what_a_recycled_process_enqueues_after_its_replacement_has
     assert (worker.wait(), runs("after long")) == (0, 1)
 
 
+@pytest.mark.full_start
 def test_a_process_that_starts_above_its_memory_limit_is_not_replaced_before_it_has_had_work(runworker):
     worker = runworker("--max-memory=1M", pgbus={"VISIBILITY_TIMEOUT": 3, "BEAT_INTERVAL": 0.5})
     (first,) = worker.ready()

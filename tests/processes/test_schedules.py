@@ -86,6 +86,7 @@ def test_scheduler_connects_only_after_the_first_schedule_is_created(runworker):
     assert "tests.processes.unimportable.schedules" in worker.log
 
 
+@pytest.mark.full_start
 def test_an_import_error_does_not_mark_the_schedules_of_its_app_as_removed(runworker):
     for name in ("unimportable", "deleted"):
         schedule(name, report_slot, every=3600, args=[name])

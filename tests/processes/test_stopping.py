@@ -119,6 +119,7 @@ def test_the_second_signal_ends_at_once(runworker):
     assert row(jobs[0].id)["ready_at"] > when("stubborn", "lives", "max")
 
 
+@pytest.mark.full_start
 def test_a_signal_that_reaches_all_processes_counts_as_one_shutdown_request(runworker, holding):
     worker = runworker("--processes=2", "--threads=1", "--grace=60")
     children = worker.ready(2)
@@ -150,6 +151,7 @@ def test_a_kill_during_the_grace_period_costs_no_attempt(runworker, holding):
     assert (archived(job.id)["attempts"], runs("long", "began")) == (1, 2)
 
 
+@pytest.mark.full_start
 def test_a_worker_stops_even_while_it_is_starting(runworker):
     worker = runworker("--processes=2")
     until(worker.children)

@@ -13,7 +13,11 @@ from tests.processes import tasks
 from tests.processes.harness import finished
 from tests.settings import WORKER_APPS
 
-pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+pytestmark = [
+    pytest.mark.processes,
+    pytest.mark.full_start,
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
+]
 
 TRACED = "tests.processes.traced.TracedConfig"
 

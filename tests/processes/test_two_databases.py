@@ -14,6 +14,7 @@ ALIASES = ("default", "other")
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, databases=ALIASES)]
 
 
+@pytest.mark.full_start
 def test_each_worker_works_on_the_jobs_of_its_alias(runworker):
     databases = {alias: subprocess_database_settings(connections[alias].settings_dict, {}) for alias in ALIASES}
     # The example's transactional tasks need the alias of its models.
