@@ -196,7 +196,7 @@ class GiveUp(Exception):
 
 
 class Snooze(Exception):
-    """Raise this in a task to run the job again after `delay` (seconds or a timedelta), without counting an attempt."""
+    """Raise this to run the job or stream entry again after `delay` (seconds or a timedelta). No attempt is counted."""
 
     def __init__(self, delay: float | timedelta) -> None:
         seconds = as_seconds(delay)

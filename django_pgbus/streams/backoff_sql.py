@@ -2,8 +2,8 @@
 
 from django_pgbus.postgres import Statement
 
-# Makes the group wait, provided that the worker still holds the lease of the entries that its handler refused. `id` is
-# NULL for a range. The wait doubles only if the previous one has passed, so workers that meet the same outage together
+# Makes the group wait, provided that the worker still holds the lease of the entries that its handler refused. `ids` is
+# empty for a range. The wait doubles only if the previous one has passed, so workers that meet the same outage together
 # count as one try, and the statement can be repeated after a lost reply. A wait is never shortened.
 BEGIN_BACKOFF = Statement(
     sql="""
@@ -24,7 +24,7 @@ BEGIN_BACKOFF = Statement(
     WHERE groups.id = %(group)s::bigint
       AND (
           EXISTS (SELECT FROM pgbus_stream_leases WHERE token = %(token)s::uuid)
-          OR EXISTS (SELECT FROM pgbus_stream_exceptions WHERE id = %(id)s::bigint AND token = %(token)s::uuid)
+          OR EXISTS (SELECT FROM pgbus_stream_exceptions WHERE id = ANY (%(ids)s::bigint[]) AND token = %(token)s::uuid)
       )
     RETURNING groups.backoff_since = statement_timestamp() AS is_new,
               extract(epoch FROM groups.backoff_until - statement_timestamp())::float8 AS seconds
@@ -55,13 +55,14 @@ END_BACKOFF = Statement(
     """,
     locks=("stream_groups",),
 )
-# Releases a retry entry whose handler raised TryLater, and takes back the attempt that BEGIN_RETRY counted.
+# Releases a retry entry whose handler raised TryLater or Snooze, and takes back the attempt that BEGIN_RETRY counted.
 UNDO_RETRY = Statement(
     sql="""
     UPDATE pgbus_stream_exceptions
     SET status = 'ready',
         token = NULL,
         until = NULL,
+        due_at = statement_timestamp() + %(delay)s::float8 * interval '1 second',
         attempts = attempts - 1
     WHERE id = %(id)s::bigint
       AND token = %(token)s::uuid

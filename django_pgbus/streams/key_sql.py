@@ -151,7 +151,7 @@ READ_POSITIONS = LogStatement(
 )
 # Stores the outcome of handling several postponed entries of one key together. The retry entries at `positions` are
 # updated and kept, and the others are deleted. As with the statement that commits a range, nothing is written if the worker
-# has lost the lease on any of them.
+# has lost the lease on any of the entries `needed`. An earlier checkpoint may have stored the other `ids`.
 END_BACKLOG = Statement(
     sql="""
     WITH mine AS MATERIALIZED (
@@ -162,7 +162,7 @@ END_BACKLOG = Statement(
         ORDER BY exception.id
         FOR UPDATE
     ), whole AS MATERIALIZED (
-        SELECT id, nth FROM mine WHERE (SELECT count(*) FROM mine) = cardinality(%(ids)s::bigint[])
+        SELECT id, nth FROM mine WHERE ARRAY(SELECT id FROM mine) @> %(needed)s::bigint[]
     ), done AS (
         DELETE FROM pgbus_stream_exceptions
         WHERE id = ANY (ARRAY(SELECT id FROM whole WHERE nth IS NULL))

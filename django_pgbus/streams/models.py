@@ -229,7 +229,8 @@ class RoutedEntry(models.Model):
     """
     Records that a job was enqueued for an entry beyond the consumer group's saved position, so that it gets no second job.
 
-    The row is deleted once the group's position passes the entry.
+    It also records an entry of a leased range that was handled ahead of one that waits for its key. The row is deleted
+    once the group's position passes the entry.
     """
 
     pk = models.CompositePrimaryKey("group", "position")

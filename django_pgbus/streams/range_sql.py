@@ -124,19 +124,9 @@ COUNT_DEAD = Statement(
       AND (status = 'dead') IS TRUE -- keeps the planner from using the status index
     """
 )
-# Marks a range of entries as handled: deletes its lease and stores the failed entries for retry. If no lease has this
-# token, the worker has lost the range and nothing is written. A failure that is passed with a payload becomes a dead
-# letter. The dead letter stores that payload, so retention may remove the original entry.
-COMMIT = Statement(
-    sql="""
-    WITH lease AS (
-        DELETE FROM pgbus_stream_leases
-        WHERE token = %(token)s::uuid
-        RETURNING id, group_id
-    ), keys AS (
-        DELETE FROM pgbus_stream_keys
-        WHERE lease_id = (SELECT id FROM lease)
-    ), failed AS (
+# Stores the failed and postponed entries of a range. `lease.low` must be the value from before this statement. An entry
+# that a checkpoint has stored is left out: its retry may have succeeded since, so a new row would run it again.
+_INSERT_FAILURES = """
         INSERT INTO pgbus_stream_exceptions
             (group_id, position, attempts, due_at, key, exception, traceback, failed_at, status, payload, appended_at)
         SELECT lease.group_id, failure.position, failure.attempts,
@@ -149,7 +139,73 @@ COMMIT = Statement(
         CROSS JOIN unnest(%(positions)s::bigint[], %(attempts)s::int[], %(delays)s::float8[], %(keys)s::text[],
                           %(exceptions)s::text[], %(tracebacks)s::text[], %(payloads)s::text[], %(appended_at)s::bigint[])
              AS failure (position, attempts, delay, key, exception, traceback, payload, appended_at)
-    )
+        WHERE failure.position > lease.low
+          AND NOT EXISTS (
+              SELECT FROM pgbus_stream_routed AS routed
+              WHERE routed.group_id = lease.group_id AND routed.position = failure.position
+              OFFSET 0
+          )
+    """
+# Records the entries that were settled ahead of one that waits for its key. A worker that takes over the range skips
+# them, as it skips routed entries.
+_INSERT_AHEAD = """
+        INSERT INTO pgbus_stream_routed (group_id, position)
+        SELECT lease.group_id, unnest(%(ahead)s::bigint[])
+        FROM lease
+        ON CONFLICT DO NOTHING
+    """
+_LOCK_LEASE = """
+        SELECT id, group_id, low
+        FROM pgbus_stream_leases
+        WHERE token = %(token)s::uuid
+        ORDER BY token
+        FOR UPDATE
+    """
+# The next three statements store a checkpoint: the range then begins after `low`. They renew its lease unless `lease` is
+# NULL. This one is for entries that have all succeeded, in order.
+SHORTEN_RANGE = Statement(
+    sql="""
+    UPDATE pgbus_stream_leases
+    SET low = greatest(low, %(low)s::bigint),
+        until = greatest(until, statement_timestamp() + %(lease)s::interval)
+    WHERE token = %(token)s::uuid
+    """,
+    locks=("stream_leases",),
+)
+SHORTEN_OUT_OF_ORDER = Statement(
+    sql=f"""
+    WITH lease AS ({SHORTEN_RANGE.sql}
+        RETURNING group_id
+    ), ahead AS ({_INSERT_AHEAD})
+    SELECT group_id FROM lease
+    """,
+    locks=("stream_leases",),
+)
+ADVANCE_RANGE = Statement(
+    sql=f"""
+    WITH lease AS MATERIALIZED ({_LOCK_LEASE}), shortened AS (
+        UPDATE pgbus_stream_leases
+        SET low = greatest(low, %(low)s::bigint),
+            until = greatest(until, statement_timestamp() + %(lease)s::interval)
+        WHERE id = (SELECT id FROM lease)
+    ), ahead AS ({_INSERT_AHEAD}), failed AS ({_INSERT_FAILURES})
+    SELECT group_id FROM lease
+    """,
+    locks=("stream_leases",),
+)
+# Marks a range of entries as handled: deletes its lease and stores the failed entries for retry. If no lease has this
+# token, the worker has lost the range and nothing is written. A failure that is passed with a payload becomes a dead
+# letter. The dead letter stores that payload, so retention may remove the original entry.
+COMMIT = Statement(
+    sql=f"""
+    WITH lease AS (
+        DELETE FROM pgbus_stream_leases
+        WHERE token = %(token)s::uuid
+        RETURNING id, group_id, low
+    ), keys AS (
+        DELETE FROM pgbus_stream_keys
+        WHERE lease_id = (SELECT id FROM lease)
+    ), failed AS ({_INSERT_FAILURES})
     SELECT group_id FROM lease
     """,
     locks=("stream_leases", "stream_keys"),
@@ -159,32 +215,40 @@ COMMIT = Statement(
 # that follows. The token is replaced by a random one, so repeating this statement after a lost reply does not store the
 # failures twice.
 REQUEUE_RANGE = Statement(
-    sql="""
-    WITH lease AS (
+    sql=f"""
+    WITH lease AS MATERIALIZED ({_LOCK_LEASE}), released AS (
         UPDATE pgbus_stream_leases
         SET low = greatest(low, %(low)s::bigint),
             token = gen_random_uuid(),
             until = statement_timestamp() - interval '1 second',
             reclaims = greatest(reclaims - 1, -1)
-        WHERE token = %(token)s::uuid
-        RETURNING id, group_id
-    ), failed AS (
-        INSERT INTO pgbus_stream_exceptions
-            (group_id, position, attempts, due_at, key, exception, traceback, failed_at, status, payload, appended_at)
-        SELECT lease.group_id, failure.position, failure.attempts,
-               statement_timestamp() + failure.delay * interval '1 second',
-               failure.key, failure.exception, failure.traceback,
-               CASE WHEN failure.attempts > 0 THEN statement_timestamp() END,
-               CASE WHEN failure.payload IS NULL THEN 'ready' ELSE 'dead' END,
-               failure.payload::json, to_timestamp(failure.appended_at / 1000000.0)
-        FROM lease
-        CROSS JOIN unnest(%(positions)s::bigint[], %(attempts)s::int[], %(delays)s::float8[], %(keys)s::text[],
-                          %(exceptions)s::text[], %(tracebacks)s::text[], %(payloads)s::text[], %(appended_at)s::bigint[])
-             AS failure (position, attempts, delay, key, exception, traceback, payload, appended_at)
-    )
+        WHERE id = (SELECT id FROM lease)
+    ), ahead AS ({_INSERT_AHEAD}), failed AS ({_INSERT_FAILURES})
     SELECT group_id FROM lease
     """,
     locks=("stream_leases",),
+)
+# Deletes the records of entries that were settled ahead of others, once no range can contain them. RAISE_COMMITTED deletes
+# them too, but one snoozed entry can hold `committed` back for days.
+PURGE_AHEAD = Statement(
+    sql="""
+    WITH passed AS MATERIALIZED (
+        SELECT routed.position
+        FROM pgbus_stream_routed AS routed
+        WHERE routed.group_id = %(group)s::bigint
+          AND routed.position <= least(
+              (SELECT claimed FROM pgbus_stream_cursors WHERE group_id = %(group)s::bigint),
+              (SELECT min(low) FROM pgbus_stream_leases WHERE group_id = %(group)s::bigint)
+          )
+        ORDER BY routed.position
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    )
+    DELETE FROM pgbus_stream_routed
+    WHERE group_id = %(group)s::bigint
+      AND position = ANY (ARRAY(SELECT position FROM passed))
+    """,
+    locks=("stream_routed",),
 )
 # Splits a range of stream entries that has repeatedly crashed its workers. Each entry is then retried separately.
 SPLIT_RANGE = Statement(

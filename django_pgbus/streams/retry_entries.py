@@ -15,7 +15,7 @@ from typing import Any
 
 from django_pgbus import signals
 from django_pgbus.queues.walking import rows_written
-from django_pgbus.streams import key_sql, retry_sql
+from django_pgbus.streams import backoff_sql, key_sql, retry_sql
 from django_pgbus.streams.consuming.leases import (
     EntryFailure,
     GroupId,
@@ -26,6 +26,7 @@ from django_pgbus.streams.consuming.leases import (
     columns,
     payload_of,
 )
+from django_pgbus.streams.consuming.progress import Checkpoint
 
 
 class RetryOutcome(StrEnum):
@@ -34,6 +35,7 @@ class RetryOutcome(StrEnum):
     DONE = "done"  # The handler succeeded, and the retry entry was deleted.
     RESCHEDULED = "rescheduled"  # The handler failed, and another attempt is scheduled.
     DEAD = "dead"  # The entry became a dead letter.
+    SNOOZED = "snoozed"  # The handler raised Snooze, so the attempt does not count.
     WAITING = "waits"  # The handler was not called, because another entry with the same key may be running.
     LOST = "lost"  # The worker lost its lease and stored nothing.
     UNKNOWN = "unknown"  # The connection was lost, so the handler's transaction may or may not have committed.
@@ -61,6 +63,17 @@ class RetryEntry(StreamLease):
     def holds(self) -> list[LeaseId]:
         """Return the (id, token) pairs that identify the leases which the worker's heartbeat must renew."""
         return [(id, self.token) for id in {self.id, *self.backlog.values()}]
+
+    @property
+    def unsent_ids(self) -> list[int]:
+        """Return the ids of the rows that must still have the token, because no checkpoint can have stored them."""
+        if self.progress is None:
+            return list({self.id, *self.backlog.values()})
+        return [id for position, id in self.backlog.items() if position not in self.progress.sent]
+
+    def needs_any(self, missing: set[LeaseId]) -> bool:
+        """Return whether this lease is lost, given that the rows `missing` no longer have their tokens."""
+        return any((id, self.token) in missing for id in self.unsent_ids)
 
     @property
     def span(self) -> tuple[int, int]:
@@ -149,6 +162,17 @@ def gather_backlog(retry: RetryEntry, limit: int) -> list[Row]:
     return key_sql.READ_POSITIONS.of(retry.group.stream).tuples(positions=list(retry.backlog)) if found else []
 
 
+def advance_backlog(retry: RetryEntry, checkpoint: Checkpoint) -> bool:
+    """Store a checkpoint of a key's postponed entries. Return False if the lease was lost. Locks: stream_exceptions."""
+    ids = [retry.backlog[position] for position in checkpoint.positions]
+    if len(ids) == 1 and not checkpoint.failures:
+        return bool(retry_sql.COMPLETE_RETRY.count(id=ids[0], token=retry.token))
+    needed = [retry.backlog[position] for position in checkpoint.unsent]
+    return key_sql.END_BACKLOG.tuples(ids=ids, needed=needed, token=retry.token, **columns(checkpoint.failures)) != [
+        (0,)
+    ]
+
+
 def end_backlog(retry: RetryEntry, upto: int, failures: Sequence[EntryFailure]) -> bool:
     """
     Store the outcome of handling several postponed entries of one key together.
@@ -157,11 +181,16 @@ def end_backlog(retry: RetryEntry, upto: int, failures: Sequence[EntryFailure]) 
 
     Entries after `upto` become ready again. Return False if the lease was lost. Locks: stream_exceptions.
     """
-    not_begun = [
-        EntryFailure(position=position, attempts=0, delay=0.0) for position in retry.backlog if position > upto
-    ]
-    remaining = columns([*failures, *not_begun])
-    return key_sql.END_BACKLOG.tuples(ids=list(retry.backlog.values()), token=retry.token, **remaining) != [(0,)]
+    staying = {
+        position: EntryFailure(position=position, attempts=0, delay=0.0)
+        for position in retry.backlog
+        if position > upto
+    }
+    staying.update((failure.position, failure) for failure in failures)
+    stored = key_sql.END_BACKLOG.tuples(
+        ids=list(retry.backlog.values()), needed=retry.unsent_ids, token=retry.token, **columns(list(staying.values()))
+    )
+    return stored != [(0,)]
 
 
 def release_backlog(retry: RetryEntry) -> None:
@@ -198,6 +227,15 @@ def begin(retry: RetryEntry) -> bool:
     """
     retry.begun = bool(retry_sql.BEGIN_RETRY.count(id=retry.id, token=retry.token))
     return retry.begun
+
+
+def undo(retry: RetryEntry, delay: float = 0.0) -> bool:
+    """
+    Take back the attempt that `begin()` has counted, and let any worker claim the entry in `delay` seconds.
+
+    Return False if the lease was lost. Locks: stream_exceptions.
+    """
+    return bool(backoff_sql.UNDO_RETRY.count(id=retry.id, token=retry.token, delay=delay))
 
 
 def done(retry: RetryEntry) -> bool:

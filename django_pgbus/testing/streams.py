@@ -57,7 +57,7 @@ def consume_stream(
     exist yet are created, and paused groups are skipped.
 
     - `group`: run only this group. By default, all declared groups of the stream run.
-    - `include_delayed`: also retry failed entries whose next attempt is not due yet, and try a group that is
+    - `include_delayed`: also retry failed and snoozed entries whose next attempt is not due yet, and try a group that is
       backing off.
     - `limit`: raise AssertionError if one group receives more than this many entries.
     - `raise_failures`: by default, a failed entry is stored as a worker would store it, the other entries claimed with it
@@ -195,7 +195,7 @@ class _InlineGroup:
     def _handle_range(self, held: Range, known: dict[int, str | None]) -> None:
         handled = handling.handle(self._wrapped_consumer(), held, CONTROL, known)
         if not handled.ended and not handled.lost and handled.backoff is None:
-            leases.commit(held.token, handled.failures)
+            handling.end_lease(held, handled.upto, handled.failures)
         self._record(held, handled, len(held.rows))
 
     def _handle_retry(self, retry: RetryEntry) -> None:
@@ -207,7 +207,9 @@ class _InlineGroup:
         self.handled += outcome == RetryOutcome.DONE
         self._count(1)
         return (
-            None if outcome in {RetryOutcome.DONE, RetryOutcome.WAITING} else self._raise([(retry.position, outcome)])
+            None
+            if outcome in {RetryOutcome.DONE, RetryOutcome.SNOOZED, RetryOutcome.WAITING}
+            else self._raise([(retry.position, outcome)])
         )
 
     def _end_backoff(self) -> None:
@@ -222,7 +224,8 @@ class _InlineGroup:
             backing_off.begin(self.consumer, held, handled.backoff)
             handling.end_lease(held, handled.upto, handled.failures)
         self.handled += handled.entries
-        self._count(entries)
+        called = handled.entries + sum(bool(one.attempts or one.snoozed) for one in handled.failures)
+        self._count(entries if handled.lost or handled.unknown else called)
         self._raise([(failure.position, failure.exception) for failure in handled.failures if failure.attempts])
 
     def _wrapped_consumer(self) -> Consumer:
@@ -312,6 +315,12 @@ class _InlineControl:
         """Sleep briefly while another consumer holds the ordering keys that these entries need."""
         time.sleep(KEY_POLL_SECONDS)
         return True
+
+    def clean_up(self) -> None:
+        """Do nothing, because the connections belong to the test."""
+
+    def report_leases(self) -> None:
+        """Do nothing, because a test has no supervisor."""
 
     def limited(self, held: Range | RetryEntry, timeout: float | None) -> AbstractContextManager[None]:
         """Return a context manager that does nothing, because timeouts are not enforced in tests."""

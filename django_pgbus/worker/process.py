@@ -377,7 +377,9 @@ class WorkerProcess:
             code = HARD_TIMEOUT
         if self._held and code != HARD_TIMEOUT:
             self._cancel_async()
-        self._completer.flush(time.monotonic() + FLUSH_TIMEOUT_SECONDS)
+        flushed_by = time.monotonic() + FLUSH_TIMEOUT_SECONDS
+        self._completer.flush(flushed_by)
+        self._stream_loop.flush(flushed_by)
         self._await_children(FLUSH_SECONDS if self._busy() else EXIT_SECONDS + 1)
         if code == HARD_TIMEOUT or (self._busy() and self._supervised):
             self._exit_immediately(code if code == HARD_TIMEOUT else HELD_AT_STOP, stuck)

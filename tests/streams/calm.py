@@ -22,6 +22,12 @@ class Calm:
             self.meanwhile = None
         return True
 
+    def clean_up(self) -> None:
+        pass
+
+    def report_leases(self) -> None:
+        pass
+
     @contextlib.contextmanager
     def limited(self, held: Any, timeout: float | None) -> Iterator[None]:
         yield

@@ -580,7 +580,7 @@ def test_a_connection_that_is_lost_fails_one_entry_and_not_the_rest_of_its_range
 
 
 @pytest.mark.parametrize("size", [None, 1, 4, 100])
-def test_a_transactional_handler_and_its_range_are_one_transaction(size):
+def test_each_call_of_a_transactional_handler_is_one_transaction(size):
     a_stream(entries=10)
     ids = set()
 
@@ -594,7 +594,7 @@ def test_a_transactional_handler_and_its_range_are_one_transaction(size):
     assert follow() == 0
     assert effects() == list(range(1, 11))
     all_done(10)
-    assert len(ids) == {None: 1, 1: 10, 4: 3, 100: 1}[size]
+    assert len(ids) == {None: 10, 1: 10, 4: 3, 100: 1}[size]
 
 
 @pytest.mark.parametrize("size", [None, 10])

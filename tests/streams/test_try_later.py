@@ -88,11 +88,11 @@ def test_finished_entries_stay_finished_and_a_new_worker_waits_too():
     all_done(4)
 
 
-def test_a_transactional_handler_of_single_entries_is_rolled_back():
+def test_only_the_refused_call_of_a_transactional_handler_is_rolled_back():
     a_stream(entries=3)
     service = Service(2, transactional=True)
     follow()
-    assert (service.calls, effects()) == ([[1], [2]], [])
+    assert (service.calls, effects()) == ([[1], [2]], [1])
     service.recover()
     follow()
     assert effects() == [1, 2, 3]
@@ -155,7 +155,7 @@ def test_try_later_ends_the_search_for_a_failing_entry(transactional):
     a_group(handler, batch_size=4, max_attempts=1, transactional=transactional)
     assert follow() == 0
     assert (calls, failed()) == ([[1, 2, 3, 4], [1], [2]], [])
-    assert RangeLease.objects.get().low == (0 if transactional else 1)
+    assert RangeLease.objects.get().low == 1
 
 
 @pytest.mark.parametrize("transactional", [False, True])
@@ -167,8 +167,6 @@ def test_a_retry_entry_keeps_its_attempts_and_its_error(transactional):
     @top
     def handler(entry):
         attempts.append(entry.attempt)
-        if transactional and len(attempts) == 1:  # The first failure is repeated inside a savepoint.
-            raise ValueError
         if errors:
             raise errors.pop(0)
 
@@ -178,13 +176,14 @@ def test_a_retry_entry_keeps_its_attempts_and_its_error(transactional):
         assert [(one.status, one.attempts, one.exception) for one in failed()] == [("ready", 1, "builtins.ValueError")]
         pass_the_wait()
     follow()
-    assert attempts[-4:] == [1, 2, 2, 2]
+    assert attempts == [1, 2, 2, 2]
     assert stored().backoff_since is None
     all_done(1)
 
 
-@pytest.mark.parametrize(("transactional", "left"), [(False, [2, 3]), (True, [1, 2, 3])])
-def test_the_backlog_of_a_key_is_handed_back(transactional, left):
+@pytest.mark.parametrize("transactional", [False, True])
+def test_the_backlog_of_a_key_is_handed_back(transactional):
+    left = [2, 3]
     a_stream(entries=3)
     service = Service(2, key=lambda entry: "a", transactional=transactional)
     execute("UPDATE pgbus_stream_cursors SET claimed = 3")

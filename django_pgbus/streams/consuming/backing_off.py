@@ -44,9 +44,8 @@ def request_in(consumer: Consumer, rows: Iterable[Row], error: BaseException) ->
     if (found := backoff.try_later_in(error)) is None:
         return excuse(consumer, min(map(position_of, rows), default=0), error)
     reason = str(found.reason)
-    for row in rows:
-        if scrub := scrub_of(consumer, row):
-            reason = scrub(reason)
+    if scrub := scrub_of(consumer, *rows):
+        reason = scrub(reason)
     reason = _URL_CREDENTIALS.sub(MASK, reason)
     if len(reason) > MAX_REASON_LENGTH:
         reason = reason[: MAX_REASON_LENGTH - 3] + "..."
@@ -74,7 +73,7 @@ def begin(consumer: Consumer, held: Range | RetryEntry, request: BackoffRequest)
     found = backoff_sql.BEGIN_BACKOFF.tuples(
         group=held.group.id,
         token=held.token,
-        id=held.id if isinstance(held, RetryEntry) else None,
+        ids=[id for id, _ in held.holds if id is not None],
         reason=storable(request.reason),
         delay=request.seconds,
         steps=[backoff.try_later_delay(tries) for tries in range(1, len(backoff.TRY_LATER_SECONDS) + 1)],

@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import inspect
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextvars import Context, copy_context
-from functools import reduce, wraps
+from functools import cache, wraps
 from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar
 
 from asgiref.sync import async_to_sync
@@ -26,7 +26,7 @@ from django_pgbus.streams.consuming.leases import Range, Row, payload_of
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
 from django_pgbus.tasks import tracing
-from django_pgbus.tasks.masking import MASK, secrets_in, without
+from django_pgbus.tasks.masking import MASK, Scrubber, secrets_in
 
 # The SQLSTATE of a write on a read-only server, for example when the primary was demoted but the connection stayed
 # open.
@@ -37,6 +37,7 @@ LEASE_CHECK_SECONDS: Final = 0.05
 # The modules whose stack frames are left out at the top of a failed entry's stored traceback.
 OUR_FRAMES: Final = (
     __name__,
+    "django_pgbus.streams.consuming.executing",
     "django_pgbus.streams.consuming.handling",
     "django_pgbus.streams.consuming.keys",
     "django_pgbus.streams.consuming.retries",
@@ -51,6 +52,12 @@ class RunControl(Protocol):
 
     def wait(self) -> bool:
         """Sleep briefly. Return False if the worker is shutting down."""
+
+    def clean_up(self) -> None:
+        """Reset the thread and its connections after a transactional call and its commit hooks."""
+
+    def report_leases(self) -> None:
+        """Tell the supervisor which leases to renew if a handler blocks the heartbeat."""
 
     def limited(self, held: Range | RetryEntry, timeout: float | None) -> contextlib.AbstractContextManager[None]:
         """Return a context manager that interrupts a sync handler on timeout, or when the lease on its entries is lost."""
@@ -133,6 +140,11 @@ def entry_of(stream: str, row: Row, attempt: int = 1) -> Entry:
     return entry
 
 
+def row_of(entry: Entry) -> Row:
+    """Return the row from which `entry_of()` has built this entry."""
+    return entry.position, entry._at, entry._text
+
+
 def lost_transaction(error: BaseException, session: Any) -> bool:
     """
     Return whether `error` means that `session`, the connection that ran the handler's transaction, was lost.
@@ -142,19 +154,23 @@ def lost_transaction(error: BaseException, session: Any) -> bool:
     return is_connection_loss(error) and (session is None or session.closed or sqlstate(error) == READ_ONLY_SQLSTATE)
 
 
-def scrub_of(consumer: Consumer, row: Row) -> Scrub | None:
+def scrub_of(consumer: Consumer, *rows: Row) -> Scrub | None:
     """
-    Return a function that masks the entry's sensitive values in a string, or None if no keys are sensitive.
+    Return a function that masks the entries' sensitive values in a string, or None if no keys are sensitive.
 
-    The values come from the stored payload, because the handler may have changed its copy.
+    The values come from the stored payloads, because the handler may have changed its copies.
     """
     if not consumer.sensitive:
         return None
 
+    @cache
+    def scrubber() -> Scrubber:
+        return Scrubber(secrets_in([payload.decode_value(payload_of(row)) for row in rows], consumer.sensitive))
+
     def scrub(text: str) -> str:
         try:
-            return without(text, secrets_in(payload.decode_value(payload_of(row)), consumer.sensitive))
-        except Exception:  # The payload cannot be decoded to find the sensitive values, so mask the whole text.
+            return scrubber()(text)
+        except Exception:  # A payload cannot be decoded to find the sensitive values, so mask the whole text.
             return MASK
 
     return scrub
@@ -165,11 +181,14 @@ def describe_failure(consumer: Consumer, row: Row, error: BaseException) -> Fail
     return describe(error, *OUR_FRAMES, scrub=scrub_of(consumer, row))
 
 
-def report_hook_failure(consumer: Consumer, rows: Iterable[Row], error: BaseException) -> None:
+def describe_call_failure(consumer: Consumer, entries: Sequence[Entry], error: BaseException) -> FailureDescription:
+    """Describe a call's exception for logging, with the sensitive values of all its entries masked."""
+    return describe(error, *OUR_FRAMES, scrub=scrub_of(consumer, *map(row_of, entries)))
+
+
+def report_hook_failure(consumer: Consumer, entries: Sequence[Entry], error: BaseException) -> None:
     """Send a signal that an on_commit() hook of the handler failed, without the sensitive values of its entries."""
-    scrubs = [scrub for row in rows if (scrub := scrub_of(consumer, row))]
-    if scrubs:
-        error = describe(error, scrub=lambda text: reduce(lambda rest, scrub: scrub(rest), scrubs, text)).exc_info
+    error = describe_call_failure(consumer, entries, error).exc_info
     report_error(f"on_commit() of {consumer.path}", error)
 
 
@@ -184,6 +203,7 @@ TRACED_OUTCOMES: Final = {
     RetryOutcome.DONE: "succeeded",
     RetryOutcome.RESCHEDULED: "failed",
     RetryOutcome.DEAD: "dead",
+    RetryOutcome.SNOOZED: "snoozed",
     RetryOutcome.WAITING: "handed_back",
     RetryOutcome.LOST: "superseded",
     RetryOutcome.UNKNOWN: "unknown",
@@ -222,7 +242,8 @@ def _record_outcome(span: tracing.Running, held: Range | RetryEntry, outcome: An
         return
     # Ignore entries with no attempts. They did not fail, but wait for an earlier entry with the same key.
     failed = [failure for failure in outcome.failures if failure.attempts]
-    otherwise = "failed" if failed else "succeeded" if outcome.backoff is None else "snoozed"
+    snoozed = outcome.backoff is not None or any(failure.snoozed for failure in outcome.failures)
+    otherwise = "failed" if failed else "snoozed" if snoozed else "succeeded"
     span.outcome = "superseded" if outcome.lost else "unknown" if outcome.unknown else otherwise
     if failed:
         span.exception, span.traceback = failed[0].exception, failed[0].traceback

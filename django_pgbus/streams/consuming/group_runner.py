@@ -87,6 +87,8 @@ class GroupRunner:
         self.claimed = 0  # the stream position up to which the group had claimed entries when last read
         self.refused: str | None = None
         self.paused = False
+        self._rewinds = 0  # how often the group had been rewound when last read
+        self.checkpoint_at = 0.0  # monotonic time at which the progress of the running range or backlog is stored
         # The group's backoff after TryLater: the seconds left to wait when last read, or None if there is no backoff.
         # After the wait, the value is 0 or less until a handler succeeds.
         self.backoff_in: float | None = None
@@ -123,9 +125,10 @@ class GroupRunner:
         self._on_deadline_set = on_deadline_set
         self._on_item_done = on_item_done
         self._lock = threading.Lock()
+        self._reporting = threading.Lock()
         self._items: SimpleQueue[WorkItem | None] = SimpleQueue()
         self._held: set[Range | RetryEntry] = set()
-        self._recalling = False  # some of the held leases are being handed back because of a backoff
+        self._recalling = False  # some of the held leases are being handed back because of a pause or a backoff
         self._waiting = 0
         self._busy = False
         self._stopping = threading.Event()
@@ -159,12 +162,17 @@ class GroupRunner:
             item.lease.recalled = self._recalling
             self._held.add(item.lease)
             self._waiting += 1
-        job_leases.report_ranges(self.consumer.name, [one for lease in self.held() for one in lease.holds])
+        self.report_leases()
         # If the lease has already expired, mark it as lost. The supervisor cannot have renewed the lease on this
         # process's behalf, because the lease has only just been reported to the supervisor.
         if time.monotonic() - item.lease.confirmed_at > item.lease.lasts:
             item.lease.superseded = True
         self._items.put(item)
+
+    def report_leases(self) -> None:
+        """Tell the supervisor which leases to renew if a handler blocks the heartbeat. Thread-safe."""
+        with self._reporting:  # Each report replaces the previous one, so an older one must not arrive later.
+            job_leases.report_ranges(self.consumer.name, [one for lease in self.held() for one in lease.holds])
 
     def drop(self, lease: Range | RetryEntry) -> None:
         """Stop tracking a lease on stream entries, because they were finished or given back, or the lease was lost."""
@@ -173,7 +181,7 @@ class GroupRunner:
             self._recalling = self._recalling and bool(self._held)
 
     def recall(self) -> None:
-        """Hand back all claimed entries that have not been started, because the group is backing off. Thread-safe."""
+        """Hand back all claimed entries that have not been started, because the group must wait. Thread-safe."""
         with self._lock:
             self._recalling = bool(self._held)
             for lease in self._held:
@@ -201,6 +209,25 @@ class GroupRunner:
         self._items.put(None)
 
     # --- the cursor and gaps (uncommitted positions); called by the stream loop -------------------------
+
+    def apply_probe(self, row: Any, now: float) -> None:
+        """Follow the group's epoch, pause and due retries, as its row in the status query shows them."""
+        # The stream's table was recreated or repaired, so the cached positions are invalid.
+        if self.fence.epoch != row.epoch:
+            self.fence.epoch = row.epoch
+            self.fence.forget()
+        self._rewinds = row.rewinds
+        self.paused = row.paused
+        if self.paused:
+            self.recall()
+        self.may_have_work = False
+        self.has_expired_range = False
+        waits = [seconds for seconds in (row.due_in, row.expires_in) if seconds is not None]
+        self.due_at = now + min(waits, default=float("inf"))
+
+    def was_rewound(self, row: Any) -> bool:
+        """Return whether the group was rewound since the last `apply_probe()`."""
+        return bool(row.rewinds != self._rewinds)
 
     def observe(self, row: Any, now: float) -> None:
         """
@@ -377,6 +404,10 @@ class GroupRunner:
         """Sleep briefly while another handler holds an ordering key. Return False if the process is stopping."""
         return not self._stopping.wait(KEY_CHECK_SECONDS)
 
+    def clean_up(self) -> None:
+        """Reset the thread and its connections after a transactional call and its commit hooks."""
+        reset_thread(idle=False)
+
     @contextlib.contextmanager
     def limited(self, held: Range | RetryEntry, timeout: float | None) -> Iterator[None]:
         """Interrupt the enclosed handler call after `timeout` seconds, or when its lease is lost."""
@@ -443,10 +474,10 @@ class GroupRunner:
         try:
             return self._handle(item)
         except Exception as error:
-            upto = item.lease.low if isinstance(item.lease, Range) else item.lease.position - 1
-            if (request := backing_off.excuse(self.consumer, upto + 1, error)) is None:
+            low, _ = item.lease.span
+            if (request := backing_off.excuse(self.consumer, low + 1, error)) is None:
                 raise
-            return RangeOutcome(upto=upto, backoff=request)
+            return handling.outcome_of(item.lease, request)
 
     def _handle(self, item: WorkItem) -> RangeOutcome | RetryOutcome | None:
         lease = item.lease

@@ -9,6 +9,7 @@ replies.
 from __future__ import annotations
 
 import json
+import math
 import time
 import uuid
 from collections.abc import Callable, Collection, Sequence
@@ -20,6 +21,7 @@ from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.queues.leases import last_confirmed
 from django_pgbus.streams import claiming_sql, range_sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
+from django_pgbus.streams.consuming.progress import Checkpoint, Progress
 from django_pgbus.streams.partitions import in_autocommit
 
 # A stored entry: its position, when it was appended (microseconds since 1970), and its payload as JSON text. It is a
@@ -32,6 +34,7 @@ payload_of: Final[Callable[[Row], str]] = itemgetter(2)
 # Once a range of entries has been claimed this many times without being finished, it is split up and each entry is retried
 # separately. This isolates an entry that crashes the worker.
 SPLIT_AFTER_CLAIMS: Final = 3
+MAX_PURGED_ROWS: Final = 100_000  # per second and process, which is more entries than a handler with a key settles
 # Identifies a lease: the row id of an entry that is retried separately (None for a range of entries), and the lease's
 # random token.
 LeaseId = tuple[int | None, uuid.UUID]
@@ -77,7 +80,8 @@ class StreamLease:
     lasts: float = float("inf")  # How many seconds the lease lasts after `confirmed_at`.
     superseded: bool = False
     in_doubt: bool = False  # True once a statement that ends the lease has been sent, even if no reply arrived.
-    recalled: bool = False  # The group is backing off, so entries that have not been started must be handed back.
+    recalled: bool = False  # The group is paused or backing off, so entries that have not started must be handed back.
+    progress: Progress | None = None  # Set when the handler's thread begins a range or a backlog.
 
     @property
     def holds(self) -> list[LeaseId]:
@@ -88,6 +92,10 @@ class StreamLease:
     def span(self) -> tuple[int, int]:
         """Return the positions (low, high] that the lease covers."""
         raise NotImplementedError
+
+    def needs_any(self, missing: set[LeaseId]) -> bool:
+        """Return whether this lease is lost, given that the rows `missing` no longer have their tokens."""
+        return not missing.isdisjoint(self.holds)
 
     @property
     def is_lost(self) -> bool:
@@ -105,7 +113,7 @@ class StreamLease:
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class Range(StreamLease):
-    """A range of entries that this process has leased. `rows` omits entries that were already routed to queues."""
+    """A range of entries as this process has leased it. `rows` omits entries that were already routed or settled."""
 
     lease: int
     low: int
@@ -153,7 +161,7 @@ class EntryFailure:
     """
     A stream entry that failed or was postponed while a worker handled a range of entries.
 
-    `attempts` is 0 if the entry was postponed without being tried.
+    `attempts` is 0 if the entry has snoozed, or was postponed without being tried.
 
     If the entry will not be retried, `dead` holds its row and it becomes a dead letter immediately.
     """
@@ -165,6 +173,7 @@ class EntryFailure:
     exception: str = ""
     traceback: str = ""
     dead: Row | None = None
+    snoozed: bool = False
     # The exception for logging, with sensitive values masked.
     exc_info: BaseException | None = field(default=None, repr=False, compare=False)
 
@@ -262,7 +271,7 @@ def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> Ran
 
 
 def _unrouted(group: GroupId, low: int, high: int, rows: list[Row]) -> list[Row]:
-    """Leave out the entries that were already enqueued as jobs while the group had `route_to`."""
+    """Leave out the entries that were enqueued as jobs under `route_to`, or were settled ahead of a waiting entry."""
     routed = {position for (position,) in range_sql.ROUTED_IN_RANGE.tuples(group=group.id, low=low, high=high)}
     return [row for row in rows if position_of(row) not in routed]
 
@@ -299,15 +308,36 @@ def commit(token: uuid.UUID, failures: Sequence[EntryFailure] = ()) -> bool:
     return bool(range_sql.COMMIT.tuples(token=token, **columns(failures)))
 
 
-def requeue(token: uuid.UUID, low: int, failures: Sequence[EntryFailure] = ()) -> bool:
+def advance(held: Range, checkpoint: Checkpoint, *, renews: bool) -> bool:
+    """
+    Store a checkpoint of a range that has unsettled entries left. Return False if the lease was lost.
+
+    Runs in the caller's transaction if there is one. Locks: stream_leases.
+    """
+    lease = f"{held.lasts} seconds" if renews and math.isfinite(held.lasts) else None
+    named = {"token": held.token, "low": checkpoint.upto, "lease": lease}
+    if checkpoint.failures:
+        return bool(range_sql.ADVANCE_RANGE.tuples(**named, ahead=checkpoint.ahead, **columns(checkpoint.failures)))
+    # A transactional handler sends a checkpoint for each entry, unprepared, so the usual ones have short statements.
+    if ahead := checkpoint.ahead:
+        return bool(range_sql.SHORTEN_OUT_OF_ORDER.tuples(**named, ahead=ahead))
+    return bool(range_sql.SHORTEN_RANGE.count(**named))
+
+
+def requeue(token: uuid.UUID, low: int, failures: Sequence[EntryFailure] = (), *, ahead: Sequence[int] = ()) -> bool:
     """
     Release the leased entries after position `low`, so that any worker can claim them at once.
 
-    Return False if the lease was lost.
+    `ahead` lists those of them that are already settled. Return False if the lease was lost.
 
     Locks: stream_leases.
     """
-    return bool(range_sql.REQUEUE_RANGE.tuples(token=token, low=low, **columns(failures)))
+    return bool(range_sql.REQUEUE_RANGE.tuples(token=token, low=low, ahead=list(ahead), **columns(failures)))
+
+
+def purge_ahead(group: GroupId) -> int:
+    """Forget which entries have overtaken others in ranges that have ended. Locks: stream_routed (skipping)."""
+    return range_sql.PURGE_AHEAD.count(group=group.id, limit=MAX_PURGED_ROWS)
 
 
 def split(held: Range, keys: dict[int, str], reason: str) -> int:

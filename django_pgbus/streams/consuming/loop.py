@@ -11,6 +11,7 @@ that has caught up claims without a probe when it is notified, so an occasional 
 
 from __future__ import annotations
 
+import threading
 import time
 import uuid
 from collections import deque
@@ -37,6 +38,7 @@ PAUSE_AFTER_CLAIM_SECONDS: Final = 0.004
 # While idle, check for new entries once per this many poll intervals. That keeps a process that only consumes streams
 # within 1.5 statements a second.
 IDLE_POLL_FACTOR: Final = 1.25
+CHECKPOINT_SECONDS: Final = 1.0  # how often the finished calls of a range or backlog are stored while it runs
 LOG_CHECK_SECONDS: Final = 60.0  # seconds between checks that the stream tables are configured correctly
 DECLARE_RETRY_SECONDS: Final = 15.0
 RESUME_RETRY_SECONDS: Final = 15.0  # seconds between checks of whether a halted group's stream is intact
@@ -75,6 +77,7 @@ class StreamLoop(ConnectedLoop):
         self._next_check = 0.0
         self._declare_at = 0.0
         self._draining = False
+        self._flushes: deque[threading.Event] = deque()
         self.drained = not consumers
         # Monotonic start time of the last check that found no entries to handle.
         self.empty_at = 0.0 if consumers else float("inf")
@@ -104,6 +107,14 @@ class StreamLoop(ConnectedLoop):
             runner.stop()
         self.wake()
 
+    def flush(self, deadline: float) -> None:
+        """After `drain()`, wait until the calls that have finished are stored, or until the monotonic time `deadline`."""
+        if not self.drained:
+            stored = threading.Event()
+            self._flushes.append(stored)
+            self.wake()
+            stored.wait(max(0.0, deadline - time.monotonic()))
+
     @property
     def idle(self) -> bool:
         """Return whether the last check of the streams found no work, and nothing has been claimed since."""
@@ -130,10 +141,9 @@ class StreamLoop(ConnectedLoop):
         if not held:
             return
         sent = time.monotonic()
-        holds = {lease: lease.holds for lease in held}
-        lost = leases.renew([one for ones in holds.values() for one in ones], self._shared.plan.lease)
+        lost = leases.renew([one for lease in held for one in lease.holds], self._shared.plan.lease)
         for lease in held:
-            if not lost.isdisjoint(holds[lease]):
+            if lease.needs_any(lost):
                 lease.superseded = True
             else:
                 lease.confirmed_at = sent
@@ -197,10 +207,10 @@ class StreamLoop(ConnectedLoop):
     def work(self) -> float:
         """Store the handlers' results and claim more stream entries. Return the seconds to wait before doing so again."""
         self._find_groups()
-        for runner in self._runners:
-            self._run_isolated(runner, self._settle)
         if self._draining:
             return self._finish()
+        for runner in self._runners:
+            self._run_isolated(runner, self._settle)
         self._read_notifications()
         self._check_logs()
         began = time.monotonic()
@@ -234,10 +244,17 @@ class StreamLoop(ConnectedLoop):
 
     def _settle(self, runner: GroupRunner) -> bool:
         self._claimer.find_lost_claim(runner)
+        now = time.monotonic()
+        if runner.ended or not runner.busy:  # A range that ends within the interval needs no checkpoint.
+            runner.checkpoint_at = now + CHECKPOINT_SECONDS
         while runner.ended:
             self._results.write(runner, runner.ended[0])
             runner.ended.popleft()
             self._shared.on_progress()
+        if self._draining or now >= runner.checkpoint_at:
+            for lease in runner.held():
+                self._results.store_progress(runner, lease)
+            runner.checkpoint_at = now + CHECKPOINT_SECONDS
         return False
 
     def _advance(self, runner: GroupRunner) -> bool:
@@ -265,6 +282,9 @@ class StreamLoop(ConnectedLoop):
             if now < runner.backoff_until:
                 waits.append(runner.backoff_until - now)
                 continue
+            if runner.busy:  # A pause or a rewind must reach the handler within one poll.
+                waits.append(self._probed_at + self._shared.plan.poll - now)
+                waits.append(runner.checkpoint_at - now)
             if runner.backs_off:  # The probe has set `next_probe` to the end of the wait.
                 continue
             # After a notification, keep checking for entries until one check has started after `fast_poll_until`.
@@ -368,13 +388,9 @@ class StreamLoop(ConnectedLoop):
             runner.resume_at = now + RESUME_RETRY_SECONDS
             resuming.resume(row.id)
             (row,) = groups.probe([row.id], self._shared.system)  # Another worker may have resumed the group.
-        # The stream's table was recreated or repaired, so the cached positions are invalid.
-        if runner.fence.epoch != row.epoch:
-            runner.fence.epoch = row.epoch
-            runner.fence.forget()
-        runner.paused = row.paused
-        runner.may_have_work = runner.has_expired_range = False
-        runner.due_at = now + min((d for d in (row.due_in, row.expires_in) if d is not None), default=float("inf"))
+        if runner.was_rewound(row):
+            self.renew()  # It stops the handler if the rewind has taken its lease.
+        runner.apply_probe(row, now)
         if (reason := groups.halt_reason(runner.consumer.name, row)) or runner.refused not in runner.log_faults:
             self._set_halted(runner, reason)
         self._apply_backoff(runner, row, now)
@@ -405,14 +421,21 @@ class StreamLoop(ConnectedLoop):
         if time.monotonic() >= self._shared.next_progress_write:
             self._shared.next_progress_write = float("inf")
             groups.roll_forward([runner.group.id for runner in self._runners if runner.group is not None])
+            for runner in self._runners:
+                if runner.group is not None and runner.consumer.key is not None:
+                    leases.purge_ahead(runner.group)
 
     def _finish(self) -> float:
         """Keep committing results during shutdown, and set `drained` once no handler is running."""
+        flushes = len(self._flushes)
         for runner in self._runners:
+            self._run_isolated(runner, self._settle)
             self._run_isolated(runner, self._results.commit_done)
+        for _ in range(flushes):
+            self._flushes.popleft().set()
         if not self.busy and not self.drained:
             self._shared.next_progress_write = 0.0
             self._roll_forward()
             self.drained = True
             self._shared.on_progress()
-        return 0.1 if any(runner.ended for runner in self._runners) else 3600.0
+        return 0.1 if self.busy else 3600.0

@@ -9,6 +9,7 @@ from django_pgbus import signals
 from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consuming import backing_off, handling, leases
 from django_pgbus.streams.consuming.claiming import StreamLoopState
+from django_pgbus.streams.consuming.executing import Ending
 from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkResult
 from django_pgbus.streams.consuming.leases import EntryFailure, Range
 from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
@@ -26,10 +27,23 @@ class ResultWriter:
     def __init__(self, shared: StreamLoopState) -> None:
         self._shared = shared
 
+    def store_progress(self, runner: GroupRunner, lease: Range | RetryEntry) -> None:
+        """Store the calls that have finished under a lease that has not ended, and report their failures."""
+        progress = lease.progress
+        if progress is None:
+            return
+        # The thread of a transactional handler stores each call itself.
+        checkpoint = None if runner.consumer.transactional else progress.interim_checkpoint()
+        if checkpoint is not None and handling.store_checkpoint(lease, checkpoint, renews=False):
+            progress.confirm(checkpoint)
+        self._report_failures(runner, lease, progress.stored_failures)
+
     def write(self, runner: GroupRunner, ended: WorkResult) -> None:
         """Mark the stream entries that a handler finished as done, give back those it did not reach, and send signals."""
         lease, handled = ended.item.lease, ended.handled
         runner.on_result()
+        if handled is None or (isinstance(handled, handling.RangeOutcome) and handled.lost):
+            self.store_progress(runner, lease)  # The token is still valid if no other worker has taken over.
         if runner.backoff_in is not None and _has_succeeded(handled):
             self.end_backoff(runner)
         if isinstance(handled, handling.RangeOutcome) and handled.backoff is not None:
@@ -42,12 +56,13 @@ class ResultWriter:
             runner.drop(lease)
             return
         if handled.unknown:
-            # The reply to the COMMIT was lost. If the lease still exists, the commit did not happen and the entries are
-            # handled again. That counts like a takeover after a crash, because the handler itself may be breaking the
-            # connection every time.
+            # The reply to a COMMIT may have been lost, so the lease shows which entries are left. That counts like a
+            # takeover after a crash, because the handler itself may be breaking the connection every time.
             runner.drop(lease)
             if (found := leases.resume_range(lease.group, lease.token)) is not None:
                 self._shared.resume(runner, found, lease.confirmed_at)
+            if handled.entries or handled.failures:
+                self._report_handled(runner, lease, handled, ended.seconds)
             return
         stored = not handled.lost
         if handled.ended or handled.lost:
@@ -61,7 +76,7 @@ class ResultWriter:
             while len(runner.done) > 1:
                 self.commit_done(runner)
         self._report_handled(
-            runner, handled if stored else handling.RangeOutcome(upto=lease.low, lost=True), ended.seconds
+            runner, lease, handled if stored else handling.stored_outcome_of(lease, Ending.LOST), ended.seconds
         )
 
     def _settle(self, runner: GroupRunner, lease: Range | RetryEntry, handled: handling.RangeOutcome) -> bool:
@@ -86,8 +101,10 @@ class ResultWriter:
         stored = self._settle(runner, lease, handled)
         if isinstance(lease, RetryEntry) and not stored:
             retry_entries.release(lease)
-        if stored and (handled.entries or handled.failures):
-            self._report_handled(runner, handled, ended.seconds)
+        if not stored:
+            handled = handling.stored_outcome_of(lease, Ending.LOST)
+        if handled.entries or handled.failures:
+            self._report_handled(runner, lease, handled, ended.seconds)
 
     def end_backoff(self, runner: GroupRunner) -> None:
         """End the group's backoff, unless a handler has asked for another wait meanwhile."""
@@ -118,23 +135,29 @@ class ResultWriter:
         if lease.key is not None:
             runner.on_key_freed(lease.key)
         if isinstance(handled, handling.RangeOutcome):
-            self._report_handled(runner, handled, seconds)
+            self._report_handled(runner, lease, handled, seconds)
         else:
             self._shared.failed += handled in {RetryOutcome.RESCHEDULED, RetryOutcome.DEAD}
         self._shared.next_probe = 0.0
 
-    def _report_handled(self, runner: GroupRunner, handled: handling.RangeOutcome, seconds: float) -> None:
-        self._report_failures(runner, handled.failures)
+    def _report_handled(
+        self, runner: GroupRunner, lease: Range | RetryEntry, handled: handling.RangeOutcome, seconds: float
+    ) -> None:
+        self._report_failures(runner, lease, handled.failures)
         signals.range_handled.send_robust(
             sender=self._shared.sender,
             stream=runner.consumer.stream,
             group=runner.consumer.group,
             entries=handled.entries,
-            failed=len(handled.failures),
+            failed=sum(failure.attempts for failure in handled.failures),
             seconds=seconds,
         )
 
-    def _report_failures(self, runner: GroupRunner, failures: Sequence[EntryFailure]) -> None:
+    def _report_failures(
+        self, runner: GroupRunner, lease: Range | RetryEntry, failures: Sequence[EntryFailure]
+    ) -> None:
+        if lease.progress is not None:
+            failures = lease.progress.unannounced(failures)
         named = {"sender": self._shared.sender, "stream": runner.consumer.stream, "group": runner.consumer.group}
         for failure in failures:
             error = {"exception": failure.exception, "traceback": failure.traceback, "exc_info": failure.exc_info}

@@ -9,36 +9,28 @@ thread that ran the handler also stores the outcome.
 
 from __future__ import annotations
 
-import threading
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final
 
-from django.db import connections, transaction
+from django.db import connections
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.exceptions import TaskSuperseded
-from django_pgbus.execution import backoff
 from django_pgbus.execution.failures import FailureDescription, describe
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.after_commit import isolate_commit_hooks
 from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import leases
-from django_pgbus.streams.consuming.backing_off import request_in
 from django_pgbus.streams.consuming.calling import (
     RunControl,
-    call,
     describe_failure,
     entry_of,
-    lost_transaction,
-    report_hook_failure,
-    scrub_of,
     traced,
 )
-from django_pgbus.streams.consuming.handling import HandlerRun, LeaseLost, RangeOutcome, end_lease, in_transaction
+from django_pgbus.streams.consuming.executing import Ending, run_call
+from django_pgbus.streams.consuming.handling import HandlerRun, RangeOutcome, end_lease, retry_delay, stored_outcome_of
 from django_pgbus.streams.consuming.leases import Row, appended_at_of
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
@@ -81,6 +73,7 @@ def handle_retry(consumer: Consumer, retry: RetryEntry, control: RunControl) -> 
     # Handle the key's waiting entries together only if all are still in the stream. If retention has removed some,
     # handle only this entry. The worker's leases on the others expire, and they are then tried one by one.
     if rows and len(rows) == len(retry.backlog):
+        control.report_leases()
         handled = _handle_backlog(
             HandlerRun(consumer, retry, rows, control, dict.fromkeys(retry.backlog, retry.key)), retry
         )
@@ -93,62 +86,47 @@ def handle_retry(consumer: Consumer, retry: RetryEntry, control: RunControl) -> 
 
 
 def _handle_backlog(run: HandlerRun, retry: RetryEntry) -> RangeOutcome:
-    try:
-        entries = run.entries()
-        if run.consumer.transactional:
-            return in_transaction(run, entries)
-        run.in_batches(entries)
-    except LeaseLost:
-        return RangeOutcome(upto=run.low, lost=True)
-    if run.backoff is not None:
-        return run.result()
-    result = run.result(ended=True)
-    write = partial(end_lease, retry, result.upto, result.failures)
-    stored = _store(retry, run.control, write, dead=leases.dead_positions(result.failures))
-    return result if stored else RangeOutcome(upto=run.low, lost=True)
+    outcome = run.run()
+    if outcome.ended or outcome.lost or outcome.unknown or outcome.backoff is not None:
+        return outcome
+    write = partial(end_lease, retry, outcome.upto, outcome.failures)
+    outcome.ended = _store(retry, run.control, write, dead=leases.dead_positions(outcome.failures))
+    return outcome if outcome.ended else stored_outcome_of(retry, Ending.LOST)
 
 
 def _handle_one(consumer: Consumer, retry: RetryEntry, row: Row, control: RunControl) -> RetryOutcome | RangeOutcome:
     """Increment the entry's attempt count, call the handler with it, and store its success or failure."""
-    if not retry_entries.begin(retry) or retry.is_lost:
+    if not retry_entries.begin(retry):
         return RetryOutcome.LOST
-    entry = Entry(consumer.stream, retry.position, None, appended_at_of(row), retry.attempts)
-    session, committed = None, threading.Event()
     try:
         entry = entry_of(consumer.stream, row, retry.attempts)
-        if consumer.transactional:
-            with transaction.atomic(using=database()):
-                session = connections[database()].connection
-                transaction.on_commit(committed.set, using=database())
-                call(consumer, [entry], retry, control)
-                if not retry_entries.done(retry):
-                    raise LeaseLost
-                isolate_commit_hooks(connections[database()], partial(report_hook_failure, consumer, [row]))
-            return RetryOutcome.DONE
-        call(consumer, [entry], retry, control)
-    except (LeaseLost, TaskSuperseded):
-        return RetryOutcome.LOST
-    except BaseException as error:
-        if committed.is_set():
-            report_hook_failure(consumer, [row], error)
-            return RetryOutcome.DONE
-        if request := request_in(consumer, [row], error):
-            return RangeOutcome(upto=retry.position - 1, backoff=request)
-        if consumer.transactional and lost_transaction(error, session):
-            connections[database()].close()
+    except Exception as error:
+        unreadable = Entry(consumer.stream, retry.position, None, appended_at_of(row), retry.attempts)
+        return _record_failure(consumer, retry, control, unreadable, error)
+    done = partial(retry_entries.done, retry)
+    outcome = run_call(consumer, [entry], retry, control, done)
+    match outcome.ending:
+        case Ending.SUCCEEDED:
+            return RetryOutcome.DONE if consumer.transactional or _store(retry, control, done) else RetryOutcome.LOST
+        case Ending.FAILED:
+            assert outcome.error is not None
+            return _record_failure(consumer, retry, control, entry, outcome.error)
+        case Ending.SNOOZED:
+            snooze = partial(retry_entries.undo, retry, outcome.delay)
+            return RetryOutcome.SNOOZED if _store(retry, control, snooze) else RetryOutcome.LOST
+        case Ending.BACKS_OFF:
+            return RangeOutcome(upto=retry.position - 1, backoff=outcome.backoff)
+        case Ending.LOST:
+            return RetryOutcome.LOST
+        case Ending.UNKNOWN:
             return RetryOutcome.UNKNOWN
-        return _record_failure(consumer, retry, control, entry, error)
-    return RetryOutcome.DONE if _store(retry, control, partial(retry_entries.done, retry)) else RetryOutcome.LOST
 
 
 def _record_failure(
     consumer: Consumer, retry: RetryEntry, control: RunControl, entry: Entry, error: BaseException
 ) -> RetryOutcome:
     assert retry.row is not None
-    delay = None
-    if retry.attempts < consumer.attempts:
-        scrub = scrub_of(consumer, retry.row)
-        delay = backoff.delay(consumer.backoff, error, entry, retry.attempts, path=consumer.path, scrub=scrub)
+    delay = retry_delay(consumer, entry, retry.row, error, attempts=retry.attempts)
     failure = describe_failure(consumer, retry.row, error)
     if delay is None:
         return _dead_letter(consumer, retry, control, failure)
@@ -195,7 +173,9 @@ def _store(retry: RetryEntry, control: RunControl, write: Callable[[], bool], *,
             # Before the first try at writing the outcome, check that the entry's lease still exists. If the connection
             # broke while the handler ran, this read fails instead of the write, so there is no doubt about whether the
             # write was committed.
-            return (retry.in_doubt or not leases.lost(retry.holds)) and leases.settle(retry, write, dead=dead)
+            if not retry.in_doubt and retry.needs_any(leases.lost(retry.holds)):
+                return False
+            return leases.settle(retry, write, dead=dead)
         except Exception as error:
             if not is_connection_loss(error):
                 raise

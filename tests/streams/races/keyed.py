@@ -63,6 +63,12 @@ class Around:
             self.meanwhile = None
         return self.patience >= 0
 
+    def clean_up(self) -> None:
+        pass
+
+    def report_leases(self) -> None:
+        pass
+
     @contextlib.contextmanager
     def limited(self, held: Any, timeout: float | None) -> Iterator[None]:
         yield
@@ -101,10 +107,7 @@ class Worker:
         """Handle a range, and commit it or hand back the rest."""
         done = handling.handle(self.consumer, held, around or Around(), keys.keys_of(self.consumer, held.rows))
         if not done.ended:
-            if done.upto < held.high:
-                leases.requeue(held.token, done.upto, done.failures)
-            else:
-                leases.commit(held.token, done.failures)
+            handling.end_lease(held, done.upto, done.failures)
         return done
 
     def alone(self) -> list[int]:

@@ -1,0 +1,199 @@
+"""
+Run one call of a stream handler as a worker runs a job, and return how it ended.
+
+A call gets one entry or one batch. Ranges, retries and the backlog of a key all use `run_call()`.
+
+A transactional call has its own transaction, whose last statement stores the call's progress and checks the lease. If
+the worker has lost the lease, everything that the handler wrote is rolled back.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+from contextvars import copy_context
+from dataclasses import dataclass
+from enum import Enum, auto
+from functools import partial
+from typing import Final
+
+from django.db import connections, transaction
+from django.db.transaction import TransactionManagementError
+
+from django_pgbus.conf import database
+from django_pgbus.exceptions import Snooze, TaskSuperseded
+from django_pgbus.log import logger, with_traceback
+from django_pgbus.postgres.after_commit import isolate_commit_hooks
+from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, is_conflict, is_server_trouble, sqlstate
+from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.consuming.backing_off import BackoffRequest, request_in
+from django_pgbus.streams.consuming.calling import (
+    RunControl,
+    call,
+    describe_call_failure,
+    entry_of,
+    lost_transaction,
+    report_hook_failure,
+    row_of,
+)
+from django_pgbus.streams.consuming.leases import Range
+from django_pgbus.streams.entry import Entry
+from django_pgbus.streams.retry_entries import RetryEntry
+
+# How many times a call is repeated after PostgreSQL aborts its transaction because of a conflict with another one.
+MAX_CONFLICT_RETRIES: Final = 3
+# A process logs each of the following warnings at most this often for each consumer group.
+WARNING_INTERVAL_SECONDS: Final = 60.0
+BATCH_FAILED: Final = (
+    "%(group)s: the batch of entries %(first)d-%(last)d failed with %(exception)s; calling the handler again with each "
+    "entry. This is logged at most once a minute."
+)
+CONFLICT: Final = (
+    "%(group)s: the call with entries %(first)d-%(last)d conflicted with another transaction; repeating it. Write rows "
+    "in a consistent order. This is logged at most once a minute."
+)
+warned_at: Final[dict[tuple[str, str], float]] = {}
+
+
+class Ending(Enum):
+    """How a call ended."""
+
+    SUCCEEDED = auto()
+    FAILED = auto()
+    SNOOZED = auto()
+    BACKS_OFF = auto()  # The handler raised TryLater, or the database has a shortage.
+    LOST = auto()  # The worker has lost the lease.
+    UNKNOWN = auto()  # The database failed, so only the lease shows whether the call's transaction has committed.
+
+
+@dataclass(frozen=True, slots=True)
+class CallOutcome:
+    """How a call ended, with the `error` of FAILED, the `delay` of SNOOZED or the `backoff` of BACKS_OFF."""
+
+    ending: Ending
+    error: BaseException | None = None
+    delay: float = 0.0
+    backoff: BackoffRequest | None = None
+
+
+SUCCESS: Final = CallOutcome(Ending.SUCCEEDED)
+
+
+def run_call(
+    consumer: Consumer,
+    entries: Sequence[Entry],
+    held: Range | RetryEntry,
+    control: RunControl,
+    store: Callable[[], bool],
+) -> CallOutcome:
+    """
+    Call the handler with these entries, unless the lease is lost. Its commit hooks have run when this returns.
+
+    `store` runs last in a transactional call. It marks the entries as handled, or returns False if the lease is lost.
+    """
+    conflicts = 0
+    while not held.is_lost:
+        if consumer.transactional:
+            # The copy keeps the context variables that a commit hook sets from reaching the next call.
+            outcome = copy_context().run(_call_in_transaction, consumer, entries, held, control, store)
+            control.clean_up()
+        else:
+            outcome = _call_plainly(consumer, entries, held, control)
+        if outcome.error is None:
+            return outcome
+        if not (consumer.transactional and is_conflict(outcome.error) and conflicts < MAX_CONFLICT_RETRIES):
+            if len(entries) > 1:
+                _warn(BATCH_FAILED, consumer, entries, outcome.error)
+            return outcome
+        conflicts += 1
+        _warn(CONFLICT, consumer, entries, outcome.error)
+        entries = decoded_again(entries)
+    return CallOutcome(Ending.LOST)
+
+
+def decoded_again(entries: Sequence[Entry]) -> list[Entry]:
+    """Return these entries as they are stored, because a failed call may have modified their payloads."""
+    return [entry_of(entry.stream, row_of(entry), entry.attempt) for entry in entries]
+
+
+def _call_plainly(
+    consumer: Consumer, entries: Sequence[Entry], held: Range | RetryEntry, control: RunControl
+) -> CallOutcome:
+    try:
+        call(consumer, entries, held, control)
+    except BaseException as error:
+        return _outcome_of(error, consumer, entries)
+    return SUCCESS
+
+
+def _call_in_transaction(
+    consumer: Consumer,
+    entries: Sequence[Entry],
+    held: Range | RetryEntry,
+    control: RunControl,
+    store: Callable[[], bool],
+) -> CallOutcome:
+    connection = connections[database()]
+    session = None
+    has_returned = False
+    has_committed = False
+
+    def note_commit() -> None:
+        nonlocal has_committed
+        has_committed = True
+
+    try:
+        with transaction.atomic(using=connection.alias):
+            session = connection.connection
+            connection.on_commit(note_commit)
+            call(consumer, entries, held, control)
+            if connection.needs_rollback:
+                raise TransactionManagementError(
+                    "The handler caught a database error and continued, so all of its writes must be rolled back. Wrap "
+                    "queries that may fail in their own atomic() block."
+                )
+            has_returned = True
+            if not store():
+                raise TaskSuperseded("The handler lost its lease, so its transaction is rolled back.")
+            isolate_commit_hooks(connection, partial(report_hook_failure, consumer, entries))
+    except BaseException as error:
+        if has_committed:
+            report_hook_failure(consumer, entries, error)
+            return SUCCESS
+        outcome = _outcome_of(error, consumer, entries)
+        if outcome.ending is not Ending.FAILED:
+            return outcome
+        if lost_transaction(error, session):
+            connections[database()].close()
+            return CallOutcome(Ending.UNKNOWN)
+        # The entries are not at fault if our own statement times out, for example behind a rewind.
+        if has_returned and (is_server_trouble(error) or sqlstate(error) == LOCK_NOT_AVAILABLE):
+            return CallOutcome(Ending.UNKNOWN)
+        return outcome
+    return SUCCESS
+
+
+def _outcome_of(error: BaseException, consumer: Consumer, entries: Sequence[Entry]) -> CallOutcome:
+    if isinstance(error, TaskSuperseded):
+        return CallOutcome(Ending.LOST)
+    if isinstance(error, Snooze):
+        return CallOutcome(Ending.SNOOZED, delay=error.seconds)
+    if (request := request_in(consumer, map(row_of, entries), error)) is not None:
+        return CallOutcome(Ending.BACKS_OFF, backoff=request)
+    return CallOutcome(Ending.FAILED, error=error)
+
+
+def _warn(message: str, consumer: Consumer, entries: Sequence[Entry], error: BaseException) -> None:
+    """Log an error that makes the worker call the handler again, because no row records it."""
+    now = time.monotonic()
+    if now - warned_at.get((consumer.name, message), float("-inf")) < WARNING_INTERVAL_SECONDS:
+        return
+    warned_at[consumer.name, message] = now
+    failure = describe_call_failure(consumer, entries, error)
+    values = {
+        "group": consumer.name,
+        "first": entries[0].position,
+        "last": entries[-1].position,
+        "exception": failure.path,
+    }
+    logger.warning(message, values, **with_traceback(failure.traceback, failure.exc_info))
