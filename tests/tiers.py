@@ -37,6 +37,7 @@ PARTS = {
         "tests/compatibility",
         "tests/concurrency",
         "tests/contract",
+        "tests/docs/test_types.py",  # It is skipped without mypy and django-stubs, which only the lint step installs.
         "tests/events",
         "tests/jobs",
         "tests/limits",

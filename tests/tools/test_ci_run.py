@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from tests.tiers import PARTS, ROOT
+from tests.tiers import PARTS, ROOT, part_of
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason=".ci/run needs Linux.")
 
@@ -69,6 +69,13 @@ def test_a_failure_fails_its_part_and_the_whole_run_but_hides_no_step(run, faili
     for arguments in ([], [part]):
         _, tests, _ = run(*arguments)
         assert run(*arguments, failing=failing) == (1, tests, [part])
+
+
+def test_the_part_that_checks_the_types_of_the_examples_installs_mypy(run, tmp_path):
+    run(part_of(ROOT / "tests/docs/test_types.py"))
+
+    before_tests, _, _ = (tmp_path / "calls").read_text().partition("dev.py test")
+    assert "dev.py lint" in before_tests
 
 
 def test_no_test_runs_on_the_wrong_versions(run):
