@@ -3,6 +3,7 @@ P6, streams: a log of entries of a hundred bytes, and a group that follows it in
 
     paced         32,000 entries a second for a minute, appended by the thousand by one process
     flat_out      as fast as one process appends; the rate is that of the handled ones, up to the last
+    transactional entries a second of a transactional handler that updates one row for each entry, on one and two processes
     overlap       six producers that hold transactions of 50 to 150 ms, back to back: no moment is free of them
     foreign       200 entries a second, while a transaction in another database of the cluster writes for six seconds
     claim         entries a second through claims of a thousand, without a handler, and through bare reads of the same ranges
@@ -35,12 +36,13 @@ from tools.benchmarks.server import Database
 from tools.benchmarks.systems import OURS, Worker
 
 MODULE: Final = "tools.benchmarks.project.streaming"
-PARTS: Final = ("paced", "flat_out", "overlap", "foreign", "claim", "idle")
+PARTS: Final = ("paced", "flat_out", "transactional", "overlap", "foreign", "claim", "idle")
 SECONDS: Final = 60.0
 RATE: Final = 32_000
 BATCH: Final = 1000
 SHORT: Final = 12.0  # seconds of the other parts
 ENTRIES: Final = 200_000
+TRANSACTIONAL_ENTRIES: Final = 5000
 PARTITIONS: Final = (1, 10, 100, 500)
 PATIENCE: Final = 60.0
 OPTIONS: Final = ("--streams", "bench")
@@ -63,6 +65,9 @@ def run(bench: Bench) -> Report:
                 found |= _paced(bench, seconds, checks)
             if "flat_out" in parts:
                 found |= _flat_out(bench, min(seconds, SHORT), checks)
+            if "transactional" in parts:
+                for processes in (1, 2):
+                    found |= _transactional(bench, processes, min(entries, TRANSACTIONAL_ENTRIES), checks)
             if "overlap" in parts and bench.early:
                 found |= _overlap(bench, min(seconds, SHORT), checks)
             if "foreign" in parts and bench.early:
@@ -79,6 +84,7 @@ def run(bench: Bench) -> Report:
         settings=bench.settings(seconds=seconds, rate=RATE, batch=BATCH, entries=entries),
         runs=runs,
         ratios={
+            "transactional_2_vs_1": median_ratio(runs, "transactional_2", "transactional_1"),
             "claim_vs_bare": median_ratio(runs, "claim_1", "bare_1"),
             **{f"claim_{n}_vs_1": median_ratio(runs, f"claim_{n}", "claim_1") for n in PARTITIONS[1:]},
         },
@@ -180,6 +186,25 @@ def _flat_out(bench: Bench, seconds: float, checks: dict[str, int]) -> dict[str,
             "flat_out_appended": rounded(sent["count"] / sent["seconds"], 0),
             "flat_out_behind": behind,
         }
+
+
+def _transactional(bench: Bench, processes: int, entries: int, checks: dict[str, int]) -> dict[str, Any]:
+    options = ("--streams", "bench/accounts", "--processes", str(processes))
+    with bench.fresh(OURS) as database, _environment(BENCH_TRANSACTIONAL="1"):
+        OURS.run(bench.counters, database, "declare", module=MODULE)
+        database.settle()
+        with Worker(OURS, bench.counters, database, *options) as worker:
+            deadline = time.monotonic() + PATIENCE
+            while database.value("SELECT count(*) FROM pgbus_workers WHERE streams <> ''") < processes:
+                worker.check()
+                if time.monotonic() > deadline:
+                    raise worker.failed(f"did not start {processes} processes")
+                time.sleep(0.1)
+            found = OURS.run(bench.counters, database, "update_accounts", entries, PATIENCE, module=MODULE)
+            worker.check()
+    checks["missing"] += found["missing"]
+    checks["doubled"] += found["doubled"]
+    return {f"transactional_{processes}": rounded(found["rate"], 0)}
 
 
 def _overlap(bench: Bench, seconds: float, checks: dict[str, int]) -> dict[str, Any]:

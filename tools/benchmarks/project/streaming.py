@@ -7,9 +7,11 @@ import statistics
 import threading
 import time
 import uuid
+from collections import Counter
 from typing import Any
 
 from django.db import connection, connections, transaction
+from django.db.models import Sum
 
 from django_pgbus.postgres.own_connection import BASE_SETTINGS, PIN_PLANS, own_connection, prepare_statements
 from django_pgbus.streams import groups, partitions, range_sql
@@ -19,10 +21,12 @@ from django_pgbus.streams.consuming.fence import Fence, check_session
 from django_pgbus.streams.consuming.loop import ASYNC_COMMIT
 from tools.benchmarks.payload import ARGUMENTS
 from tools.benchmarks.project import driver
+from tools.benchmarks.project.followed.models import Account
 from tools.benchmarks.project.followed.streams import log
 
 assert driver  # has set Django up
 LIMIT = 1000
+ACCOUNTS = 1000
 
 
 def declare() -> int:
@@ -79,6 +83,24 @@ def overlap(seconds: float, producers: int, shortest: float, longest: float) -> 
     for thread in threads:
         thread.join()
     return {"count": sum(counts)}
+
+
+def update_accounts(entries: int, patience: float) -> dict[str, float]:
+    """Append entries for random accounts, wait for the running workers, and return their rate and the wrong counts."""
+    with connection.schema_editor() as editor:
+        editor.create_model(Account)
+    Account.objects.bulk_create(Account(id=number) for number in range(ACCOUNTS))
+    chosen = random.Random(1).choices(range(ACCOUNTS), k=entries)
+    with transaction.atomic():
+        log.append_many([{**ARGUMENTS, "account": number} for number in chosen])
+    began = time.perf_counter()
+    handled, took = 0, 0.0
+    while handled < entries and took < patience:
+        time.sleep(0.05)
+        handled = Account.objects.aggregate(total=Sum("entries"))["total"]
+        took = time.perf_counter() - began
+    expected, found = Counter(chosen), Counter(dict(Account.objects.values_list("id", "entries")))
+    return {"rate": handled / took, "missing": (expected - found).total(), "doubled": (found - expected).total()}
 
 
 def claims(entries: int) -> dict[str, float]:

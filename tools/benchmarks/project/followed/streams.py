@@ -8,7 +8,10 @@ import time
 from pathlib import Path
 from typing import Any, Final
 
+from django.db.models import F
+
 from django_pgbus import Stream, consume
+from tools.benchmarks.project.followed.models import Account
 
 RECORD: Final = struct.Struct("<qqqdd")  # entries, sum of positions, out of order, lag of the oldest, of the newest
 FILE: Final = "followed"
@@ -42,3 +45,10 @@ def note(entries: list[Any]) -> None:
     # The times as they are stored: of each entry a datetime would cost more than all the rest.
     oldest, newest = entries[0]._at / 1e6, entries[-1]._at / 1e6
     os.write(book.file, RECORD.pack(len(entries), total, wrong, now - oldest, now - newest))
+
+
+if "BENCH_TRANSACTIONAL" in os.environ:  # A second group would change what the other parts measure.
+
+    @consume("bench", group="accounts", transactional=True)
+    def count(entry: Any) -> None:
+        Account.objects.filter(pk=entry.payload["account"]).update(entries=F("entries") + 1)
