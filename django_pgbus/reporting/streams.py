@@ -65,7 +65,9 @@ class Blocker(Enum):
 
     ACTIVE_LEASE = auto()
     EXPIRED_LEASE = auto()
+    HANDED_BACK = auto()
     ENTRY_RUNNING = auto()
+    ENTRY_SNOOZED = auto()
     ENTRY_WAITING = auto()  # The entry has not been attempted yet, because it waits for an earlier entry.
     RETRY_SCHEDULED = auto()
     RETRY_DUE = auto()
@@ -130,6 +132,8 @@ BLOCKER_TEXTS: Final[dict[Blocker, Text]] = {
         "The lease of worker %(worker)s on the entries after %(low)s up to %(high)s expired at %(until)s. The "
         "next available worker will handle them again."
     ),
+    Blocker.HANDED_BACK: _("The entries after %(low)s up to %(high)s were handed back and wait to be claimed again."),
+    Blocker.ENTRY_SNOOZED: _("Entry %(position)s is snoozed until %(time)s."),
     Blocker.ENTRY_RUNNING: _("Entry %(position)s is being handled individually."),
     Blocker.ENTRY_WAITING: _("Entry %(position)s is waiting for its turn."),
     Blocker.RETRY_SCHEDULED: _("Entry %(position)s failed and will be retried at %(time)s."),
@@ -168,6 +172,8 @@ def status_of(group: GroupState, *, followed: bool) -> GroupStatus:
     if group.backoff is not None:
         return GroupStatus.BACKING_OFF
     match group.holds:
+        case (HeldByLease(handed_back=True), *_rest):
+            return GroupStatus.BEHIND
         case (HeldByLease(expired=True), *_rest):
             return GroupStatus.WORKER_UNRESPONSIVE
         case (HeldByLease(), *_rest):
@@ -184,8 +190,9 @@ def blockers(group: GroupState) -> list[tuple[Blocker, Hold]]:
     if group.refusal is not None or not group.begun:
         return []
     found = [(_blocker(hold), hold) for hold in group.holds]
-    # Entries that were handed back after TryLater are stored as an expired lease, but no worker has failed.
-    return [(blocker, hold) for blocker, hold in found if group.backoff is None or blocker is not Blocker.EXPIRED_LEASE]
+    # A backoff already explains the entries that were handed back after TryLater.
+    explained = (Blocker.HANDED_BACK, Blocker.EXPIRED_LEASE) if group.backoff else ()
+    return [(blocker, hold) for blocker, hold in found if blocker not in explained]
 
 
 def explain_blockers(
@@ -222,13 +229,15 @@ def _writer_values(writer: Writer, age: Callable[[float], str]) -> dict[str, str
 
 def _blocker(hold: Hold) -> Blocker:
     match hold:
+        case HeldByLease(handed_back=True):
+            return Blocker.HANDED_BACK
         case HeldByLease():
             return Blocker.EXPIRED_LEASE if hold.expired else Blocker.ACTIVE_LEASE
         case HeldByEntry():
             if hold.running:
                 return Blocker.ENTRY_RUNNING
             if not hold.attempts:
-                return Blocker.ENTRY_WAITING
+                return Blocker.ENTRY_SNOOZED if hold.snoozed else Blocker.ENTRY_WAITING
             return Blocker.RETRY_DUE if hold.due else Blocker.RETRY_SCHEDULED
         case HeldByGap():
             if hold.proven or hold.writer is None:

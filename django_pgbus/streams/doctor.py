@@ -252,7 +252,9 @@ def _late(name: str, group: GroupState) -> Iterator[Finding]:
             "streams",
             f"{name} is {group.lag:,} positions behind, the oldest entry has waited {group.lag_seconds:.0f} s"
             + (f": {_held_by(hold)}" if hold is not None else ""),
-            "Add worker processes for the group, or check why its handler is slow.",
+            "If this wait is not intended, check why the handler raises Snooze."
+            if isinstance(hold, HeldByEntry) and hold.snoozed
+            else "Add worker processes for the group, or check why its handler is slow.",
             name,
         )
 
@@ -266,10 +268,16 @@ def _describe_writer(writer: Writer) -> str:
 
 def _held_by(hold: Hold) -> str:
     match hold:
+        case HeldByLease(low=low, high=high, handed_back=True):
+            return f"entries {low + 1:,} to {high:,} were handed back and wait to be claimed again"
         case HeldByLease(low=low, high=high, expired=True):
             return f"entries {low + 1:,} to {high:,} were claimed by a worker that is now unresponsive"
         case HeldByLease(low=low, high=high, worker=worker):
             return f"entries {low + 1:,} to {high:,} are being handled by worker {worker}"
+        case HeldByEntry(position=position, snoozed=True, due_at=due_at):
+            return f"the entry at {position:,} is snoozed until {due_at.isoformat(timespec='seconds')}"
+        case HeldByEntry(position=position, attempts=0):
+            return f"the entry at {position:,} was postponed and is now due"
         case HeldByEntry(position=position, attempts=attempts):
             return f"the entry at {position:,} has failed {attempts} times and will be retried"
         case HeldByGap(position=position, proven=False, writer=Writer() as writer):

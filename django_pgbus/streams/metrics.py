@@ -46,14 +46,14 @@ OF_GROUPS: Final = (
     ),
     Metric(
         "pgbus_stream_group_open_leases",
-        "Ranges of entries that the consumer group's workers have claimed.",
+        "Ranges of entries that the consumer group's workers have claimed or handed back.",
         GROUP,
         bounded=True,
         value=lambda group: group.leases,
     ),
     Metric(
         "pgbus_stream_group_exceptions",
-        "Entries that the consumer group will retry, or that wait for an earlier failed entry.",
+        "Entries that the consumer group will retry, that are snoozed, or that wait for an earlier entry.",
         GROUP,
         bounded=True,
         value=lambda group: group.ready + group.running,

@@ -29,6 +29,8 @@ OVERVIEW_GROUPS_PER_STREAM: Final = 20
 # The number at which overview() and alarms() stop counting a group's leases and failed entries.
 OVERVIEW_COUNT_LIMIT: Final = 1_000
 STATUSES: Final = ("dead", "running", "ready")
+# The `reclaims` of a range that was handed back. A range that once lost its worker has more, and counts as expired.
+HANDED_BACK: Final = -1
 
 
 class HaltReason(StrEnum):
@@ -72,7 +74,13 @@ class HeldByLease:
     worker: UUID
     claimed_at: datetime
     until: datetime
+    reclaims: int
     expired: bool
+
+    @property
+    def handed_back(self) -> bool:
+        """Return whether the lease was ended on purpose, for example by a pause, and no worker has failed."""
+        return self.reclaims == HANDED_BACK
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,6 +93,11 @@ class HeldByEntry:
     due_at: datetime
     running: bool
     due: bool
+
+    @property
+    def snoozed(self) -> bool:
+        """Return whether the entry has not failed, but waits for the time that its handler asked for."""
+        return not (self.running or self.attempts or self.due)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -241,6 +254,11 @@ class LeaseState:
     reclaims: int
     expired: bool
 
+    @property
+    def handed_back(self) -> bool:
+        """Return whether the lease was ended on purpose, for example by a pause, and no worker has failed."""
+        return self.reclaims == HANDED_BACK
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FailedEntrySummary:
@@ -257,6 +275,12 @@ class FailedEntrySummary:
     key: str | None
     exception: str
     traceback: str
+    due: bool
+
+    @property
+    def snoozed(self) -> bool:
+        """Return whether the entry has not failed, but waits for the time that its handler asked for."""
+        return self.status == "ready" and not (self.attempts or self.due)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -536,6 +560,7 @@ def _holds(row: Any, waiting: Any, writer: Writer | None) -> list[Hold]:
             worker=row.lease_worker,
             claimed_at=row.lease_claimed_at,
             until=row.lease_until,
+            reclaims=row.lease_reclaims,
             expired=row.lease_expired,
         )
         held.append((row.lease_low, lease))

@@ -162,6 +162,7 @@ GROUPS = Statement(
            coalesce(pg_sequence_last_value(log.sequence), 0) AS head,
            lease.low AS lease_low, lease.high AS lease_high, lease.worker AS lease_worker,
            lease.claimed_at AS lease_claimed_at, lease.until AS lease_until, lease.expired AS lease_expired,
+           lease.reclaims AS lease_reclaims,
            failed.id AS failed_id, failed.position AS failed_position, failed.status AS failed_status,
            failed.attempts AS failed_attempts, failed.due_at AS failed_due_at, failed.is_due AS failed_is_due,
            leases.number AS leases, ready.number AS ready, running.number AS running, dead.number AS dead
@@ -180,7 +181,7 @@ GROUPS = Statement(
         SELECT to_regclass('pgbus_stream_' || groups.stream_id || '_position') AS sequence
     ) AS log
     LEFT JOIN LATERAL (
-        SELECT held.low, held.high, held.worker, held.claimed_at, held.until,
+        SELECT held.low, held.high, held.worker, held.claimed_at, held.until, held.reclaims,
                held.until < statement_timestamp() AS expired
         FROM pgbus_stream_leases AS held
         WHERE held.group_id = groups.id
@@ -337,7 +338,8 @@ LEASES = Statement(
 RETRY_ENTRIES = Statement(
     sql="""
     SELECT failed.id, failed.group_id, failed.position, failed.status, failed.attempts, failed.due_at, failed.until,
-           failed.failed_at, failed.key, failed.exception, right(failed.traceback, 2000) AS traceback
+           failed.failed_at, failed.key, failed.exception, right(failed.traceback, 2000) AS traceback,
+           failed.due_at <= statement_timestamp() AS due
     FROM unnest(%(groups)s::bigint[]) AS asked (group_id)
     CROSS JOIN unnest(%(statuses)s::text[]) WITH ORDINALITY AS wanted (status, place)
     CROSS JOIN LATERAL (
@@ -359,7 +361,8 @@ SELECTED_ENTRIES = Statement(
     sql="""
     SELECT exception.id, exception.group_id, groups.name AS "group", groups.handler, exception.position,
            exception.status, exception.attempts, exception.due_at, exception.until, exception.failed_at,
-           exception.created_at, exception.key, exception.exception, exception.traceback
+           exception.created_at, exception.key, exception.exception, exception.traceback,
+           exception.due_at <= statement_timestamp() AS due
     FROM pgbus_stream_exceptions AS exception
     JOIN pgbus_stream_groups AS groups ON groups.id = exception.group_id
     WHERE exception.id = ANY (%(ids)s::bigint[])

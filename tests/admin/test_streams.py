@@ -22,7 +22,7 @@ from django_pgbus.models import ConsumerGroup, Cursor, EntryException, RangeLeas
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.job_status import StatusKind, read_snapshot
 from django_pgbus.reporting.streams import Blocker, blockers
-from django_pgbus.streams import groups, stats
+from django_pgbus.streams import groups, range_sql, stats
 from django_pgbus.streams.stats import GroupState, HaltReason, HeldByEntry, HeldByGap, HeldByLease
 from django_pgbus.tasks.masking import MASK
 from tests.admin import consumers  # noqa: F401  (the consumers are declared)
@@ -240,6 +240,31 @@ def test_a_failed_entry_is_shown_with_its_retry_time() -> None:
     assert blocked_by(stream) == [Blocker.ENTRY_WAITING]
     assert "Entry 4" in held(stream)
     assert isinstance(only(stream).holds[0], HeldByEntry)
+
+
+def test_a_snoozed_entry_is_shown_with_its_time_unlike_those_behind_it(admin_client: Client) -> None:
+    stream = a_stream(entries=10)
+    group = ConsumerGroupFactory(stream=stream, keyed=True, cursor__claimed=10, cursor__committed=2)
+    EntryExceptionFactory(group=group, position=3, key="order-17", due_at=rows.now() + timedelta(hours=1))
+    EntryExceptionFactory(group=group, position=4, key="order-17")
+    assert blocked_by(stream) == [Blocker.ENTRY_SNOOZED]
+    behind, snoozed = shown(admin_client, stream)["failed"]["rows"]
+    assert snoozed["state"] == "snoozed" != behind["state"]
+    assert snoozed["when"]
+    assert not behind["when"]
+    assert "snoozed" in text(admin_client, snoozed["url"])
+
+
+@pytest.mark.parametrize("state", ["paused", "behind"])
+def test_a_range_that_was_handed_back_blames_no_worker(admin_client: Client, state: str) -> None:
+    stream = a_stream(entries=10)
+    paused_at = rows.now() if state == "paused" else None
+    group = ConsumerGroupFactory(stream=stream, paused_at=paused_at, cursor__claimed=8, cursor__committed=2)
+    lease = RangeLeaseFactory(group=group, low=2, high=8)
+    range_sql.EXPIRE_LEASES.count(worker=lease.worker, stopped=True)
+    assert str(standing(stream).state) == state
+    assert blocked_by(stream) == [Blocker.HANDED_BACK]
+    assert [row["kind"] for row in shown(admin_client, stream)["leases"]["rows"]] == ["waiting"]
 
 
 def test_the_blocker_with_the_lowest_position_is_shown_first() -> None:

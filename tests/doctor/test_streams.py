@@ -180,6 +180,23 @@ class TestLate:
         RangeLease.objects.update(until=timezone.now() - timedelta(seconds=1))
         assert "1 to 2 were claimed by a worker that is now unresponsive" in only(look(), "ledger/totals")[1]
 
+    def test_a_range_that_was_handed_back_is_explained(self, look: Look) -> None:
+        a_stream(entries=2)
+        a_group()
+        claim()
+        RangeLease.objects.update(until=timezone.now() - timedelta(seconds=1), reclaims=-1)
+        assert "handed back" in only(look(), "ledger/totals")[1]
+
+    @pytest.mark.parametrize(("hours", "expected"), [(1, "snoozed until"), (-1, "now due")])
+    def test_a_snoozed_entry_is_not_reported_as_failed(self, look: Look, hours: int, expected: str) -> None:
+        a_stream(entries=2)
+        a_group()
+        claim()
+        due_at = timezone.now() + timedelta(hours=hours)
+        EntryExceptionFactory(group_id=groups.find("ledger", "totals").id, position=1, due_at=due_at)
+        RangeLease.objects.all().delete()
+        assert expected in only(look(), "ledger/totals")[1]
+
     def test_a_failed_entry_is_explained(self, look: Look) -> None:
         a_stream(entries=2)
         a_group()

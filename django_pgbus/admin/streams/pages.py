@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 from django.contrib.admin.utils import unquote
 from django.http import HttpRequest, HttpResponse
 from django.urls import URLPattern
-from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext, ngettext, pgettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.actions.base import Action
@@ -36,6 +36,7 @@ from django_pgbus.streams.stats import (
     FailedEntryDetail,
     FailedEntrySummary,
     GroupState,
+    LeaseState,
     PartitionState,
     StreamState,
 )
@@ -220,9 +221,7 @@ class StreamsAdmin(ObjectActionAdmin):
                 "group": formatting.printable(names[lease.group_id]),
                 "worker": formatting.printable(situation.name_of(lease.worker)),
                 "claimed": formatting.clock(lease.claimed_at),
-                "kind": "lost" if lease.expired else "running",
-                "state": (gettext("expired %(time)s") if lease.expired else gettext("valid until %(time)s"))
-                % {"time": formatting.clock(lease.until)},
+                **_lease_label(lease),
                 "reclaims": formatting.number(lease.reclaims) if lease.reclaims > 0 else "",
             }
             for lease in stats.leases(names, stats.MAX_LISTED + 1)
@@ -337,10 +336,23 @@ def _cards(stream: StreamState) -> list[dict[str, Any]]:
     ]
 
 
+def _lease_label(lease: LeaseState) -> dict[str, str]:
+    """Return the colour and the text of a lease's state."""
+    if lease.handed_back:
+        kind, text = "waiting", gettext("handed back %(time)s")
+    elif lease.expired:
+        kind, text = "lost", gettext("expired %(time)s")
+    else:
+        kind, text = "running", gettext("valid until %(time)s")
+    return {"kind": kind, "state": text % {"time": formatting.clock(lease.until)}}
+
+
 def _summary(entry: FailedEntrySummary) -> dict[str, Any]:
     """Return what the table and the entry's own page both show."""
     kind, state = ENTRY_LABELS.get(entry.status, (StatusKind.WAITING, entry.status))
-    if entry.status == "ready" and not entry.attempts and not entry.failed_at:
+    if entry.snoozed:
+        state = pgettext("stream entry", "snoozed")
+    elif entry.status == "ready" and not entry.attempts and not entry.failed_at:
         state = _("waiting") if entry.key is None else _("waiting for an earlier entry with the same key")
     return {
         "kind": kind.value,
@@ -358,7 +370,7 @@ def _when(entry: FailedEntrySummary) -> str:
             return gettext("failed %(time)s") % {"time": formatting.clock(entry.failed_at)} if entry.failed_at else ""
         case "running":
             return gettext("leased until %(time)s") % {"time": formatting.clock(entry.until)} if entry.until else ""
-    if not entry.attempts and not entry.failed_at:
+    if not (entry.attempts or entry.failed_at or entry.snoozed):
         # The entry has not been attempted because it waits for an earlier entry, so it has no due time.
         return ""
     return gettext("due %(time)s") % {"time": formatting.clock(entry.due_at)}

@@ -96,7 +96,7 @@ class RangeInfo:
     """
     A range of stream positions that a worker has claimed, from `low` (exclusive) to `high` (inclusive).
 
-    If `lapsed` is true, the lease has expired and any worker may claim the range.
+    If `lapsed` is true, the lease has expired or was handed back, and any worker may claim the range.
     """
 
     group: str
@@ -111,7 +111,7 @@ class RangeInfo:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FailedEntryInfo:
     """
-    A stream entry that failed, or that waits for an earlier failed entry with the same key.
+    A stream entry that failed, is snoozed until `due_at`, or waits for an earlier entry with the same key.
 
     `status` is `ready`, `running` or `dead`. `payload` and `traceback` are redacted unless the caller asked for them
     and the server allows it.
