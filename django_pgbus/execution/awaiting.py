@@ -83,6 +83,14 @@ def call_with_steps(delivery: Delivery, function: Callable[..., T], /, *args: An
     return value
 
 
+def store_outcome(outcome: Future[T], function: Callable[[], T]) -> None:
+    """Call `function` and store its result or exception. An event loop cannot pass on SystemExit or StopIteration."""
+    try:
+        outcome.set_result(function())
+    except BaseException as error:
+        outcome.set_exception(error)
+
+
 def caught_cancellation() -> bool:
     """Return whether the current asyncio task was cancelled and has carried on."""
     task = asyncio.current_task()

@@ -9,9 +9,11 @@ worker.
 
 from __future__ import annotations
 
+import inspect
 import time
 import uuid
 from collections.abc import Callable
+from concurrent.futures import Future
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, cast
@@ -21,6 +23,7 @@ from django.db import connections, transaction
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import ConsumeRefused
+from django_pgbus.execution.awaiting import store_outcome
 from django_pgbus.streams import groups, retry_entries
 from django_pgbus.streams import sql as streams_sql
 from django_pgbus.streams.consumers import Consumer, consumers
@@ -79,12 +82,28 @@ def consume_stream(
         )
         for one in chosen
     ]
+    if not any(map(_has_async_handler, chosen)):  # An event loop needs sockets, which some test suites forbid.
+        return _run_groups(runners)
+    # Inside sync_to_async(), each handler's async_to_sync() reuses the outer event loop. The groups run in this thread.
+    outcome: Future[int] = Future()
+    async_to_sync(sync_to_async(lambda: store_outcome(outcome, lambda: _run_groups(runners))))()
+    return outcome.result()
+
+
+aconsume_stream = sync_to_async(consume_stream, thread_sensitive=True)
+
+
+def _run_groups(runners: list[_InlineGroup]) -> int:
     while sum(one.run() for one in runners):
         pass
     return sum(one.handled for one in runners)
 
 
-aconsume_stream = sync_to_async(consume_stream, thread_sensitive=True)
+def _has_async_handler(consumer: Consumer) -> bool:
+    """Return whether the handler, or a function that it decorates, is a coroutine function."""
+    declared = consumers[consumer.stream, consumer.group]
+    is_async = inspect.iscoroutinefunction
+    return any(is_async(inspect.unwrap(one.func, stop=is_async)) for one in (consumer, declared))
 
 
 def _select_consumers(stream: str, group: str | None) -> list[Consumer]:
@@ -327,6 +346,10 @@ class _InlineControl:
         return nullcontext()
 
     awaited = limited
+
+    def call_attached(self, function: Callable[[], None]) -> None:
+        """Call `function` directly, because consume_stream() has already provided the event loop."""
+        function()
 
 
 CONTROL: Final = _InlineControl()

@@ -206,6 +206,7 @@ class WorkerProcess:
             on_deadline_set=self._wake_deadline_loop,
             on_progress=self._on_settled,
             on_lease_lost=self._wake_deadline_loop,
+            event_loop=self._groups[0].coroutines.event_loop if self._groups else None,
         )
         self._inbox_loop = InboxLoop(plan, self._on_settled)
         self._scheduler = Scheduler(plan, schedules_in_code)

@@ -49,7 +49,7 @@ async def stops_the_loop():
 
 def test_a_run_that_is_cancelled_before_its_first_step_is_handed_back(pool, outcomes):
     blocked = threading.Event()
-    pool._ensure_loop().call_soon_threadsafe(blocked.wait, 10)
+    pool.event_loop.start().call_soon_threadsafe(blocked.wait, 10)
     job = CoroutineDeliveryFactory()
     put(pool, job)
     job.hand_back = True
@@ -177,7 +177,7 @@ def test_a_run_beside_something_that_exits_succeeds(pool, outcomes, kind):
 
 
 def test_a_callback_that_exits_does_not_end_the_loop(pool, outcomes, announced):
-    pool._ensure_loop().call_soon_threadsafe(exit_now)
+    pool.event_loop.start().call_soon_threadsafe(exit_now)
     assert runs_the_next(pool, outcomes)
     assert announced == [("event loop of the async jobs", SystemExit)]
 
@@ -185,7 +185,7 @@ def test_a_callback_that_exits_does_not_end_the_loop(pool, outcomes, announced):
 def test_a_loop_failed_receiver_that_exits_does_not_end_the_loop(pool, outcomes):
     signals.loop_failed.connect(exit_now)
     try:
-        pool._ensure_loop().call_soon_threadsafe(exit_now)
+        pool.event_loop.start().call_soon_threadsafe(exit_now)
         assert runs_the_next(pool, outcomes)
     finally:
         signals.loop_failed.disconnect(exit_now)

@@ -26,7 +26,8 @@ from django_pgbus.streams.consuming.leases import Range, Row, payload_of
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
 from django_pgbus.tasks import tracing
-from django_pgbus.tasks.masking import MASK, Scrubber, secrets_in
+from django_pgbus.tasks.masking import MASK, secrets_in
+from django_pgbus.tasks.scrubbing import Scrubber
 
 # The SQLSTATE of a write on a read-only server, for example when the primary was demoted but the connection stayed
 # open.
@@ -37,7 +38,11 @@ LEASE_CHECK_SECONDS: Final = 0.05
 # The modules whose stack frames are left out at the top of a failed entry's stored traceback.
 OUR_FRAMES: Final = (
     __name__,
+    "concurrent.futures._base",
+    "django_pgbus.execution.awaiting",
+    "django_pgbus.isolation.event_loop",
     "django_pgbus.streams.consuming.executing",
+    "django_pgbus.streams.consuming.group_runner",
     "django_pgbus.streams.consuming.handling",
     "django_pgbus.streams.consuming.keys",
     "django_pgbus.streams.consuming.retries",
@@ -65,6 +70,9 @@ class RunControl(Protocol):
     def awaited(self, held: Range | RetryEntry, timeout: float | None) -> contextlib.AbstractContextManager[None]:
         """Return a context manager that reports an async handler as stuck if it runs long past its timeout."""
 
+    def call_attached(self, function: Callable[[], None]) -> None:
+        """Call `function` in this thread, so that its `async_to_sync()` calls run on the shared event loop."""
+
 
 def call(consumer: Consumer, entries: Sequence[Entry], held: Range | RetryEntry, control: RunControl) -> None:
     """Call the handler with a list of entries, or with one entry if it has no `batch_size`. Its exceptions propagate."""
@@ -74,8 +82,7 @@ def call(consumer: Consumer, entries: Sequence[Entry], held: Range | RetryEntry,
         context = copy_context()  # Keeps context variables, such as a tenant, from leaking into the next call.
     with restore_connections(database()):
         if consumer.is_async:
-            with control.awaited(held, consumer.timeout):
-                context.run(async_to_sync(_await_handler), consumer, lambda: consumer.func(argument), held)
+            _run_coroutine(consumer, lambda: consumer.func(argument), held, control, context)
             return
         try:
             with control.limited(held, consumer.timeout):
@@ -97,8 +104,27 @@ def _await_result(
     if consumer.transactional:
         returned.close()
         raise TypeError(f"{consumer.path} returned a coroutine. An async handler cannot be transactional.")
-    with control.awaited(held, consumer.timeout):
-        context.run(async_to_sync(_await_handler), consumer, lambda: returned, held)
+    _run_coroutine(consumer, lambda: returned, held, control, context)
+
+
+def _run_coroutine(
+    consumer: Consumer,
+    begin: Callable[[], Awaitable[Any]],
+    held: Range | RetryEntry,
+    control: RunControl,
+    context: Context,
+) -> None:
+    """Run an async handler on the shared event loop, and its ORM calls in this thread."""
+
+    def run() -> None:
+        if held.is_lost:
+            raise TaskSuperseded("The lease was lost while the handler waited for the event loop.")
+        # The loop's thread serves many jobs, so the context must say who owns the handler's programs and statements.
+        context.run(scope.of_async_job.set, scope.current())
+        with control.awaited(held, consumer.timeout):
+            context.run(async_to_sync(_await_handler), consumer, begin, held)
+
+    control.call_attached(run)
 
 
 async def _await_handler(consumer: Consumer, begin: Callable[[], Awaitable[Any]], held: Range | RetryEntry) -> None:

@@ -23,6 +23,7 @@ from django.db import connections
 
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.isolation.cleanup import adopt_thread, reset_between_calls, reset_thread
+from django_pgbus.isolation.event_loop import EventLoopThread
 from django_pgbus.queues import leases as job_leases
 from django_pgbus.signals import report_error
 from django_pgbus.streams import claiming_sql, retry_entries
@@ -79,6 +80,7 @@ class GroupRunner:
         watch: TimeoutWatch,
         on_deadline_set: Callable[[], None],
         on_item_done: Callable[[], None],
+        event_loop: EventLoopThread | None = None,
     ) -> None:
         self.consumer = consumer
         self.group: GroupId | None = None
@@ -122,6 +124,7 @@ class GroupRunner:
         self.done: deque[Range] = deque()
         self.ended: deque[WorkResult] = deque()
         self._watch = watch
+        self._event_loop = event_loop or EventLoopThread("streams")
         self._on_deadline_set = on_deadline_set
         self._on_item_done = on_item_done
         self._lock = threading.Lock()
@@ -433,6 +436,10 @@ class GroupRunner:
                 yield
         finally:
             reset_between_calls()
+
+    def call_attached(self, function: Callable[[], None]) -> None:
+        """Call `function` in this thread, so that its `async_to_sync()` calls run on the shared event loop."""
+        self._event_loop.call_attached(function)
 
     def _work(self) -> None:
         adopt_thread()

@@ -21,6 +21,7 @@ from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.execution.timeouts import TimeoutWatch
+from django_pgbus.isolation.event_loop import EventLoopThread
 from django_pgbus.plugins.loops import FIRST_BACKOFF_SECONDS, ConnectedLoop, LoopPlan, backoff
 from django_pgbus.postgres.own_connection import PIN_PLANS, SessionSettings
 from django_pgbus.streams import groups, logs, resuming, sql
@@ -64,12 +65,16 @@ class StreamLoop(ConnectedLoop):
         on_deadline_set: Callable[[], None],
         on_progress: Callable[[], None],
         on_lease_lost: Callable[[], None],
+        event_loop: EventLoopThread | None = None,
     ) -> None:
         super().__init__()
         self._shared = StreamLoopState(plan, worker, type(self), on_progress, idle=not consumers)
         self._claimer = StreamClaimer(self._shared)
         self._results = ResultWriter(self._shared)
-        self._runners = [GroupRunner(consumer.decorated(), watch, on_deadline_set, self.wake) for consumer in consumers]
+        event_loop = event_loop or EventLoopThread("streams")
+        self._runners = [
+            GroupRunner(consumer.decorated(), watch, on_deadline_set, self.wake, event_loop) for consumer in consumers
+        ]
         self._on_lease_lost = on_lease_lost
         self._server: str | None = None
         self._notifications: deque[tuple[int, bool]] = deque()  # (stream id, whether to keep polling)

@@ -1,4 +1,4 @@
-"""The event loop that runs async tasks, in a dedicated thread."""
+"""Run a queue group's async jobs on its event loop."""
 
 from __future__ import annotations
 
@@ -10,16 +10,15 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final
 
-from django_pgbus.execution import awaiting
-from django_pgbus.execution.scope import Scope, of_async_job, outside_job
-from django_pgbus.isolation import helper_threads, interception, kept_sessions
+from django_pgbus.execution.scope import Scope, of_async_job
+from django_pgbus.isolation import helper_threads, kept_sessions
 from django_pgbus.isolation.cleanup import (
     JobContext,
     call_in_sync_thread,
     reset_sync_thread,
-    reset_thread,
     thread_connections,
 )
+from django_pgbus.isolation.event_loop import EventLoopThread
 from django_pgbus.postgres.cleanup import is_left_open
 from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import call_safely, report_error
@@ -50,8 +49,7 @@ class CoroutinePool:
         self._set_running = set_running
         self._on_no_cell = on_no_cell
         self._on_error = on_error
-        self._name = name
-        self._loop: asyncio.AbstractEventLoop | None = None
+        self.event_loop = EventLoopThread(name)
         self._lock = threading.Lock()
         self._tasks: dict[Delivery, asyncio.Task[None]] = {}
         self._scopes: dict[Delivery, Scope] = {}
@@ -61,7 +59,6 @@ class CoroutinePool:
         # The contexts whose cache connections are still open, oldest first, each with the time at which to close them.
         self._open_contexts: deque[tuple[float, JobContext]] = deque()
         self._cache_timer: asyncio.TimerHandle | None = None
-        self._stopped = False
         self.pending = 0
         self._cleaned_at = 0.0
         # The database connections of asgiref's thread, which runs the sync calls of async code.
@@ -69,7 +66,7 @@ class CoroutinePool:
 
     def put(self, delivery: Delivery, prepared: Any) -> None:
         """Start a job. Thread-safe. If the event loop or its thread cannot be created, raise without changing anything."""
-        loop = self._ensure_loop()
+        loop = self.event_loop.start()
         with self._lock:
             self.pending += 1
             cell = self._free.pop() if self._free else None
@@ -105,45 +102,14 @@ class CoroutinePool:
         if scope.stoppable:
             scope.stop()
 
-    def _ensure_loop(self) -> asyncio.AbstractEventLoop:
-        with self._lock:
-            if self._loop is None:
-                interception.install()
-                loop = asyncio.new_event_loop()
-                awaiting.track(loop)
-                name = f"pgbus-{self._name}-async"
-                try:
-                    outside_job(
-                        threading.Thread(target=self._run_event_loop, args=[loop], name=name, daemon=True).start
-                    )
-                except RuntimeError:
-                    loop.close()
-                    raise
-                self._loop = loop
-            return self._loop
-
-    def _run_event_loop(self, loop: asyncio.AbstractEventLoop) -> None:
-        """
-        Run the event loop until `stop()` is called, even if a job stops the loop or exits.
-
-        asyncio lets a SystemExit or KeyboardInterrupt from a task or callback escape from `run_forever()`. When the loop
-        is restarted, it delivers the exception to the code that awaits the task.
-        """
-        while not self._stopped and not loop.is_closed():
-            try:
-                loop.run_forever()
-            except (SystemExit, KeyboardInterrupt) as error:
-                report_error("event loop of the async jobs", error)
-                with contextlib.suppress(Exception):
-                    # Clean up database connections, which a receiver of the error signal may have opened in this thread.
-                    reset_thread(idle=True)
+    @property
+    def _loop(self) -> asyncio.AbstractEventLoop | None:
+        return self.event_loop.loop
 
     def stop(self) -> None:
         """Stop the event loop's thread without cancelling the running jobs. Thread-safe."""
-        self._stopped = True
         helper_threads.sync_thread_users.difference_update(self._scopes.copy().values())
-        if self._loop is not None:
-            self._loop.call_soon_threadsafe(self._loop.stop)
+        self.event_loop.stop()
 
     def _begin(self, delivery: Delivery, prepared: Any, cell: int | None) -> None:
         assert self._loop is not None

@@ -1,0 +1,108 @@
+"""The event loop that async jobs and stream handlers share, in a dedicated thread."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import threading
+from collections.abc import Callable
+from concurrent.futures import Executor, Future
+from contextvars import Context
+from functools import partial
+from queue import SimpleQueue
+from typing import Any, cast
+
+from asgiref.sync import sync_to_async
+
+from django_pgbus.execution import awaiting
+from django_pgbus.execution.scope import outside_job
+from django_pgbus.isolation import interception
+from django_pgbus.isolation.cleanup import reset_thread
+from django_pgbus.signals import report_error
+
+
+class EventLoopThread:
+    """An event loop that starts on first use. All methods are thread-safe."""
+
+    def __init__(self, name: str) -> None:
+        self.loop: asyncio.AbstractEventLoop | None = None
+        self._name = name
+        self._lock = threading.Lock()
+        self._stopped = False
+
+    def start(self) -> asyncio.AbstractEventLoop:
+        """Return the event loop, and start it if necessary. If that fails, raise without changing anything."""
+        with self._lock:
+            if self.loop is None:
+                interception.install()
+                loop = asyncio.new_event_loop()
+                awaiting.track(loop)
+                name = f"pgbus-{self._name}-async"
+                try:
+                    outside_job(
+                        threading.Thread(target=self._run_event_loop, args=[loop], name=name, daemon=True).start
+                    )
+                except RuntimeError:
+                    loop.close()
+                    raise
+                self.loop = loop
+            return self.loop
+
+    def _run_event_loop(self, loop: asyncio.AbstractEventLoop) -> None:
+        """
+        Run the event loop until `stop()` is called, even if a job stops the loop or exits.
+
+        asyncio lets a SystemExit or KeyboardInterrupt from a task or callback escape from `run_forever()`. When the loop
+        is restarted, it delivers the exception to the code that awaits the task.
+        """
+        while not self._stopped and not loop.is_closed():
+            try:
+                loop.run_forever()
+            except (SystemExit, KeyboardInterrupt) as error:
+                report_error("event loop of the async jobs", error)
+                with contextlib.suppress(Exception):
+                    # Clean up database connections, which a receiver of the error signal may have opened in this thread.
+                    reset_thread(idle=True)
+
+    def stop(self) -> None:
+        """Stop the thread without cancelling the loop's tasks."""
+        self._stopped = True
+        if self.loop is not None:
+            self.loop.call_soon_threadsafe(self.loop.stop)
+
+    def call_attached(self, function: Callable[[], None]) -> None:
+        """
+        Call `function` in the calling thread, so that its `async_to_sync()` calls run on this event loop.
+
+        asgiref reuses a loop only inside a `sync_to_async()` call from that loop, so the loop makes such a call to this
+        thread. The coroutines' ORM calls come back here too, and never wait for the thread that async jobs share.
+        """
+        loop = self.start()
+        this_thread = _WaitingThread()
+        outcome: Future[None] = Future()
+        call = sync_to_async(awaiting.store_outcome, thread_sensitive=False, executor=cast(Any, this_thread))
+        # An empty context keeps asgiref from moving the caller's `Local` values to the loop's thread.
+        sent = Context().run(asyncio.run_coroutine_threadsafe, call(outcome, function), loop)
+        this_thread.run_one(sent)
+        if not outcome.done():  # User code has cancelled all tasks of the loop.
+            sent.result()
+        outcome.result()
+
+
+class _WaitingThread(Executor):
+    """An executor for a single call, which runs in the thread that calls `run_one()`."""
+
+    def __init__(self) -> None:
+        self._calls: SimpleQueue[Callable[[], None]] = SimpleQueue()
+
+    def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
+        """Pass the call to the waiting thread. It cannot be cancelled."""
+        future: Future[Any] = Future()
+        future.set_running_or_notify_cancel()
+        self._calls.put(partial(awaiting.store_outcome, future, partial(fn, *args, **kwargs)))
+        return future
+
+    def run_one(self, submitter: Future[Any]) -> None:
+        """Wait for the call and make it. Return early if `submitter` ends without submitting one."""
+        submitter.add_done_callback(lambda _: self._calls.put(lambda: None))
+        self._calls.get()()
