@@ -1,3 +1,3 @@
 import pytest
 
-pytest.register_assert_rewrite("tests.contract.driving")
+pytest.register_assert_rewrite("tests.contract.driving", "tests.contract.streams.driving")

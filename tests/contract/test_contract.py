@@ -13,6 +13,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.contract import driving
+from tests.contract.pairs import covering_every_pair
 from tests.contract.project import journal
 from tests.contract.promises import broken_promises
 from tests.contract.table import ENDINGS, KINDS, POOLS, row_for, why_not
@@ -41,21 +42,11 @@ class Cell(NamedTuple):
     ending: str
 
 
-def pairs_in(*cells):
-    return {pair for cell in cells for pair in itertools.combinations(cell, 2)}
-
-
-def covering_every_pair(cells):
-    """Choose the same few cells each time. A child wins a tie, because it is the cheapest process to replace."""
-    chosen, missing = [], pairs_in(*cells)
-    while missing:
-        chosen.append(max(cells, key=lambda cell: (len(pairs_in(cell) & missing), cell.pool == "child")))
-        missing -= pairs_in(chosen[-1])
-    return chosen
-
-
 CELLS = [Cell(*cell) for cell in itertools.product(KINDS, POOLS, ENDINGS) if not why_not(*cell)]
-CI_CELLS = covering_every_pair([cell for cell in CELLS if ENDINGS[cell.ending].in_ci])
+# A child is the cheapest process to replace.
+CI_CELLS = covering_every_pair(
+    [cell for cell in CELLS if ENDINGS[cell.ending].in_ci], prefer=lambda cell: cell.pool == "child"
+)
 
 
 def groups():
