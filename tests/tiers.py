@@ -52,6 +52,7 @@ PARTS = {
         "tests/celery/test_startup.py",
         "tests/celery/test_workers.py",
         "tests/compatibility/test_mixed_celery.py",
+        "tests/compatibility/test_mixed_streams.py",
         "tests/compatibility/test_mixed_workers.py",
         "tests/developing",
         "tests/docs/test_quick_start.py",
