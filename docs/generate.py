@@ -538,7 +538,7 @@ COLUMNS = {
         "ranges below it.",
     },
     "pgbus_stream_routed": {
-        "position": "An already routed position above the group's `committed` position.",
+        "position": "An entry that is already routed, or was handled ahead of one that waits for its key.",
     },
 }
 

@@ -139,7 +139,8 @@ def consume(
     route_to: a queue name, or a function that returns one for each entry (or None to skip the entry). The handler then
         runs as a job in that queue, once for each entry. It cannot be combined with `batch_size`, `key` or
         `transactional`.
-    transactional: run the handler in the same transaction that records its entries as handled. The handler must be sync.
+    transactional: run each call in its own transaction, which also records its entries as handled. The handler must be
+        sync. Use `batch_size` to share a commit.
     max_attempts: the number of attempts before an entry becomes a dead letter. It defaults to the `MAX_ATTEMPTS` setting.
     backoff: the delay before each retry, in seconds or as a timedelta. It can also be a function `(exception, entry)`
         that returns the delay, or None to make the entry a dead letter.

@@ -167,7 +167,9 @@ def halt_reason(name: str, row: Any) -> str | None:
 
 def pause(stream: str, group: str, *, by: str = "") -> bool:
     """
-    Stop workers from claiming entries for a group. Return False if the group was already paused.
+    Stop workers from calling a group's handler. Return False if the group was already paused.
+
+    Workers notice the pause within a poll, and let a running call finish.
 
     Raises StreamDoesNotExist. Locks: stream_groups.
     """
