@@ -144,7 +144,7 @@ def call_in_sync_thread(function: Callable[[], None]) -> None:
 
 
 def reset_between_calls() -> None:
-    """Clean up after a call of a stream handler, whose transaction may have to stay open."""
+    """Clean up after a call of a stream handler that is not transactional."""
     _end_job(idle=False)
     for connection in list(_thread_connections.found.values()):
         if hasattr(connection, "set_schema_to_public"):

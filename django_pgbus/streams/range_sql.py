@@ -232,14 +232,16 @@ REQUEUE_RANGE = Statement(
 # them too, but one snoozed entry can hold `committed` back for days.
 PURGE_AHEAD = Statement(
     sql="""
-    WITH passed AS MATERIALIZED (
+    WITH finished AS MATERIALIZED (
+        SELECT least(
+            (SELECT claimed FROM pgbus_stream_cursors WHERE group_id = %(group)s::bigint),
+            (SELECT min(low) FROM pgbus_stream_leases WHERE group_id = %(group)s::bigint)
+        ) AS position
+    ), passed AS MATERIALIZED (
         SELECT routed.position
         FROM pgbus_stream_routed AS routed
         WHERE routed.group_id = %(group)s::bigint
-          AND routed.position <= least(
-              (SELECT claimed FROM pgbus_stream_cursors WHERE group_id = %(group)s::bigint),
-              (SELECT min(low) FROM pgbus_stream_leases WHERE group_id = %(group)s::bigint)
-          )
+          AND routed.position <= (SELECT position FROM finished)
         ORDER BY routed.position
         LIMIT %(limit)s::int
         FOR UPDATE SKIP LOCKED

@@ -11,7 +11,7 @@ import uuid
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any
+from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.queues.walking import rows_written
@@ -27,6 +27,10 @@ from django_pgbus.streams.consuming.leases import (
     payload_of,
 )
 from django_pgbus.streams.consuming.progress import Checkpoint
+
+# The most retry entries that are handled in one run. The limit exists because the statement that stores the
+# outcome, END_BACKLOG, takes time quadratic in the number of entries that remain unfinished.
+MAX_BACKLOG_ENTRIES: Final = 500
 
 
 class RetryOutcome(StrEnum):
@@ -55,8 +59,9 @@ class RetryEntry(StreamLease):
     key: str | None
     row: Row | None  # None if retention has removed the entry from the stream.
     suspect: bool = False
+    redriven: bool = False  # True if the entry was a dead letter.
     begun: bool = False  # True once `begin()` has counted the attempt.
-    # Maps position to id for the entries of the same key that are handled together with this one, including itself.
+    # Maps position to id for the entries that are handled together with this one, including itself.
     backlog: dict[int, int] = field(default_factory=dict)
 
     @property
@@ -115,7 +120,7 @@ def claim_next(group: GroupId, keys: Collection[str], *, token: uuid.UUID, lease
 
 def _read(group: GroupId, token: uuid.UUID, found: list[Any]) -> list[RetryEntry]:
     claimed = []
-    for id, position, attempts, key, suspect in sorted(found, key=lambda row: row.position):
+    for id, position, attempts, key, suspect, redriven in sorted(found, key=lambda row: row.position):
         rows = retry_sql.READ_RETRY_ENTRY.of(group.stream).tuples(id=id, position=position)
         row = rows[0] if rows and payload_of(rows[0]) is not None else None
         claimed.append(
@@ -128,9 +133,38 @@ def _read(group: GroupId, token: uuid.UUID, found: list[Any]) -> list[RetryEntry
                 key=key,
                 row=row,
                 suspect=suspect,
+                redriven=redriven,
             )
         )
     return claimed
+
+
+def gather_snoozed(claimed: list[RetryEntry], batch_size: int | None, *, lease: float) -> list[RetryEntry]:
+    """
+    Join the snoozed entries without a key into batches, and fill these with others that are due.
+
+    Return `claimed` without the entries that are now in the `backlog` of another. Locks: stream_exceptions (skipping).
+    """
+    if batch_size is None or batch_size < 2:
+        return claimed
+    gathered: set[int] = set()
+    heads = []
+    for retry in claimed:
+        if retry.position in gathered:
+            continue
+        heads.append(retry)
+        if retry.key is None and retry.attempts == 1 and not retry.suspect and not retry.redriven and retry.row:
+            found = retry_sql.GATHER_SNOOZED.tuples(
+                group=retry.group.id,
+                id=retry.id,
+                position=retry.position,
+                token=retry.token,
+                limit=min(batch_size, MAX_BACKLOG_ENTRIES),
+                lease=f"{lease} seconds",
+            )
+            retry.backlog = dict(sorted(found))
+            gathered.update(retry.backlog)
+    return heads
 
 
 def may_run_now(retry: RetryEntry) -> bool:
@@ -153,13 +187,12 @@ def gather_backlog(retry: RetryEntry, limit: int) -> list[Row]:
     Return the rows of up to `limit` entries, including this one, or an empty list if no others were claimed. Locks:
     stream_exceptions.
     """
-    if retry.key is None or retry.attempts > 1 or retry.suspect or limit < 2:
-        return []
-    found = key_sql.GATHER_BACKLOG.tuples(
-        group=retry.group.id, key=retry.key, id=retry.id, token=retry.token, limit=limit
-    )
-    retry.backlog = dict(sorted(found))
-    return key_sql.READ_POSITIONS.of(retry.group.stream).tuples(positions=list(retry.backlog)) if found else []
+    if retry.key is not None and retry.attempts == 1 and not retry.suspect and limit > 1:
+        found = key_sql.GATHER_BACKLOG.tuples(
+            group=retry.group.id, key=retry.key, id=retry.id, token=retry.token, limit=limit
+        )
+        retry.backlog = dict(sorted(found))
+    return key_sql.READ_POSITIONS.of(retry.group.stream).tuples(positions=list(retry.backlog)) if retry.backlog else []
 
 
 def advance_backlog(retry: RetryEntry, checkpoint: Checkpoint) -> bool:

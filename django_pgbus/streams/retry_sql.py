@@ -53,7 +53,8 @@ CLAIM_RETRY_ENTRIES = Statement(
         token = %(token)s::uuid,
         until = statement_timestamp() + %(lease)s::interval
     WHERE exception.id = ANY (ARRAY(SELECT id FROM due))
-    RETURNING exception.id, exception.position, exception.attempts, exception.key, exception.suspect
+    RETURNING exception.id, exception.position, exception.attempts, exception.key, exception.suspect,
+              exception.payload IS NOT NULL AS redriven
     """,
     locks=("stream_exceptions",),
 )
@@ -117,7 +118,41 @@ CLAIM_NEXT_OF_KEYS = Statement(
         token = %(token)s::uuid,
         until = statement_timestamp() + %(lease)s::interval
     WHERE exception.id = ANY (ARRAY(SELECT id FROM due))
-    RETURNING exception.id, exception.position, exception.attempts, exception.key, exception.suspect
+    RETURNING exception.id, exception.position, exception.attempts, exception.key, exception.suspect,
+              exception.payload IS NOT NULL AS redriven
+    """,
+    locks=("stream_exceptions",),
+)
+# Claims snoozed entries without a key together with those of this token, so that they run as a batch again. As in
+# GATHER_BACKLOG, `suspect` is set in advance and remains only after a crash.
+GATHER_SNOOZED = Statement(
+    sql="""
+    WITH due AS MATERIALIZED (
+        SELECT exception.id
+        FROM pgbus_stream_exceptions AS exception
+        WHERE exception.group_id = %(group)s::bigint
+          AND exception.position >= %(position)s::bigint
+          AND exception.status IN ('ready', 'running')
+          AND (
+              exception.key IS NULL AND exception.attempts = 0 AND NOT exception.suspect AND exception.payload IS NULL
+              AND (
+                  exception.token = %(token)s::uuid
+                  OR (exception.status = 'ready' AND exception.due_at <= statement_timestamp())
+              )
+          ) IS TRUE -- keeps the planner from using the status index
+        ORDER BY exception.position
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    )
+    UPDATE pgbus_stream_exceptions AS exception
+    SET status = 'running',
+        token = %(token)s::uuid,
+        until = statement_timestamp() + %(lease)s::interval,
+        suspect = true
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM due))
+      AND (SELECT count(*) FROM due) > 1
+      AND EXISTS (SELECT FROM due WHERE id = %(id)s::bigint)
+    RETURNING exception.position, exception.id
     """,
     locks=("stream_exceptions",),
 )

@@ -16,6 +16,7 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any, Final, cast
 
 from asgiref.sync import async_to_sync, sync_to_async
@@ -132,6 +133,8 @@ class _InlineGroup:
     errors: dict[int, BaseException] = field(default_factory=dict)
     interrupted: KeyboardInterrupt | None = None
     had_backoff: bool = False  # The group had a backoff when it was last read.
+    has_snoozed: bool = False  # The last step was a retry that snoozed.
+    snoozed_at: int = 0  # The position of the last retry if it has snoozed, or else 0.
     backed_off: bool = False  # The handler raised TryLater during this call.
 
     def run(self) -> int:
@@ -156,9 +159,11 @@ class _InlineGroup:
             if not self.include_delayed:
                 return False
             sql.MAKE_GROUP_DUE.count(group=self.group.id)
-        if retry := self._claim_retry():
+        # A snoozed entry may be waiting for a later one, so it must not run again and again before that.
+        if not self.has_snoozed and (retry := self._claim_retry()):
             self._handle_retry(retry)
             return True
+        self.has_snoozed = False
         token = uuid.uuid4()
         known: dict[int, str | None] = {}
         keyed = self.consumer.key is not None
@@ -206,7 +211,10 @@ class _InlineGroup:
     def _claim_retry(self) -> RetryEntry | None:
         if self.include_delayed:
             sql.MAKE_ENTRIES_DUE.count(group=self.group.id)
-        found = retry_entries.claim(self.group, limit=1, token=uuid.uuid4(), lease=get_settings().VISIBILITY_TIMEOUT)
+        lease = get_settings().VISIBILITY_TIMEOUT
+        claim = partial(retry_entries.claim, self.group, limit=1, token=uuid.uuid4(), lease=lease)
+        found = claim(after=self.snoozed_at) if self.snoozed_at else []
+        found = retry_entries.gather_snoozed(found or claim(), self.consumer.batch_size, lease=lease)
         return found[0] if found else None
 
     # --- handling -----------------------------------------------------------------------------------------
@@ -214,11 +222,15 @@ class _InlineGroup:
     def _handle_range(self, held: Range, known: dict[int, str | None]) -> None:
         handled = handling.handle(self._wrapped_consumer(), held, CONTROL, known)
         if not handled.ended and not handled.lost and handled.backoff is None:
-            handling.end_lease(held, handled.upto, handled.failures)
+            settled = handling.outcome_of(held)  # An unknown outcome lists only what is stored.
+            handling.end_lease(held, settled.upto, settled.failures)
         self._record(held, handled, len(held.rows))
 
     def _handle_retry(self, retry: RetryEntry) -> None:
         outcome = retries.handle_retry(self._wrapped_consumer(), retry, CONTROL)
+        failures = outcome.failures if isinstance(outcome, handling.RangeOutcome) else []
+        self.has_snoozed = outcome == RetryOutcome.SNOOZED or any(failure.snoozed for failure in failures)
+        self.snoozed_at = retry.position if self.has_snoozed else 0
         if isinstance(outcome, handling.RangeOutcome):
             return self._record(retry, outcome, len(retry.backlog) or 1)
         if outcome == RetryOutcome.DONE:
@@ -283,7 +295,8 @@ class _InlineGroup:
         if self.runs > self.limit:
             raise AssertionError(
                 f"consume_stream() passed {self.runs} entries to {self.consumer.name}, more than the limit of "
-                f"{self.limit}. Does the handler append to the stream that it reads? If not, pass a higher limit."
+                f"{self.limit}. Does the handler append to the stream that it reads, or always raise Snooze? "
+                "If not, pass a higher limit."
             )
 
     # --- routing ------------------------------------------------------------------------------------------

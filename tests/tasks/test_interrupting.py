@@ -184,7 +184,9 @@ def test_an_interruption_at_the_edge_of_a_stream_handler_leaves_nothing_armed(de
         with runner.limited(delivery, 1000):
             watch.disarm = hit
 
-    runner = GroupRunner(SimpleNamespace(name="g"), watch, hit if moment == "start" else lambda: None, lambda: None)
+    runner = GroupRunner(
+        SimpleNamespace(name="g", transactional=False), watch, hit if moment == "start" else lambda: None, lambda: None
+    )
     with pytest.raises(TaskSuperseded):
         copy_context().run(call_handler)
     assert watch.next_deadline() == float("inf")

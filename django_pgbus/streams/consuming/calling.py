@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import inspect
 from collections.abc import Awaitable, Callable, Sequence
-from contextvars import Context, copy_context
+from contextvars import copy_context
 from functools import cache, wraps
 from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar
 
@@ -75,27 +75,27 @@ class RunControl(Protocol):
 
 
 def call(consumer: Consumer, entries: Sequence[Entry], held: Range | RetryEntry, control: RunControl) -> None:
-    """Call the handler with a list of entries, or with one entry if it has no `batch_size`. Its exceptions propagate."""
+    """
+    Call the handler with a list of entries, or with one entry if it has no `batch_size`. Its exceptions propagate.
+
+    The handler changes the current context, so run this in a copy.
+    """
     argument = entries[0] if consumer.batch_size is None else list(entries)
     # Waiting for a connection would use up the handler's timeout.
-    with shortages.waiting_at_most(None if consumer.timeout is None else 0.0):
-        context = copy_context()  # Keeps context variables, such as a tenant, from leaking into the next call.
-    with restore_connections(database()):
+    with restore_connections(database()), shortages.waiting_at_most(None if consumer.timeout is None else 0.0):
         if consumer.is_async:
-            _run_coroutine(consumer, lambda: consumer.func(argument), held, control, context)
+            _run_coroutine(consumer, lambda: consumer.func(argument), held, control)
             return
         try:
             with control.limited(held, consumer.timeout):
-                returned = context.run(consumer.func, argument)
+                returned = consumer.func(argument)
         except timeouts.Aborted as error:
             raise TaskSuperseded("The handler was aborted because its lease was lost.") from error
         if returned is not None:
-            _await_result(consumer, returned, held, control, context)
+            _await_result(consumer, returned, held, control)
 
 
-def _await_result(
-    consumer: Consumer, returned: Any, held: Range | RetryEntry, control: RunControl, context: Context
-) -> None:
+def _await_result(consumer: Consumer, returned: Any, held: Range | RetryEntry, control: RunControl) -> None:
     """Await the result if a sync decorator around an async handler returned a coroutine. Raise TypeError for a generator."""
     if inspect.isgenerator(returned) or inspect.isasyncgen(returned):
         raise TypeError(f"{consumer.path} returned a generator, so none of its code ran. Remove the yield.")
@@ -104,7 +104,7 @@ def _await_result(
     if consumer.transactional:
         returned.close()
         raise TypeError(f"{consumer.path} returned a coroutine. An async handler cannot be transactional.")
-    _run_coroutine(consumer, lambda: returned, held, control, context)
+    _run_coroutine(consumer, lambda: returned, held, control)
 
 
 def _run_coroutine(
@@ -112,9 +112,9 @@ def _run_coroutine(
     begin: Callable[[], Awaitable[Any]],
     held: Range | RetryEntry,
     control: RunControl,
-    context: Context,
 ) -> None:
     """Run an async handler on the shared event loop, and its ORM calls in this thread."""
+    context = copy_context()
 
     def run() -> None:
         if held.is_lost:

@@ -358,7 +358,7 @@ class GroupRunner:
             self._search_rests_until = 0.0 if found else sent + MAX_SEARCH_REST_SECONDS
         if from_start or found:
             self._waits_for_keys = not found
-        return found
+        return retry_entries.gather_snoozed(found, self.consumer.batch_size, lease=lease_seconds)
 
     def _search_may_rest(self, now: float) -> bool:
         """Return whether a slow search has found nothing, and nothing has changed since it began."""
@@ -426,7 +426,8 @@ class GroupRunner:
                 self._watch.disarm()  # The interrupt may have cut the first call short.
                 raise
             finally:
-                reset_between_calls()
+                if not self.consumer.transactional:  # Commit hooks still need the tenant. `clean_up()` follows them.
+                    reset_between_calls()
 
     @contextlib.contextmanager
     def awaited(self, held: Range | RetryEntry, timeout: float | None) -> Iterator[None]:
@@ -495,6 +496,9 @@ class GroupRunner:
                 return RangeOutcome(upto=lease.low)
             return handling.handle(self.consumer, lease, self, item.keys)
         if (self.stopping() or lease.recalled) and not lease.is_lost:
-            retry_entries.requeue(lease)
+            if lease.backlog:
+                retry_entries.end_backlog(lease, lease.position - 1, ())
+            else:
+                retry_entries.requeue(lease)
             return None
         return retries.handle_retry(self.consumer, lease, self)

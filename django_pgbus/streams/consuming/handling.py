@@ -183,8 +183,7 @@ class HandlerRun:
         deadline = time.monotonic() + KEY_WAIT_SECONDS
         while entries := self._unsettled(entries):
             self._check_may_go_on()
-            wanted = (key for entry in entries if (key := self.keys.get(entry.position)) is not None)
-            blocked = keys.blocked(held.group, held.low, wanted, first=position_of(self.rows[0]))
+            blocked = self._blocked_keys(held, entries)
             timed_out = time.monotonic() > deadline
             ready, waiting, postponed = [], [], []
             for entry in entries:
@@ -201,6 +200,18 @@ class HandlerRun:
                 return
             entries = waiting
 
+    def _blocked_keys(self, held: Range, entries: list[Entry]) -> keys.BlockedKeys:
+        wanted = [key for entry in entries if (key := self.keys.get(entry.position)) is not None]
+        first = position_of(self.rows[0])
+        try:
+            return keys.blocked(held.group, held.low, wanted, first=first)
+        except Exception as error:
+            if not is_connection_loss(error):
+                raise
+        # Reconnect once, because after an error the range and its keys wait for the lease to expire.
+        connections[database()].close()
+        return keys.blocked(held.group, held.low, wanted, first=first)
+
     def _call_in_batches(self, entries: list[Entry], size: int) -> None:
         """Call the handler with up to `size` entries at a time. They may have been claimed with a larger `batch_size`."""
         for start in range(0, len(entries), size):
@@ -216,6 +227,9 @@ class HandlerRun:
         def store() -> bool:
             nonlocal checkpoint
             checkpoint = self.progress.checkpoint(positions)
+            if self.keys and isinstance(self.held, Range):
+                # Keep the lease after the last entry, so that its keys are held until the commit hooks have run.
+                checkpoint.upto = min(checkpoint.upto, self.held.high - 1)
             # A heartbeat skips the lease while this transaction has locked it, so the transaction renews it.
             return store_checkpoint(self.held, checkpoint, renews=True)
 

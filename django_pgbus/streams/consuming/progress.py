@@ -41,6 +41,7 @@ class Progress:
         self.failures: list[EntryFailure] = []
         self.sent: set[int] = set()  # the positions that were part of a checkpoint
         self.is_open = True  # False once the handler's thread has finished with the lease.
+        self.is_stored = False  # True once a checkpoint has stored the last entry and ended the lease.
         self.stored_successes = 0
         self.stored_failures: list[EntryFailure] = []
         self._positions = positions
@@ -82,11 +83,7 @@ class Progress:
             del self._unstored[: len(checkpoint.positions)]
             self.stored_successes += len(checkpoint.positions) - len(checkpoint.failures)
             self.stored_failures += checkpoint.failures
-
-    @property
-    def is_stored(self) -> bool:
-        """Return whether checkpoints have stored every entry. The last of them has then ended the lease."""
-        return bool(self.settled) and self._is_complete() and not self._unstored
+            self.is_stored = checkpoint.upto == self._high
 
     def close(self) -> int:
         """Allow no further interim checkpoint, and return the position up to which every entry is settled."""

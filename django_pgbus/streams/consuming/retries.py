@@ -33,11 +33,8 @@ from django_pgbus.streams.consuming.executing import Ending, run_call
 from django_pgbus.streams.consuming.handling import HandlerRun, RangeOutcome, end_lease, retry_delay, stored_outcome_of
 from django_pgbus.streams.consuming.leases import Row, appended_at_of
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
+from django_pgbus.streams.retry_entries import MAX_BACKLOG_ENTRIES, RetryEntry, RetryOutcome
 
-# The most entries of one key that are handled in one run. The limit exists because the statement that stores the
-# outcome, END_BACKLOG, takes time quadratic in the number of entries that remain unfinished.
-MAX_BACKLOG_ENTRIES: Final = 500
 # How long the retry of a stream entry is postponed when another entry with the same key may be running.
 KEY_BUSY_DELAY_SECONDS: Final = 0.25
 # The time between attempts to store an outcome while the database is unreachable.

@@ -10,15 +10,18 @@ from dataclasses import replace
 
 import pytest
 from django.db import transaction
+from django.utils import translation
 
 from django_pgbus import Snooze, signals
-from django_pgbus.models import EntryException, RangeLease, RoutedEntry
+from django_pgbus.models import EntryException, KeyLease, RangeLease, RoutedEntry
 from django_pgbus.streams import groups
 from django_pgbus.streams.consuming import executing, handling, leases, loop
+from django_pgbus.testing import consume_stream
 from tests.streams.backoffs import HOUR, heard
 from tests.streams.producing import followed, lapse_ranges
 from tests.streams.races.backlogs import BOTH, a_backlog, claimed, handled
 from tests.streams.races.keyed import Around, Worker, _only_these, broken, seen, takes, two_workers, waiting  # noqa: F401
+from tests.support.consumer_groups import top
 from tests.support.following import a_group, a_stream
 from tests.support.mutations import fails_if, without
 from tests.support.queueing import COMMITTED
@@ -59,6 +62,31 @@ def test_commit_hooks_run_before_the_next_call():
     broken.add(2)
     worker.handle(worker.claim())
     assert seen == [1, -1, 3, -3]
+
+
+def test_commit_hooks_have_the_context_of_their_call_and_hold_its_key():
+    def handler(entry):
+        if entry.position == 1:
+            translation.activate("de")
+        transaction.on_commit(lambda: seen.append((translation.get_language() == "de", KeyLease.objects.count())))
+
+    worker = a_worker_of("aa", handler, transactional=True)
+    worker.handle(worker.claim())
+    assert (seen, RangeLease.objects.count()) == ([(True, 1), (False, 1)], 0)
+
+
+def test_a_range_that_waits_for_a_key_survives_a_lost_connection():
+    one, other = two_workers("aaaa")
+    first, second = one.claim(), other.claim()
+
+    def meanwhile():
+        one.handle(first)
+        ((pid,),) = execute("SELECT pg_backend_pid()")
+        with sessions() as elsewhere:
+            elsewhere.do(execute, f"SELECT pg_terminate_backend({pid}, 10000)")
+
+    other.handle(second, Around(meanwhile))
+    assert seen == [1, 2, 3, 4]
 
 
 def test_a_transactional_call_renews_the_lease_that_it_keeps_from_the_heartbeat():
@@ -256,6 +284,33 @@ def test_snooze_from_a_batch_postpones_that_batch(transactional):
     worker.handle(worker.claim())
     assert (seen, worker.alone()) == ([[1, 2], [4]], [])
     assert waiting() == {1: ("ready", "a", 0), 2: ("ready", "b", 0), 3: ("ready", "a", 0)}
+
+
+@BOTH
+def test_a_snoozed_batch_without_keys_returns_as_a_batch(transactional):
+    @top
+    def handler(entries):
+        seen.append(len(entries))
+        if len(seen) < 3:
+            raise Snooze(0)
+
+    a_stream(entries=50)
+    with followed(a_group(handler, batch_size=50, transactional=transactional)) as worker:
+        until(lambda: worker.steps() or (len(seen) > 2 and not waiting()))
+    assert seen == [50, 50, 50]
+
+
+def test_consume_stream_reaches_the_entries_that_snoozed_ones_wait_for():
+    @top
+    def handler(entry):
+        awaited = {1: 2, 2: 150}.get(entry.position)
+        if awaited and awaited not in seen:
+            raise Snooze(HOUR)
+        seen.append(entry.position)
+
+    stream = a_stream(entries=150)
+    a_group(handler)
+    assert consume_stream(stream, include_delayed=True, limit=200) == 150
 
 
 # --- calls that are repeated ------------------------------------------------------------------------------
