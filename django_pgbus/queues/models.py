@@ -303,6 +303,7 @@ class BlockedExecution(Work):
             models.Index(fields=["queue", "due_at"], name="pgbus_blocked_due", condition=Q(due_at__isnull=False)),
             models.Index(fields=["parked_at"], name="pgbus_blocked_parked"),
             members_index("pgbus_blocked_batch"),
+            events_index("pgbus_blocked_event"),
             models.Index(fields=["deadline"], name="pgbus_blocked_deadline", condition=Q(deadline__isnull=False)),
         ]
 
