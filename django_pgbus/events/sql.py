@@ -498,25 +498,6 @@ SUM_COUNTS = Statement(
 
 # --- retention ----------------------------------------------------------------------------------------
 
-
-def parked_for_upgrade(columns: str, *, limit: int | str) -> str:
-    """
-    Return a query for the first `limit` jobs that wait for a newer worker or new code, under the alias `blocked`.
-
-    A handler's job is parked for no other reason. No index finds parked jobs by event, so the caller searches these rows.
-    """
-    return f"""
-        SELECT {columns}
-        FROM pgbus_blocked_executions AS blocked
-        WHERE blocked.waits_for = 'feature'
-        ORDER BY blocked.key, blocked.due_at, blocked.priority DESC, blocked.id
-        LIMIT {limit}
-    """
-
-
-# While more jobs than this wait for a newer worker or new code, no claim is purged: an unchecked job may need it.
-MAX_PARKED_CHECKED = 10_000
-
 # Conditions on `copy`, a job of the same event as `claim`.
 #
 # The claims of the handler "shop.audit" say "shop.audit" or, with a tenant, "shop.audit@acme". Appending '@' to both sides
@@ -530,17 +511,23 @@ _MAY_HAVE_SAME_HANDLER = f"({_HAS_SAME_HANDLER} OR {_HAS_RENAMED_HANDLER})"
 # the handler could otherwise run again. OFFSET 0 makes PostgreSQL check the claims one by one, oldest first, until it
 # reaches the limit. With joins it would read all jobs and all claims.
 #
+# A parked job keeps every claim of its event. It waits for newer code, which may have renamed its handler, and `renamed`
+# has only the names that this process knows.
+#
 # `reached` is a deleted claim's completion time, in Unix seconds. The next call resumes there by passing it as `after`.
 PURGE_CLAIMS = Statement(
     sql=f"""
-    WITH parked AS ({parked_for_upgrade("blocked.event_id", limit=MAX_PARKED_CHECKED + 1)}),
-    old AS (
+    WITH old AS (
         SELECT claim.event_id, claim.handler
         FROM pgbus_processed_events AS claim
         WHERE claim.completed_at < statement_timestamp() - %(age)s::interval
           AND claim.completed_at >= to_timestamp(%(after)s::float8)
-          AND (SELECT count(*) FROM parked) <= {MAX_PARKED_CHECKED}
-          AND claim.event_id NOT IN (SELECT event_id FROM parked WHERE event_id IS NOT NULL)
+          AND NOT EXISTS (
+              SELECT 1
+              FROM pgbus_blocked_executions AS copy
+              WHERE copy.event_id = claim.event_id
+              OFFSET 0
+          )
           AND NOT EXISTS (
               SELECT 1
               FROM pgbus_messages AS copy

@@ -133,7 +133,7 @@ def find_id(text: str) -> UUID | None:
 
 def copies(event: UUID, most: int = MAX_COPIES) -> list[Copy]:
     """Return the handler jobs of one event in any state, ordered by job id."""
-    return [_copy(row) for row in stats_sql.COPIES.rows(event=event, reach=MAX_SEARCHED_ROWS, most=most)]
+    return [_copy(row) for row in stats_sql.COPIES.rows(event=event, most=most)]
 
 
 def subscriptions(text: str = "", most: int = MAX_SUBSCRIPTIONS) -> list[SubscriptionStats]:

@@ -7,18 +7,13 @@ first `reach` rows. The jobs of one event are selected with BETWEEN, so that onl
 (see `batches/sql.py`).
 """
 
-from django_pgbus.events.sql import parked_for_upgrade
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
 
-_PARKED_COLUMNS = """blocked.id, blocked.event_id, blocked.topic, blocked.task, blocked.queue, blocked.attempts,
-               blocked.suspect, blocked.due_at, blocked.key, blocked.enqueued_at"""
-# These rows include the jobs of tasks. The enclosing statement picks the handler jobs among them.
-_PARKED = f"""SELECT 'parked' AS place, 'parked' AS state, parked.id, parked.event_id, parked.topic, parked.task,
+_PARKED_COLUMNS = """'parked' AS place, 'parked' AS state, parked.id, parked.event_id, parked.topic, parked.task,
                    parked.queue, parked.attempts, parked.suspect, false AS discard_requested, NULL AS leased_until,
                    NULL AS worker, parked.due_at, '' AS reason, parked.key, parked.enqueued_at, NULL AS started_at,
-                   NULL AS ended_at
-            FROM ({parked_for_upgrade(_PARKED_COLUMNS, limit="%(reach)s::int")}) AS parked"""
+                   NULL AS ended_at"""
 
 # Count the event handlers' jobs in each state, up to `limit` + 1 per table. The oldest events are read first, so the
 # running jobs are usually counted even if the limit is reached.
@@ -118,9 +113,17 @@ PENDING = Statement(
         )
         UNION ALL
         (
-            {_PARKED}
-            WHERE parked.event_id IS NOT NULL
-              AND (strpos(lower(parked.topic), %(text)s::text) > 0 OR strpos(lower(parked.task), %(text)s::text) > 0)
+            SELECT {_PARKED_COLUMNS}
+            FROM (
+                SELECT blocked.id, blocked.event_id, blocked.topic, blocked.task, blocked.queue, blocked.attempts,
+                       blocked.suspect, blocked.due_at, blocked.key, blocked.enqueued_at
+                FROM pgbus_blocked_executions AS blocked
+                WHERE blocked.event_id IS NOT NULL
+                ORDER BY blocked.event_id, blocked.id
+                LIMIT %(reach)s::int
+            ) AS parked
+            WHERE strpos(lower(parked.topic), %(text)s::text) > 0
+               OR strpos(lower(parked.task), %(text)s::text) > 0
             ORDER BY parked.event_id, parked.id
             LIMIT %(most)s::int
         )
@@ -208,9 +211,10 @@ COPIES = Statement(
         )
         UNION ALL
         (
-            {_PARKED}
-            WHERE parked.event_id = %(event)s::uuid
-            ORDER BY parked.id
+            SELECT {_PARKED_COLUMNS}
+            FROM pgbus_blocked_executions AS parked
+            WHERE parked.event_id BETWEEN %(event)s::uuid AND %(event)s::uuid
+            ORDER BY parked.event_id, parked.id
             LIMIT %(most)s::int
         )
         UNION ALL

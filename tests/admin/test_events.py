@@ -567,6 +567,15 @@ def test_a_copy_that_waits_for_newer_code_is_listed_for_those_who_may_view_parke
         assert address not in reader.get(reverse(PAGE), {"q": search}).content.decode()
 
 
+def test_parked_tasks_do_not_hide_a_parked_copy(login: Login, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("django_pgbus.events.stats.MAX_SEARCHED_ROWS", 2)
+    BlockedExecutionFactory.create_batch(3, key="a", waits_for="feature")
+    job = BlockedExecutionFactory(key="z", waits_for="feature", **rows.event())
+    operator = login("view_subscription", *COPIES, "view_blockedexecution")
+    assert jobs(shown(operator)["pending"]) == [job.pk]
+    assert jobs(shown(operator, q=job.event_id)["copies"]) == [job.pk]
+
+
 def test_each_section_requires_its_own_permission(login: Login) -> None:
     made = a_copy_everywhere()
     ProcessedEventFactory(holder=made["running"])

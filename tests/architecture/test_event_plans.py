@@ -13,6 +13,7 @@ import pytest
 
 from django_pgbus.events import sql as claims_sql
 from django_pgbus.events import sql as events_sql
+from django_pgbus.events import stats_sql
 from django_pgbus.events.publishing import MAX_EVENTS_PER_STATEMENT
 from django_pgbus.events.topics import compiled, lookups
 from django_pgbus.postgres.own_connection import PIN_PLANS
@@ -29,6 +30,7 @@ TABLES = (
     "pgbus_event_counts",
     "pgbus_messages",
     "pgbus_delayed",
+    "pgbus_blocked_executions",
     "pgbus_dead_letters",
 )
 SUBSCRIPTIONS = 10_000
@@ -48,6 +50,7 @@ FILL_COPIES = """
 MORE = {
     "pgbus_messages": ("", ""),
     "pgbus_delayed": (", due_at", ", now()"),
+    "pgbus_blocked_executions": (", waits_for, key", ", 'feature', 'newer'"),
     "pgbus_dead_letters": (", reason, died_at", ", 'exhausted', now()"),
 }
 PATTERNS = {
@@ -283,7 +286,17 @@ def test_purging_claims_reads_only_its_batch_and_not_the_messages_table(planner,
     assert rows_read(by_age, "pgbus_processed_events") == limit  # What deletes them may read as it likes.
     assert "Sort" not in [node["Node Type"] for node in found]
     assert rows_read(found, "pgbus_messages", "pgbus_delayed", "pgbus_dead_letters") <= 3 * limit
+    assert rows_read(found, "pgbus_blocked_executions") <= limit
     assert planner.sql("SELECT count(*) FROM pgbus_processed_events") == [(CLAIMS - limit,)]
+
+
+@pytest.mark.parametrize("state", STATES)
+def test_listing_copies_does_not_read_all_parked_jobs(planner, state):
+    planner.do(state, fill_claims)
+    given = {"event": uuid.UUID(int=1), "text": "", "reach": 100, "most": 50}
+    for statement in (stats_sql.PENDING, stats_sql.COPIES):
+        found = planner.do(explained, statement.sql, given, analyze=True)
+        assert rows_read(found, "pgbus_blocked_executions") <= given["reach"]
 
 
 def test_a_plan_cached_on_an_empty_table_still_finds_claims_by_key(planner):

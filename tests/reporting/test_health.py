@@ -10,8 +10,7 @@ from typing import Any
 import pytest
 from django.db import DatabaseError, connection
 
-from django_pgbus.events.sql import MAX_PARKED_CHECKED
-from django_pgbus.models import BlockedExecution, DeadLetter, Delayed, Election, Message, Subscription, Worker
+from django_pgbus.models import DeadLetter, Delayed, Election, Message, Subscription, Worker
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.reporting import health
 from django_pgbus.reporting.health import HealthReport, Status, age, health_report
@@ -19,7 +18,6 @@ from django_pgbus.tasks import lifecycle
 from tests.support import rows
 from tests.support.factories import (
     ArchivedFactory,
-    BlockedExecutionFactory,
     ConsumerGroupFactory,
     DeadEntryFactory,
     DeadLetterFactory,
@@ -31,7 +29,6 @@ from tests.support.factories import (
     WorkerFactory,
 )
 from tests.support.stream_rows import a_stream
-from tests.support.terminal import document
 
 pytestmark = pytest.mark.django_db
 
@@ -259,17 +256,3 @@ def test_a_lost_connection_is_not_a_reason(monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setattr(queue_stats, "queues", away)
     with pytest.raises(DatabaseError):
         health_report()
-
-
-def test_status_shows_that_the_purge_of_event_claims_is_paused(well: Worker) -> None:
-    def warnings() -> list[str]:
-        return [problem.text for problem in health_report().problems if problem.code == "paused_claim_purge"]
-
-    jobs = BlockedExecutionFactory.build_batch(MAX_PARKED_CHECKED + 1, waits_for="feature")
-    BlockedExecution.objects.bulk_create(jobs)
-    assert not warnings()  # The project uses no events.
-    SubscriptionFactory()
-    [warning] = warnings()
-    assert warning in document("status")["reasons"]
-    BlockedExecution.objects.first().delete()
-    assert not warnings()

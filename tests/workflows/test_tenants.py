@@ -197,7 +197,7 @@ def test_a_tenants_claim_is_kept_while_a_duplicate_waits():
     assert not event_sql.PURGE_CLAIMS.rows(age="0 seconds", after=0, limit=10, renamed=[])
 
 
-@fails_if(without("PURGE_CLAIMS", ("WHERE event_id IS NOT NULL", "WHERE false")))
+@fails_if(without("PURGE_CLAIMS", ("pgbus_blocked_executions", "(SELECT NULL::uuid AS event_id)")))
 def test_a_tenants_claim_is_kept_while_a_duplicate_is_parked():
     def claims_after_purge():
         event_sql.PURGE_CLAIMS.rows(age="0 seconds", after=0, limit=10, renamed=[])
