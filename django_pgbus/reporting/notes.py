@@ -27,4 +27,7 @@ def _retry_note(key: RetryingKey) -> str:
     )
     if key.ordered:
         return f"{note} The key is ordered, so no later job may run first."
-    return f'{note} To let other jobs run meanwhile, pass on_retry="release" to limits_concurrency().'
+    return (
+        f'{note} To let other jobs run meanwhile, pass on_retry="release" to limits_concurrency(). '
+        "Once that is deployed, each of these jobs gives up its slot at its next failure."
+    )

@@ -7,6 +7,9 @@ import pytest
 from django_pgbus import Limit, ensures_uniqueness, limits_concurrency, task
 from django_pgbus.compat import InvalidTask
 from django_pgbus.jobs import recover
+from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.tasks.registry import task_rules
+from django_pgbus.tasks.task import changed
 from tests.support.constrained import claim_and_pick_up, enqueue, keys, parked, slots
 from tests.support.guards import started, without_promotion_check
 from tests.support.mutations import fails_if
@@ -54,6 +57,25 @@ def test_a_retry_is_not_dropped_for_lack_of_a_slot():
     assert parked() == [failing.id]
     complete(running)
     assert slots() == {failing.id: 1}
+
+
+@pytest.mark.parametrize(
+    ("stored", "deployed", "releases"),
+    [
+        ({}, {"on_retry": "release"}, True),
+        ({"on_retry": "release"}, {}, True),
+        ({}, {}, False),
+        ({"ordered": True}, {"on_retry": "release"}, False),
+    ],
+)
+def test_a_deployed_release_applies_to_earlier_jobs(monkeypatch, stored, deployed, releases):
+    monkeypatch.setitem(task_rules["limit"], charge.module_path, charge.limit)  # to restore it afterwards
+    monkeypatch.setitem(globals(), "charge", changed(charge, limit=Limit(to=1, **stored)))
+    failing = started(charge, 1, worker=UNREGISTERED_WORKER)
+    second = enqueue(charge, 2)
+    monkeypatch.setitem(globals(), "charge", changed(charge, limit=Limit(to=1, **deployed)))
+    fail(failing, delay=60)
+    assert slots() == {second if releases else failing.id: 1}
 
 
 def test_a_superseded_run_that_fails_does_not_free_the_slot():
