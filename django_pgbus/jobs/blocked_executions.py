@@ -197,6 +197,11 @@ def lock_discardable(waits_for: str, key: str, up_to: int, limit: int, seen_at: 
     return [id for (id,) in rows]
 
 
+def has_discardable(waits_for: str, key: str, up_to: int, seen_at: str | None) -> bool:
+    """Return whether a job is left for `lock_discardable()`, even one that another transaction has locked."""
+    return bool(sql.FIND_DISCARDABLE.tuples(waits_for=waits_for, key=key, up_to=up_to, seen_at=seen_at, limit=1))
+
+
 def discard(ids: Sequence[int]) -> list[EndedJob]:
     """
     Discard the parked jobs among `ids`, and return them. The caller must pass them to `end.end`.

@@ -321,12 +321,11 @@ SET_DUE = Statement(
     locks=("blocked_executions",),
 )
 
-# Lock the jobs that wait for one concurrency or uniqueness key, so that an operator can discard them. `up_to` and
+# Select the jobs that wait for one concurrency or uniqueness key, so that an operator can discard them. `up_to` and
 # `seen_at` exclude jobs that began to wait after the operator saw the confirmation page. Workflows that have stored a step
 # are left out. The descending order puts due jobs (`due_at` is NULL) first, so that repeated calls need not scan past
 # the same sleeping workflows to find them.
-LOCK_DISCARDABLE = Statement(
-    sql=f"""
+_DISCARDABLE = f"""
     SELECT blocked.id
     FROM pgbus_blocked_executions AS blocked
     WHERE blocked.waits_for = %(waits_for)s::text
@@ -336,6 +335,15 @@ LOCK_DISCARDABLE = Statement(
       AND NOT {_HAS_STEPS.format("blocked")}
     ORDER BY blocked.due_at DESC, blocked.priority, blocked.id DESC
     LIMIT %(limit)s::int
+"""
+
+# Find the jobs to discard, including the locked ones.
+FIND_DISCARDABLE = Statement(sql=_DISCARDABLE)
+
+# Lock the jobs to discard.
+LOCK_DISCARDABLE = Statement(
+    sql=f"""
+    {_DISCARDABLE}
     FOR UPDATE OF blocked SKIP LOCKED
     """,
     locks=("blocked_executions",),

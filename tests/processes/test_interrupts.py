@@ -24,7 +24,7 @@ def test_a_released_job_that_catches_errors_ends_and_the_next_one_goes_on(runwor
     worker = runworker("--threads=2", "--pool=process", hard_margin=2.0, pgbus={"BEAT_INTERVAL": 0.2})
     processes = worker.ready()
     until(lambda: runs("first", "began"))
-    until(lambda: concurrency.release("erp", even_running=True))  # It skips a job that a heartbeat has locked.
+    assert concurrency.release("erp", even_running=True) == 1
     until(lambda: runs("first", "ended") and runs("second", "began"))
     assert runs("second", "ended") == 0
     assert worker.children() == processes

@@ -131,7 +131,7 @@ def test_a_released_job_that_catches_its_interrupt_ends(declared, expected):
     job = declared.enqueue()
     with a_worker(beat=0.1):
         until(lambda: seen.is_inside)
-        until(lambda: concurrency.release("erp", even_running=True))  # It skips a job that a heartbeat has locked.
+        assert concurrency.release("erp", even_running=True) == 1
         until(lambda: len(seen.caught) == 2)
         until(lambda: job.refresh() or job.is_finished)
     assert seen.caught == expected

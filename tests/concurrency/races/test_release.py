@@ -7,6 +7,8 @@ the acquisition updates that row.
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
 from django_pgbus import concurrency
@@ -37,7 +39,7 @@ from tests.support.queueing import (
     make_due,
     state,
 )
-from tests.support.sessions import sessions
+from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -186,3 +188,45 @@ def test_two_concurrent_releases_free_a_slot_once():
     assert slots("a") == {waiting: 1}
     assert state(id) == "parked"
     assert Slot.objects.count() == 1
+
+
+@pytest.fixture
+def briefly(monkeypatch):
+    """Yield a session whose open transaction commits when an action first pauses."""
+    with sessions() as other:
+        other.open()
+        clock = SimpleNamespace(monotonic=lambda: 0, sleep=lambda seconds: other.commit())
+        monkeypatch.setattr("django_pgbus.concurrency.operations.time", clock)
+        yield other
+
+
+def test_a_release_waits_for_a_heartbeat(briefly):
+    running = started(one, "a")
+    waiting = enqueue(one, "a")
+    briefly.do(leases.renew, holding(running), LEASE)
+    assert release_all() == 1
+    assert (slots("a"), parked()) == ({waiting: 1}, [running.id])
+
+
+def test_a_release_frees_the_slot_of_a_job_that_fails_during_the_wait(briefly):
+    running = started(one, "a")
+    waiting = enqueue(one, "a")
+    briefly.do(fail, running, delay=60)
+    assert release() == 1
+    assert slots("a") == {waiting: 1}
+
+
+def test_a_release_leaves_a_slot_that_is_passed_on_during_the_wait(briefly):
+    running = started(one, "a")
+    waiting = enqueue(one, "a")
+    briefly.do(complete, running)
+    assert release_all() == 0
+    assert slots("a") == {waiting: 1}
+
+
+def test_a_discard_waits_for_a_locked_job(briefly):
+    started(one, "a")
+    *shown, later = (enqueue(one, "a") for _ in range(4))
+    briefly.do(execute, "SELECT id FROM pgbus_blocked_executions WHERE id = %s FOR UPDATE", [shown[1]])
+    assert concurrency.discard_parked("a", up_to=shown[-1]) == 3
+    assert parked() == [later]
