@@ -234,6 +234,9 @@ job_not_unique = Signal()  # task, key, holder, policy
 # A job was dropped because a job of another task has its uniqueness key. Each process sends this once per pair of tasks.
 key_shared = Signal()  # task, holder, holder_task
 
+# The running job `holder` enqueued a job with `run_after`, which was dropped because `holder` has its key or slot.
+successor_dropped = Signal()  # task, holder
+
 # A job was dropped at enqueue because its concurrency limit was reached and on_conflict is "discard".
 limit_reached = Signal()  # task, key, limit
 

@@ -18,7 +18,7 @@ from django_pgbus.compat import AnyTask
 from django_pgbus.conf import database_alias
 from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.reprs import first_few
-from django_pgbus.tasks import key_arguments, unused_rules
+from django_pgbus.tasks import key_arguments, key_decorators, unused_rules
 from django_pgbus.tasks.lookup import loaded_task
 from django_pgbus.tasks.policy import checked_queue
 from django_pgbus.tasks.registry import task_modules
@@ -99,7 +99,16 @@ def _key_functions(task: AnyTask) -> Iterator[CheckMessage]:
         if wanted is None:
             continue
         offered = key_arguments.task_signature(task)
-        if problem := key_arguments.problem(wanted, offered):
+        if possible := key_decorators.possible_signatures(task):
+            if not key_decorators.is_certain(wanted, offered, possible):
+                yield Warning(
+                    f"The key function of {rule.decorator} on {task.module_path} may get the wrong argument, because "
+                    "a decorator of the task's function may add or consume arguments.",
+                    hint="Name the arguments in the order in which callers pass them to enqueue(). "
+                    f"Write {key_decorators.remedy(wanted, offered, possible)}. Stored jobs keep their keys.",
+                    id="pgbus.W039",
+                )
+        elif problem := key_arguments.problem(wanted, offered):
             yield Warning(
                 f"The key function of {rule.decorator} on {task.module_path} does not fit the task: it {problem}.",
                 hint=f"Write `key={key_arguments.suggestion(wanted, offered)}: ...`. Stored jobs keep their keys.",

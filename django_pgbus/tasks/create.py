@@ -183,6 +183,7 @@ def result_of(job: NewJob, outcome: AdmissionResult, source: Source) -> ResultOr
 def report_drop(job: NewJob, refusal: Refusal) -> Any:
     """Report that a job was dropped. Return the row of the job that holds its uniqueness key, or None."""
     refusal.report(job.task)
+    shared_keys.report_if_successor(job, refusal)
     holder = FIND.row(id=refusal.holder) if isinstance(refusal, KeyConflict) and refusal.holder else None
     if holder is not None:
         shared_keys.report_drop(job.task, holder.id, holder.task)

@@ -47,12 +47,13 @@ def task_signature(task: AnyTask) -> Signature:
     return Signature(parameters[1:] if task.takes_context else parameters)
 
 
-def _names(signature: Signature, *kinds: object) -> list[str]:
+def names_of(signature: Signature, *kinds: object) -> list[str]:
+    """Return the names of the parameters of these kinds."""
     return [name for name, parameter in signature.parameters.items() if parameter.kind in kinds]
 
 
 def _required(signature: Signature, *kinds: object) -> list[str]:
-    return [name for name in _names(signature, *kinds) if signature.parameters[name].default is Parameter.empty]
+    return [name for name in names_of(signature, *kinds) if signature.parameters[name].default is Parameter.empty]
 
 
 def _bound(signature: Signature, args: Sequence[Any], kwargs: Mapping[str, Any]) -> BoundArguments | None:
@@ -65,17 +66,17 @@ def _bound(signature: Signature, args: Sequence[Any], kwargs: Mapping[str, Any])
 def _fit(wanted: Signature, given: BoundArguments) -> BoundArguments:
     """Give each parameter of a key function the task's argument of that name, or else the one at its position."""
     offered = given.signature
-    passed = {name: given.arguments[name] for name in _names(offered, *NAMED) if name in given.arguments}
+    passed = {name: given.arguments[name] for name in names_of(offered, *NAMED) if name in given.arguments}
     passed = given.kwargs | passed
-    defaults = {name: offered.parameters[name].default for name in _names(offered, *NAMED) if name not in passed}
+    defaults = {name: offered.parameters[name].default for name in names_of(offered, *NAMED) if name not in passed}
     by_name = passed | {name: _as_received(value) for name, value in defaults.items()}
-    positions = _names(offered, *POSITIONAL)
+    positions = names_of(offered, *POSITIONAL)
     by_position = [*(by_name[name] for name in positions), *given.args[len(positions) :]]
     # The call with as many positional arguments as possible has this many.
     written = max([len(given.args), *(index + 1 for index, name in enumerate(positions) if name in passed)])
 
     fitted = wanted.bind_partial()
-    used = set(_names(wanted, *NAMED))
+    used = set(names_of(wanted, *NAMED))
     for index, (name, parameter) in enumerate(wanted.parameters.items()):
         is_required = parameter.default is Parameter.empty
         available = len(by_position) if is_required else written
@@ -103,10 +104,10 @@ def _is_renamed(wanted: Signature, offered: Signature, index: int) -> bool:
 
     If the function leaves out required arguments, an unknown name is more likely a misspelling of any one of them.
     """
-    if any(name in wanted.parameters for name in _names(offered, *POSITIONAL)[index : index + 1]):
+    if any(name in wanted.parameters for name in names_of(offered, *POSITIONAL)[index : index + 1]):
         return False
-    takes_rest = bool(_names(wanted, Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD))
-    return takes_rest or len(_names(wanted, *NAMED)) >= len(_required(offered, *POSITIONAL))
+    takes_rest = bool(names_of(wanted, Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD))
+    return takes_rest or len(names_of(wanted, *NAMED)) >= len(_required(offered, *POSITIONAL))
 
 
 def _as_received(default: Any) -> Any:
@@ -123,7 +124,7 @@ def _as_received(default: Any) -> Any:
 def problem(wanted: Signature, offered: Signature) -> str | None:
     """Return how a key function with the signature `wanted` goes wrong for a valid call of a task, or None."""
     # Callers of such a task may pass what is missing.
-    is_open = bool(_names(offered, Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD))
+    is_open = bool(names_of(offered, Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD))
     shared = _shared_names(wanted, offered)
     for args, kwargs in _sample_calls(offered, shared):
         if (received := _bound(wanted, args, kwargs)) is not None:
@@ -138,6 +139,12 @@ def problem(wanted: Signature, offered: Signature) -> str | None:
     return _other_default(wanted, offered) or _misspelling(wanted, offered)
 
 
+def accepts_every_call(wanted: Signature, offered: Signature) -> bool:
+    """Return whether a key function with the signature `wanted` accepts each valid call of a task as it was written."""
+    calls = _sample_calls(offered, names_of(offered, *NAMED))
+    return all(_bound(wanted, args, kwargs) is not None for args, kwargs in calls)
+
+
 def _other_default(wanted: Signature, offered: Signature) -> str | None:
     for name in _shared_names(wanted, offered):
         own = wanted.parameters[name].default
@@ -148,9 +155,9 @@ def _other_default(wanted: Signature, offered: Signature) -> str | None:
 
 
 def _misspelling(wanted: Signature, offered: Signature) -> str | None:
-    positions = _names(offered, *POSITIONAL)
-    for name, at_its_position in zip(_names(wanted, *POSITIONAL), positions, strict=False):
-        similar = get_close_matches(name, _names(offered, *NAMED), cutoff=0.8)
+    positions = names_of(offered, *POSITIONAL)
+    for name, at_its_position in zip(names_of(wanted, *POSITIONAL), positions, strict=False):
+        similar = get_close_matches(name, names_of(offered, *NAMED), cutoff=0.8)
         if similar and name not in similar and at_its_position not in similar:
             return f"names {name!r}, which is not an argument of the task, but resembles {similar[0]!r}"
     return None
@@ -160,19 +167,19 @@ def suggestion(wanted: Signature, offered: Signature) -> str:
     """Return the start of a lambda, up to its colon, that gets the right arguments for every call."""
     names = _shared_names(wanted, offered)
     if not set(_required(wanted, *NAMED)) <= set(names):
-        names = _names(offered, *NAMED)
+        names = names_of(offered, *NAMED)
     plain = Signature([Parameter(name, Parameter.POSITIONAL_OR_KEYWORD) for name in names])
     parameters = ["*", *names] if problem(plain, offered) else names
     return f"lambda {', '.join(parameters)}".rstrip()
 
 
 def _shared_names(wanted: Signature, offered: Signature) -> list[str]:
-    return [name for name in _names(offered, *NAMED) if name in _names(wanted, *NAMED)]
+    return [name for name in names_of(offered, *NAMED) if name in names_of(wanted, *NAMED)]
 
 
 def _sample_calls(offered: Signature, optional: Sequence[str]) -> Iterator[tuple[list[str], dict[str, str]]]:
     """Yield valid calls with each number of positional arguments. The value of an argument is its parameter's name."""
-    positions = _names(offered, *POSITIONAL)
+    positions = names_of(offered, *POSITIONAL)
     required = _required(offered, *NAMED)
     for count in range(len(positions) + 1):
         args = positions[:count]

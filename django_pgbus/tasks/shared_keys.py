@@ -1,8 +1,16 @@
-"""Warn when a job is dropped as the duplicate of another task's job. That usually means that their keys lack a prefix."""
+"""
+Warn when a job is dropped for a key that it probably shares by mistake.
+
+If it shares the key with another task's job, their keys usually lack a prefix. If it shares the key with the job that
+enqueued it for later, a loop has ended.
+"""
 
 from __future__ import annotations
 
 from django_pgbus import signals
+from django_pgbus.jobs import constraints
+from django_pgbus.jobs.outcomes import KeyConflict, NewJob, Refusal
+from django_pgbus.queues.message import Delivery, current_job
 from django_pgbus.tasks.lookup import task_at
 
 _reported: set[frozenset[str]] = set()  # pairs of task paths
@@ -16,6 +24,29 @@ def report_drop(task: str, holder: int, holder_task: str) -> None:
     _reported.add(pair)
     if _current_path(task) != _current_path(holder_task):
         signals.key_shared.send_robust(sender=None, task=task, holder=holder, holder_task=holder_task)
+
+
+def report_if_successor(job: NewJob, refusal: Refusal) -> None:
+    """
+    Report a dropped job if the running job, which holds its key or slot, has enqueued it for later.
+
+    A call without a delay is not reported. It often comes from a `post_save` receiver, and dropping it prevents a loop.
+    """
+    running = current_job.get()
+    if running is not None and job.due is not None and _is_refused_for(running, job, refusal):
+        signals.successor_dropped.send_robust(sender=None, task=job.task, holder=running.id)
+
+
+def _is_refused_for(running: Delivery, job: NewJob, refusal: Refusal) -> bool:
+    """Return whether `running` holds the job's uniqueness key, or has the job's task and concurrency key."""
+    if isinstance(refusal, KeyConflict):
+        return refusal.holder == running.id
+    has_same_key = _concurrency_key(constraints.readable(running.constraints)) == _concurrency_key(job.constraints)
+    return has_same_key and _current_path(running.task) == _current_path(job.task)
+
+
+def _concurrency_key(stored: constraints.Constraints) -> str | None:
+    return next((rule.key for rule in stored.rules if rule.option == "limit"), None)
 
 
 def _current_path(path: str) -> str:

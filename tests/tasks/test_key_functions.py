@@ -5,11 +5,13 @@ from __future__ import annotations
 import functools
 import inspect
 import random
+import re
 import sys
 from weakref import WeakSet
 
 import pytest
 from django.core.checks import run_checks
+from django.db import transaction
 
 from django_pgbus import (
     Limit,
@@ -236,3 +238,85 @@ def test_a_drop_for_another_task_is_logged_once(caplog):
 def test_a_renamed_task_is_not_another_task(caplog):
     shared_keys.report_drop(sync.module_path, 1, f"{__name__}.old_sync")
     assert not caplog.messages
+
+
+def with_client(func):
+    return functools.wraps(func)(lambda *args, **kwargs: func("client", *args, **kwargs))
+
+
+def with_declared_client(func):
+    wrapper = with_client(func)
+    wrapper.__signature__ = inspect.Signature(list(inspect.signature(func).parameters.values())[1:])
+    return wrapper
+
+
+def with_client_by_name(func):
+    return functools.wraps(func)(lambda order, currency="EUR": func("client", order, currency))
+
+
+def in_shop(func):
+    return functools.wraps(func)(lambda shop, *args, **kwargs: func(*args, **kwargs))
+
+
+def in_unnamed_shop(func):
+    return functools.wraps(func)(lambda *args: func(*args[1:]))
+
+
+def logged(func):
+    return functools.wraps(func)(lambda *args, **kwargs: func(*args, **kwargs))
+
+
+def check_key(monkeypatch, key, func):
+    monkeypatch.setitem(globals(), "sync", changed(internal_task()(func), limit=Limit(to=1, key=key)))
+    return [one.hint for one in checks.check_rules() if one.id == "pgbus.W039"]
+
+
+CHARGE = "client, order, currency='EUR'"
+
+
+@pytest.mark.parametrize(
+    ("decorators", "parameters", "key", "is_reported"),
+    [
+        ([with_client], CHARGE, "order", True),
+        ([with_client], CHARGE, "*, order", True),
+        ([with_client], CHARGE, "order, currency", True),
+        ([with_client], CHARGE, "order, currency='EUR'", False),
+        ([with_client, transaction.atomic], CHARGE, "order", True),
+        ([transaction.atomic, with_client], CHARGE, "order", True),
+        ([transaction.atomic], CHARGE, "order", False),
+        ([transaction.atomic(durable=True)], CHARGE, "order", False),
+        ([with_declared_client], CHARGE, "order", False),
+        ([with_declared_client, in_shop], CHARGE, "order", True),
+        ([with_client_by_name], CHARGE, "order", True),
+        ([in_shop], "order", "shop, order", False),
+        ([in_shop], "order, full=False", "order", True),
+        ([in_unnamed_shop], "order", "shop, order", False),
+        ([logged], "order", "order", False),
+        ([logged], "order", "pk", False),
+        ([logged], "order", "", False),
+        ([logged], "order, *, shop", "*, shop", False),
+        ([logged], "order, shop", "shop, order", True),
+    ],
+)
+def test_check_reports_a_guess_under_a_decorator(monkeypatch, decorators, parameters, key, is_reported):
+    func = function(parameters)
+    for decorator in decorators:
+        func = decorator(func)
+    assert bool(check_key(monkeypatch, function(key), func)) is is_reported
+
+
+@pytest.mark.parametrize(
+    ("decorator", "choice", "args"),
+    [
+        (logged, 0, ["client", 7, "USD"]),
+        (with_client, 1, [7, "USD"]),
+        (with_client_by_name, 0, [7, "USD"]),
+        (in_shop, 0, ["shop", "client", 7]),
+    ],
+)
+def test_the_remedy_for_a_guess_gives_the_right_key_and_no_warning(monkeypatch, decorator, choice, args):
+    func = decorator(function(CHARGE))
+    [hint] = check_key(monkeypatch, function("order"), func)
+    key = function(re.findall(r"lambda (.*?):", hint)[choice], "str(order)")
+    assert key_of(key, func, *args) == "7"
+    assert not check_key(monkeypatch, key, func)
