@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from django.db import models
-from django.db.models import F, Q
-from django.db.models.functions import Collate, Length
+from django.db.models import F, Func, Q, Value
+from django.db.models.functions import Cast, Collate, Length, StrIndex
 from django.db.models.lookups import GreaterThan
 from django.utils.translation import gettext_lazy as _
 
@@ -79,6 +79,24 @@ def events_index(name: str) -> models.Index:
     return models.Index(fields=["event_id", "id"], name=name, condition=models.Q(event_id__isnull=False))
 
 
+def duplicates_index(name: str, **conditions: Any) -> models.Index:
+    """
+    Return a partial index for finding the `keep_last` jobs of one task and key. See `uniqueness/keep_last_sql.py`.
+
+    No stored value can make it fail. It cuts the key out of the text, because the JSON operators refuse some valid
+    documents, such as one with an escaped NUL. The hash bounds the entry's size and, unlike MD5, works in FIPS mode.
+    """
+    text = Cast("constraints", models.TextField())
+    from_key = Func(text, Value('"unique": {"key": '), 2, function="split_part", output_field=models.TextField())
+    key = Func(from_key, Value(', "name": '), 1, function="split_part", output_field=models.TextField())
+    seed = Func("task", 0, function="hashtextextended", output_field=models.BigIntegerField())
+    task_and_key = Func(key, seed, function="hashtextextended", output_field=models.BigIntegerField())
+    keeps_last = GreaterThan(StrIndex(text, Value('"unstarted_delivery": ')), 0)
+    return models.Index(
+        task_and_key, F("id") + 0, name=name, condition=Q(keeps_last, batch_id__isnull=True, **conditions)
+    )
+
+
 class Work(models.Model):
     """The columns that all job tables share. A job keeps these values when it moves between tables."""
 
@@ -142,6 +160,7 @@ class Message(Work):
             models.Index(fields=["queue", "priority", "suspect", "position"], name="pgbus_messages_line"),
             members_index("pgbus_messages_batch"),
             events_index("pgbus_messages_event"),
+            duplicates_index("pgbus_messages_duplicates"),
         ]
 
 
@@ -305,6 +324,7 @@ class BlockedExecution(Work):
             members_index("pgbus_blocked_batch"),
             events_index("pgbus_blocked_event"),
             models.Index(fields=["deadline"], name="pgbus_blocked_deadline", condition=Q(deadline__isnull=False)),
+            duplicates_index("pgbus_blocked_duplicates", due_at__isnull=True),
         ]
 
 

@@ -10,7 +10,7 @@ handle several keys. The cleanup sweep skips locked rows.
 
 from django_pgbus.jobs.constraints import STOPPING_PREFIX
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import JOB, job, queue_paused
+from django_pgbus.queues.fragments import queue_paused
 
 
 def stopping_key(key: str) -> str:
@@ -131,55 +131,6 @@ RESERVE = Statement(
     ORDER BY wanted.key
     ON CONFLICT (key) DO NOTHING
     """
-)
-
-# --- Replacing parked jobs (see `keep_last.py`) -------------------------------------------------------
-
-# Read the last due jobs that are parked for each key (lowest priority first, then newest), without locking. The caller
-# looks among them for jobs that a newer one replaces.
-NEWEST_WAITERS = Statement(
-    sql="""
-    SELECT newest.*
-    FROM unnest((SELECT %(keys)s::text[])) AS wanted (key)
-    CROSS JOIN LATERAL (
-        SELECT id, delivery, task, queue, priority, batch_id, enqueued_at, constraints::text, payload::text
-        FROM pgbus_blocked_executions AS blocked
-        WHERE blocked.waits_for = 'key'
-          AND blocked.key = wanted.key
-          AND blocked.due_at IS NULL
-        ORDER BY blocked.due_at DESC, blocked.priority, blocked.id DESC
-        LIMIT %(limit)s::int
-    ) AS newest
-    """
-)
-
-# Lock those of these jobs that are still parked for a uniqueness key, and read their delivery numbers.
-LOCK_WAITERS = Statement(
-    sql="""
-    SELECT blocked.id, blocked.delivery
-    FROM pgbus_blocked_executions AS blocked
-    WHERE blocked.id = ANY (%(ids)s::bigint[])
-      AND (blocked.waits_for = 'key') IS TRUE -- `IS TRUE` keeps the planner on the primary key
-    ORDER BY blocked.id
-    FOR UPDATE OF blocked SKIP LOCKED
-    """,
-    locks=("blocked_executions",),
-)
-
-# Archive parked jobs that LOCK_WAITERS has locked. Each one's note names the job that replaces it.
-ARCHIVE_REPLACED = Statement(
-    sql=f"""
-    WITH unparked AS (
-        DELETE FROM pgbus_blocked_executions AS blocked
-        WHERE blocked.id = ANY (%(ids)s::bigint[])
-        RETURNING {job("blocked")}
-    )
-    INSERT INTO pgbus_archive ({JOB}, outcome, note)
-    SELECT {JOB}, 'discarded', (%(notes)s::text[])[array_position(%(ids)s::bigint[], id)]
-    FROM unparked
-    """,
-    locks=("blocked_executions",),
-    again=("blocked_executions",),
 )
 
 # --- keys whose holder has lost its lease -------------------------------------------------------------

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from django.db import connection
 
@@ -59,8 +61,8 @@ def test_no_index_covers_a_column_that_a_claim_or_heartbeat_changes():
         constraints = connection.introspection.get_constraints(cursor, Message._meta.db_table)
     assert not CHANGED & {column for index in constraints.values() if index["index"] for column in index["columns"]}
     definitions = [text for (text,) in execute("SELECT indexdef FROM pg_indexes WHERE tablename = 'pgbus_messages'")]
-    assert len(definitions) == 4
-    conditions = [text.partition(" WHERE ")[2] for text in definitions if " WHERE " in text]
-    assert sorted(conditions) == ["(batch_id IS NOT NULL)", "(event_id IS NOT NULL)"]  # which no claim or beat changes
+    assert len(definitions) == 5
+    without_literals = re.sub(r"'[^']*'", "", " ".join(definitions))
+    assert not CHANGED & set(re.findall(r"\w+", without_literals))
     options = execute("SELECT reloptions FROM pg_class WHERE oid = 'pgbus_messages'::regclass")[0][0]
     assert "fillfactor=45" in options

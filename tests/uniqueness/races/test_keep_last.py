@@ -12,6 +12,7 @@ from django_pgbus import (
     debounce,
     ensures_uniqueness,
     limits_concurrency,
+    limits_rate,
     signals,
     task,
     workflows,
@@ -24,11 +25,12 @@ from django_pgbus.models import Archived, BlockedExecution, Message
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks.middleware import TenantAware
 from django_pgbus.uniqueness import keep_last
+from tests.limits.rated import claim_waiting, let_pass, start_all
 from tests.support.constrained import claim_and_pick_up, enqueue, parked, slots
 from tests.support.guards import run_without_blocking, started
 from tests.support.mutations import fails_if, without, without_code
 from tests.support.queueing import COMMITTED, claim, complete, fail, make_due, requeue, snooze, state
-from tests.support.sessions import sessions
+from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -71,6 +73,19 @@ def lowered(key): ...
 @limits_concurrency(to=2)
 @task
 def debounced(key): ...
+
+
+@keeps_last
+@limits_rate(to=1, per=3600)
+@task
+def rated(key): ...
+
+
+@keeps_last
+@limits_rate(to=1, per=3600)
+@limits_concurrency(to=3)
+@task
+def rated_and_limited(key): ...
 
 
 class Tenant(TenantAware):
@@ -310,6 +325,109 @@ def test_a_failed_replacement_keeps_both_jobs(monkeypatch):
     before(monkeypatch, "end", lambda: 1 / 0)
     waiting = [park(), park()]
     assert parked() == waiting
+
+
+def start_first():
+    (job,) = pick_up(claim(limit=1) or claim_waiting(limit=1)).taken
+    return job
+
+
+def replaced_ids():
+    return sorted(Archived.objects.filter(outcome="discarded").values_list("id", flat=True))
+
+
+@pytest.mark.parametrize("declared", [reindex, limited, rated, rated_and_limited], ids=lambda one: one.name)
+def test_a_backlog_is_reduced_to_its_last_job(declared, monkeypatch):
+    monkeypatch.setattr(keep_last, "PAGE_SIZE", 3)
+    first, *between, last = (enqueue(declared, "a") for _ in range(12))
+    running = start_first()
+    assert running.id == first
+    assert replaced_ids() == between
+    assert all(str(last) in job.note for job in Archived.objects.all())
+    assert set(slots()) == ({first, last} if declared.limit else set())
+    complete(running)
+    let_pass(2 * 3600)
+    assert start_all() == [last]
+
+
+def test_the_backlogs_of_keys_with_any_characters_are_merged_separately():
+    keys = ["a", 'a", "name": "', "a\\", "ü😀%s", "x" * 5000, "x" * 5001]
+    _, between, _ = ([enqueue(reindex, key) for key in keys] for _ in range(3))
+    claim_and_pick_up(limit=len(keys))
+    assert replaced_ids() == between
+
+
+def test_a_backlog_is_merged_within_its_tenant(select):
+    ids = {}
+    for tenant in ("acme", "globex"):
+        select(tenant)
+        ids[tenant] = [enqueue(reindex, "a") for _ in range(3)]
+    select(None)
+    start_first()
+    assert replaced_ids() == [ids["acme"][1]]
+
+
+def test_a_backlog_keeps_the_jobs_that_may_not_be_replaced():
+    _, older, requeued, elsewhere = (enqueue(reindex, "a") for _ in range(4))
+    Message.objects.filter(id=requeued).update(delivery=2)
+    Message.objects.filter(id=elsewhere).update(queue="other")
+    in_batch()
+    workflows.chain(reindex, afterwards).enqueue("a")
+    enqueue(other_task, "a")
+    enqueue(reindex, "a", after=60)
+    enqueue(reindex, "a")
+    enqueue(reindex.using(expires=60), "a")
+    enqueue(reindex.using(priority=-1), "a")
+    start_first()
+    assert replaced_ids() == [older]
+
+
+def test_the_next_job_merges_what_one_claim_has_left(monkeypatch):
+    monkeypatch.setattr(keep_last, "PAGE_SIZE", 4)
+    monkeypatch.setattr(keep_last, "MAX_REPLACED_PER_CLAIM", 3)
+    ids = [enqueue(reindex, "a") for _ in range(9)]
+    complete(start_first())
+    assert replaced_ids() == ids[5:8]
+    start_first()
+    assert replaced_ids() == ids[2:8]
+
+
+@pytest.mark.parametrize("rows", ["pgbus_messages WHERE id", "pgbus_semaphore_slots WHERE message_id"])
+def test_a_ready_job_is_kept_if_it_or_its_slot_is_locked(rows):
+    _, locked, free, _ = (enqueue(limited, "a") for _ in range(4))
+    with sessions(2) as (operator, worker):
+        operator.open()
+        operator.sql(f"SELECT FROM {rows} = {locked} FOR UPDATE")
+        try:
+            run_without_blocking(worker, start_first)
+        finally:
+            operator.roll_back()
+    assert replaced_ids() == [free]
+
+
+def test_a_ready_job_that_is_claimed_meanwhile_is_kept(monkeypatch):
+    _, _, unclaimed, _ = (enqueue(reindex, "a") for _ in range(4))
+    before(monkeypatch, "_archive", lambda: claim(limit=1))
+    start_first()
+    assert replaced_ids() == [unclaimed]
+
+
+def test_a_ready_job_whose_successor_is_cancelled_meanwhile_is_kept(monkeypatch):
+    _, older, last = (enqueue(reindex, "a") for _ in range(3))
+    before(monkeypatch, "_archive", lambda: cancel(str(last)))
+    start_first()
+    assert state(older) == "ready"
+
+
+@pytest.mark.parametrize(
+    "key", [r'"\u0000"', r'"\ud800"', "1e999999", str(list(range(9000)))], ids=["NUL", "surrogate", "number", "long"]
+)
+def test_the_indexes_accept_any_stored_value(key):
+    for _ in range(3):
+        enqueue(limited, "a")
+    text = f'{{"unique": {{"key": {key}, "unstarted_delivery": 0}}}}'
+    for table in ("pgbus_messages", "pgbus_blocked_executions"):
+        assert execute(f"UPDATE {table} SET constraints = %s::json, task = %s RETURNING id", [text, key])
 
 
 def undeclared(key): ...

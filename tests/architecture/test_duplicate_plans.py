@@ -1,0 +1,63 @@
+"""Merging reads only a page of the 100,000 duplicates of one `keep_last` key, and none of them for another key."""
+
+import pytest
+from django.db import connection
+
+from django_pgbus.jobs.constraints import Constraints
+from django_pgbus.postgres.own_connection import PIN_PLANS
+from django_pgbus.uniqueness import keep_last_sql as sql
+from django_pgbus.uniqueness.keep_last import PAGE_SIZE
+from django_pgbus.uniqueness.policy import KeepLastKey
+from tests.architecture.backlog import copy_tables
+from tests.support.plans import explained, explained_prepared
+from tests.support.sessions import execute
+
+pytestmark = pytest.mark.django_db
+
+ROWS = 100_000
+TABLES = {"pgbus_messages": ("", ""), "pgbus_blocked_executions": (", waits_for, key", ", 'semaphore', 'k'")}
+
+
+def rules(key):
+    return Constraints(rules=(KeepLastKey(key=key, name=""),)).text()
+
+
+def rows_read(statement, **params):
+    with connection.connection.transaction(force_rollback=True):
+        nodes = explained(statement.sql, params, analyze=True)
+    scans = [node for node in nodes if node.get("Relation Name") in TABLES and "Scan" in node["Node Type"]]
+    return sum(node["Actual Loops"] * (node["Actual Rows"] + node.get("Rows Removed by Filter", 0)) for node in scans)
+
+
+def assert_one_page_is_read():
+    for key, below, expected in [("hot", ROWS, PAGE_SIZE), ("hot", ROWS // 2, PAGE_SIZE), ("other", ROWS, 0)]:
+        assert rows_read(sql.DUPLICATES, tasks=["t"], rules=[rules(key)], below=[below], limit=PAGE_SIZE) == expected
+    for statement in (
+        sql.LOCK_READY_DUPLICATES,
+        sql.LOCK_WAITERS,
+        sql.ARCHIVE_REPLACED_READY,
+        sql.ARCHIVE_REPLACED_PARKED,
+    ):
+        assert rows_read(statement, ids=list(range(PAGE_SIZE)), notes=[""] * PAGE_SIZE) <= PAGE_SIZE
+
+
+@pytest.mark.parametrize("table", TABLES)
+def test_merging_reads_one_page_of_duplicates(table):
+    copy_tables("pgbus_duplicates")
+    columns, values = TABLES[table]
+    execute(
+        f"INSERT INTO {table} (id, queue, task, payload, constraints{columns}) "
+        f"SELECT n, 'default', 't', '{{}}', %s::json{values} FROM generate_series(1, {ROWS}) AS n",
+        [rules("hot")],
+    )
+    for is_analyzed in (False, True):
+        if is_analyzed:
+            execute(f"ANALYZE {table}")
+        assert_one_page_is_read()
+        with connection.connection.transaction(force_rollback=True):
+            execute(PIN_PLANS.sql)
+            assert_one_page_is_read()
+            generic = explained_prepared(sql.DUPLICATES.sql, "NULL, NULL, NULL, 1")
+            assert ["hashtextextended" in node["Index Cond"] for node in generic if "Relation Name" in node] == [
+                True
+            ] * 2
