@@ -23,13 +23,59 @@ def stopping_key(key: str) -> str:
     return f"'{STOPPING_PREFIX}' || left(encode(sha256(convert_to({key}, 'UTF8')), 'hex'), 32)"
 
 
+def _waiting_job(id: str) -> str:
+    """
+    Return a subquery for a job that a key can be reserved for: it is queued, or parked for a limit that is not paused.
+
+    `turns` estimates how often the job was parked. A claim and parking each add 1 to the delivery number, and together
+    use no attempt. Snoozes and requeues also raise the estimate.
+    """
+    columns = "one.id, one.queue, one.priority, one.enqueued_at, (one.delivery - one.attempts) / 2 AS turns"
+    return f"""(
+        (SELECT {columns} FROM pgbus_messages AS one WHERE one.id = {id} OFFSET 0)
+        UNION ALL
+        (
+            SELECT {columns}
+            FROM pgbus_blocked_executions AS one
+            WHERE one.id = {id}
+              AND (one.waits_for IN ('semaphore', 'rate') AND one.due_at IS NULL) IS TRUE
+              AND NOT EXISTS (
+                  SELECT 1
+                  FROM pgbus_limit_overrides AS pause
+                  WHERE pause.kind = one.waits_for AND pause.key = one.key AND pause.value = 0
+                  OFFSET 0
+              )
+            OFFSET 0
+        )
+    )"""
+
+
+# How long the key `held` stays reserved for the job `waiter`. A reservation must end, because the job's queue may have no
+# worker. But it must also outlast the queue's wait, or the job could find its key taken every time. So it starts at one
+# lease period and doubles with each turn that the job misses. The job has been through its queue before, so there is no
+# need to go far beyond its age.
+_DOUBLED_LEASE = "%(lease)s::interval * (1 << least(greatest(waiter.turns - 1, 0), 20))"
+_WAITER_AGE = "greatest(held.created_at - waiter.enqueued_at, interval '0')"
+_RESERVED_UNTIL = f"held.created_at + least({_DOUBLED_LEASE}, {_WAITER_AGE} + %(lease)s::interval)"
+
+# Whether the claimed job `excluded` may take the key `held`, which is reserved for another job. A higher priority may.
+# So may an older job, whose own reservation has probably ended in a slow queue: the two would otherwise park each other
+# in turn. That stops once the reservation has its full length, or an older job that keeps snoozing could always win.
+_OUTRANKS_RESERVATION = f"""EXISTS (
+        SELECT 1
+        FROM {_waiting_job("held.message_id")} AS waiter,
+             (SELECT one.id, one.priority FROM pgbus_messages AS one WHERE one.id = excluded.message_id OFFSET 0) AS taker
+        WHERE taker.priority > waiter.priority
+           OR (taker.priority = waiter.priority AND taker.id < waiter.id AND {_DOUBLED_LEASE} < {_WAITER_AGE})
+    )"""
+
 # Take keys for jobs that are about to run. A job gets a key that is free, or whose row already names that job (`own`).
-# Such a row is left by an earlier run of the job, or was inserted by RESERVE.
+# Such a row is left by an earlier run of the job, or was inserted by RESERVE. It also gets a reservation that it outranks.
 #
 # DISTINCT ON keeps one request per key, because ON CONFLICT cannot change a row twice in one statement. It prefers the job
 # that the row names, and then the first job in the arrays.
 TAKE = Statement(
-    sql="""
+    sql=f"""
     INSERT INTO pgbus_uniqueness_keys AS held (key, name, message_id, delivery, strategy, queue)
     SELECT DISTINCT ON (wanted.key)
            wanted.key, wanted.name, wanted.message_id, wanted.delivery, 'while_executing', wanted.queue
@@ -40,9 +86,9 @@ TAKE = Statement(
     ) AS own ON own.message_id = wanted.message_id
     ORDER BY wanted.key, own.key IS NULL, wanted.nth
     ON CONFLICT (key) DO UPDATE
-    SET delivery = excluded.delivery,
+    SET (name, message_id, delivery, queue) = (excluded.name, excluded.message_id, excluded.delivery, excluded.queue),
         created_at = statement_timestamp()
-    WHERE held.message_id = excluded.message_id
+    WHERE (held.message_id = excluded.message_id OR (held.delivery IS NULL AND {_OUTRANKS_RESERVATION}))
       AND held.strategy = 'while_executing'
     RETURNING held.message_id
     """,
@@ -120,14 +166,13 @@ FREE = Statement(
     locks=("uniqueness_keys",),
 )
 
-# Reserve uniqueness keys for jobs that waited for them and are now queued, but that no worker has claimed yet. A
-# reservation is a row with a NULL `delivery`.
+# Reserve uniqueness keys for jobs that are next, but cannot start yet. A reservation is a row with a NULL `delivery`.
 RESERVE = Statement(
-    sql="""
+    sql=f"""
     INSERT INTO pgbus_uniqueness_keys (key, message_id, strategy, queue)
-    SELECT wanted.key, message.id, 'while_executing', message.queue
+    SELECT wanted.key, waiter.id, 'while_executing', waiter.queue
     FROM unnest(%(keys)s::text[], %(ids)s::bigint[]) AS wanted (key, id)
-    CROSS JOIN LATERAL (SELECT one.id, one.queue FROM pgbus_messages AS one WHERE one.id = wanted.id OFFSET 0) AS message
+    CROSS JOIN LATERAL {_waiting_job("wanted.id")} AS waiter
     ORDER BY wanted.key
     ON CONFLICT (key) DO NOTHING
     """
@@ -135,12 +180,13 @@ RESERVE = Statement(
 
 # --- keys whose holder has lost its lease -------------------------------------------------------------
 
-# Whether the key `held` is validly reserved for a queued job. A NULL `delivery` marks a reservation: no run has taken the
-# key yet. A reservation lasts for one lease period, provided that its job exists and its queue is not paused.
+# Whether the key `held` is validly reserved for a job. A NULL `delivery` marks a reservation: no run has taken the
+# key yet. A reservation ends early if its job no longer waits, or if its queue is paused.
 _IS_RESERVED = f"""(
           held.delivery IS NULL
-          AND held.created_at > statement_timestamp() - %(lease)s::interval
-          AND EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = held.message_id OFFSET 0)
+          AND EXISTS (
+              SELECT 1 FROM {_waiting_job("held.message_id")} AS waiter WHERE {_RESERVED_UNTIL} > statement_timestamp()
+          )
           AND NOT {queue_paused("held.queue")}
       )"""
 

@@ -27,11 +27,11 @@ def let_pass(seconds):
     )
 
 
-def claim_waiting(limit=100, queues=("default",), queued=None, ahead=0.0):
+def claim_waiting(limit=100, queues=("default",), queued=None, ahead=0.0, worker=None):
     """Claim the jobs that wait for a rate limit, as a worker that has just started would."""
     backlog = Backlog(lambda queue: 0 if queue in queues else None)
     Scanner([backlog]).update(pacing.heads(list(BlockedExecution.objects.values_list("key", flat=True).distinct())))
-    return pacing.claim_waiting(backlog.choose(limit, queued or {}, ()), limit, uuid.uuid4(), 30, ahead)
+    return pacing.claim_waiting(backlog.choose(limit, queued or {}, ()), limit, worker or uuid.uuid4(), 30, ahead)
 
 
 def start_all(**more):

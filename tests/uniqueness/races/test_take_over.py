@@ -280,8 +280,7 @@ def test_a_key_that_is_held_until_executed_is_never_taken_over(how):
 
 KEY_OF_ANYBODY = without(
     "uniqueness.TAKE",
-    "WHERE held.message_id = excluded.message_id\n      AND held.strategy = 'while_executing'",
-    ("SET delivery", "SET message_id = excluded.message_id,\n        delivery"),
+    ("held.message_id = excluded.message_id", "true"),
 )
 
 

@@ -1,0 +1,261 @@
+"""
+Every waiting job gets its turn under every rule and allowed pair of rules, however slow its queue.
+
+Time passes in steps, by ageing the rows. A job stays in its queue for longer than a job's lease, a slot's lease and a first
+reservation. New jobs keep arriving, so that the first ones cannot simply wait until the others are gone.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import random
+from datetime import timedelta
+from itertools import combinations
+
+import pytest
+from django.apps import apps
+from django.db.models import DateTimeField
+
+from django_pgbus import (
+    ConcurrencyLimitExceeded,
+    JobNotUnique,
+    cancel,
+    circuit_breaker,
+    debounce,
+    ensures_uniqueness,
+    limits_concurrency,
+    limits_rate,
+    set_concurrency_limit,
+    task,
+)
+from django_pgbus.breakers import hooks as breaker_hooks
+from django_pgbus.compat import InvalidTask
+from django_pgbus.jobs import recover
+from django_pgbus.jobs.claim import pick_up
+from django_pgbus.limits.sweeps import PromotionSweep
+from django_pgbus.models import BlockedExecution, Delayed, Message
+from django_pgbus.queues.message import Level
+from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from tests.limits.rated import claim_waiting
+from tests.support.constrained import alone, alone_and_one, claim_and_pick_up, enqueue, keys, one, run
+from tests.support.queueing import COMMITTED, LEASE, claim, complete, fail, snooze, state
+from tests.support.sessions import execute
+from tests.tiers import examples
+
+pytestmark = COMMITTED
+
+STEP = LEASE * 1.5
+MAX_STEPS = 120
+OTHER_QUEUE = [Level("slow", 0)]
+AGED_TABLES = ("messages", "delayed", "blocked_executions", "uniqueness_keys", "rate_limits", "breakers")
+RULES = {
+    "key": {
+        "until_executed": ensures_uniqueness(),
+        "while_executing": ensures_uniqueness(strategy="while_executing"),
+        "keep_last": ensures_uniqueness(strategy="while_executing", on_conflict="keep_last"),
+        "dropping": ensures_uniqueness(strategy="while_executing", on_conflict="discard"),
+    },
+    "limit": {
+        "one": limits_concurrency(to=1, duration=LEASE),
+        "three": limits_concurrency(to=3, duration=LEASE),
+        "ordered": limits_concurrency(to=1, duration=LEASE, ordered=True),
+        "releasing": limits_concurrency(to=2, duration=LEASE, on_retry="release"),
+        "raising": limits_concurrency(to=3, duration=LEASE, on_conflict="raise"),
+    },
+    "rate": {"rate": limits_rate(to=1, per=STEP * 1.5)},
+    "debounce": {"debounce": debounce(wait=LEASE, at_most=STEP * 2)},
+    "breaker": {"breaker": circuit_breaker(on=ConnectionError, after=1, at_most=LEASE)},
+}
+
+
+def declare(name, *decorators):
+    """Add a task with these rules to this module, where a worker can find it."""
+
+    def function(): ...
+
+    function.__name__ = function.__qualname__ = name
+    for decorator in decorators:
+        function = decorator(function)
+    globals()[name] = task(function)
+    return globals()[name]
+
+
+def allowed_tasks():
+    rules = [(kind, name) for kind, variants in RULES.items() for name in variants]
+    pairs = [(first, second) for first, second in combinations(rules, 2) if first[0] != second[0]]
+    tasks = {}
+    for chosen in [*combinations(rules, 1), *pairs]:
+        label = "_and_".join(name for _, name in chosen)
+        with contextlib.suppress(InvalidTask):
+            tasks[label] = declare(f"under_{label}", *(RULES[kind][name] for kind, name in chosen))
+    return tasks
+
+
+TASKS = allowed_tasks()
+
+
+def let_pass(seconds):
+    """Age the rows. Only the leases of running jobs stay, as their heartbeats would renew them."""
+    for model in apps.get_app_config("pgbus").get_models():
+        if model._meta.managed and not model._meta.proxy and model._meta.db_table.removeprefix("pgbus_") in AGED_TABLES:
+            times = {field.column for field in model._meta.fields if isinstance(field, DateTimeField)}
+            changes = [f"{name} = {name} - interval '{seconds} s'" for name in times - {"leased_until", "claimed_at"}]
+            execute(f"UPDATE {model._meta.db_table} SET {', '.join(changes)}")
+    execute(
+        "UPDATE pgbus_semaphore_slots SET leased_until = leased_until - %s::interval"
+        " WHERE message_id NOT IN (SELECT id FROM pgbus_messages WHERE leased_until IS NOT NULL)",
+        [timedelta(seconds=seconds)],
+    )
+    recover.move_due(["default"])
+    PromotionSweep().sweep()
+
+
+def unfinished():
+    return {id for model in (Message, Delayed, BlockedExecution) for id in model.objects.values_list("id", flat=True)}
+
+
+class SlowQueue:
+    """Workers that reach each job of the default queue only after several steps."""
+
+    def __init__(self, seed):
+        self.random = random.Random(seed)
+        self.wait = self.random.randint(2, 4)
+        self.now = 0
+        self.queued_at = {}  # by position
+        self.ends_at = {}  # by run
+        self.setbacks = [self.random.choice([snooze, fail]), self.fail_in_outage]
+        self.succeeded = set()
+
+    def fail_in_outage(self, job):
+        breaker_hooks.excuses(job, ConnectionError(), may_retry=True)
+        fail(job)
+
+    def start(self, claimed):
+        for job in pick_up(claimed).taken:
+            self.ends_at[job] = self.now + self.random.randint(1, 2)
+
+    def step(self):
+        self.now += 1
+        let_pass(STEP)
+        for job in [job for job, end in self.ends_at.items() if end <= self.now]:
+            del self.ends_at[job]
+            if self.setbacks:
+                self.setbacks.pop()(job)
+            else:
+                self.succeeded |= complete(job)
+        self.start(claim(levels=OTHER_QUEUE))  # This queue has idle workers.
+        self.start(claim_waiting(worker=UNREGISTERED_WORKER))
+        ready = Message.objects.filter(queue="default", leased_until=None).values_list("position", flat=True)
+        reached = sum(self.queued_at.setdefault(position, self.now) + self.wait <= self.now for position in ready)
+        while reached:
+            count = self.random.randint(1, reached)
+            self.start(claim(limit=count, worker=UNREGISTERED_WORKER))
+            reached -= count
+
+    def finish(self, jobs, *, arriving):
+        while left := jobs & unfinished() or not self.succeeded:
+            assert self.now < MAX_STEPS, f"Still waiting: {left}"
+            offer(*arriving)
+            self.step()
+
+
+def offer(*tasks):
+    for offered in tasks:
+        with contextlib.suppress(JobNotUnique, ConcurrencyLimitExceeded):
+            offered.enqueue()
+
+
+@pytest.mark.parametrize("seed", range(examples(full=5, quick=1)))
+@pytest.mark.parametrize("name", TASKS)
+def test_every_job_gets_its_turn(name, seed):
+    offer(*[TASKS[name]] * 3)
+    SlowQueue(f"{name} {seed}").finish(unfinished(), arriving=[TASKS[name]])
+
+
+SHARED_KEY = ensures_uniqueness(key="progress", strategy="while_executing")
+RIVAL = declare("rival", SHARED_KEY)
+SHARED_RULES = {
+    "nothing": [],
+    "slot": [limits_concurrency(to=1, key="progress")],
+    "token": [limits_rate(to=1, per=STEP * 1.5, key="progress")],
+}
+NEEDS_BOTH = {name: declare(f"key_and_{name}", SHARED_KEY, *rules) for name, rules in SHARED_RULES.items()}
+NEEDS_NO_KEY = {name: declare(f"only_{name}", *rules) for name, rules in SHARED_RULES.items()}
+
+
+@pytest.mark.parametrize("name", SHARED_RULES)
+def test_a_job_gets_its_turn_while_other_tasks_keep_all_that_it_needs_busy(name):
+    queue = SlowQueue(name)
+    queue.setbacks.clear()
+    job = enqueue(NEEDS_BOTH[name])
+    rivals = [RIVAL.using(queue_name="slow"), NEEDS_NO_KEY[name]]
+    queue.finish({job}, arriving=rivals)
+    assert job in queue.succeeded
+
+
+def waiting_behind_a_run(*tasks):
+    """Park one job of each task for the key "a", and then free that key."""
+    enqueue(alone, "a")
+    holder = run()
+    ids = [enqueue(waiter, "a") for waiter in tasks]
+    claim_and_pick_up(levels=[Level("default", 0), *OTHER_QUEUE])
+    complete(holder)
+    return ids
+
+
+def test_jobs_whose_reservations_have_ended_need_no_second_pass_through_the_queue():
+    ids = waiting_behind_a_run(alone, alone, alone)
+    let_pass(STEP)
+    let_pass(STEP)
+    for id in ids:
+        assert complete(run(limit=1)) == {id}
+
+
+@pytest.mark.parametrize("delivery", [2, 2000])
+def test_a_queue_without_workers_does_not_keep_the_key(delivery):
+    stranded, other = waiting_behind_a_run(alone.using(queue_name="slow"), alone)
+    Message.objects.filter(id=stranded).update(delivery=delivery)
+    let_pass(LEASE * 3)
+    assert run().id == other
+
+
+def test_a_higher_priority_takes_a_reservation_and_an_older_job_does_not_take_its():
+    (old,) = waiting_behind_a_run(alone)
+    first, second = (enqueue(alone.using(priority=5), "a") for _ in range(2))
+    running = run(levels=[Level("default", 5)])
+    assert keys() == {"a": first}
+    let_pass(STEP)
+    complete(running)
+    claim_and_pick_up()
+    assert (state(old), keys()) == ("parked", {"a": second})
+
+
+def test_an_older_job_that_snoozes_leaves_a_full_reservation_alone():
+    enqueue(alone, "a")
+    looping = run()
+    waiting = enqueue(alone.using(queue_name="slow"), "a")
+    claim_and_pick_up(levels=OTHER_QUEUE)
+    snooze(looping, delay=1)
+    let_pass(2)
+    claim_and_pick_up()
+    assert (state(looping.id), keys()) == ("parked", {"a": waiting})
+
+
+@pytest.mark.parametrize("ending", ["paused", "cancelled"])
+def test_a_job_that_cannot_get_its_slot_loses_its_reservation(ending):
+    enqueue(alone, "a")
+    holder = run()
+    overdue = enqueue(alone_and_one, "a", "busy")
+    other = enqueue(alone, "a")
+    enqueue(one, "busy")
+    claim_and_pick_up()
+    run()  # This job has got the slot.
+    BlockedExecution.objects.filter(id=overdue).update(delivery=6)
+    complete(holder)
+    assert (state(overdue), keys()) == ("parked", {"a": overdue})
+    if ending == "paused":
+        set_concurrency_limit("busy", 0)
+    else:
+        cancel(str(overdue))
+    PromotionSweep().sweep()
+    assert run().id == other
