@@ -7,7 +7,6 @@ may add or remove arguments.
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import lru_cache
 from types import FunctionType
@@ -17,6 +16,7 @@ from django_pgbus.compat import AnyTask, TaskContext
 from django_pgbus.exceptions import InvalidPayloadType
 from django_pgbus.formats.payload import Payload, prepare
 from django_pgbus.reprs import short_repr, shorten
+from django_pgbus.signatures import read_signature
 
 # The signature check is not cached for calls with more keyword arguments than this, to keep the cache small.
 MAX_CACHED_KEYWORDS: Final = 50
@@ -29,7 +29,7 @@ def call_error(func: Callable[..., Any], positional: int, names: Collection[str]
         # (wrapt) forward it.
         return None
     try:
-        inspect.signature(func, follow_wrapped=False).bind(*[None] * positional, **dict.fromkeys(names))
+        read_signature(func, follow_wrapped=False).bind(*[None] * positional, **dict.fromkeys(names))
     except TypeError as error:
         return shorten(str(error), 200)
     return None
@@ -55,7 +55,7 @@ def arguments_error(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any
 def check_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
     """Raise InvalidPayloadType (a TypeError) if a worker could never call the task with these arguments."""
     if error := arguments_error(task, args, kwargs):
-        parameters = inspect.signature(task.func, follow_wrapped=False).parameters
+        parameters = read_signature(task.func, follow_wrapped=False).parameters
         unknown = [name for name in kwargs if name not in parameters]
         message = f"{task.module_path}({', '.join(parameters)}) cannot be called with these arguments: {error}."
         if task.takes_context:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import inspect
 import sys
 from dataclasses import asdict
 from typing import Any, Final
@@ -14,6 +13,7 @@ from django_pgbus import features
 from django_pgbus.releases import call_shapes
 from django_pgbus.releases.kinds import Declaration, Kind
 from django_pgbus.releases.task_modules import KIND as MODULE_KIND
+from django_pgbus.signatures import read_signature
 from django_pgbus.tasks.lookup import import_task, task_at
 from django_pgbus.tasks.registry import task_modules, task_rules
 
@@ -53,7 +53,7 @@ def _declared_signatures() -> dict[str, Declaration]:
     for path, module in _imported_tasks().items():
         with contextlib.suppress(ImportError, TypeError, ValueError):  # A worker could not check this task's calls.
             task = import_task(path)
-            signature = inspect.signature(task.func, follow_wrapped=False)
+            signature = read_signature(task.func, follow_wrapped=False)
             found[path] = Declaration(module, call_shapes.terms_of(signature, takes_context=bool(task.takes_context)))
     return found
 

@@ -7,7 +7,6 @@ that way. Any other call is first bound to the task's parameters.
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from inspect import BoundArguments, Parameter, Signature
@@ -16,6 +15,7 @@ from typing import Any, Final
 from django_pgbus.compat import AnyTask
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.formats import payload
+from django_pgbus.signatures import read_signature
 
 POSITIONAL: Final = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 NAMED: Final = (*POSITIONAL, Parameter.KEYWORD_ONLY)
@@ -36,14 +36,14 @@ def call(function: Callable[..., str], task: AnyTask, args: Sequence[Any], kwarg
 def signature_of(function: Callable[..., Any]) -> Signature | None:
     """Return a function's signature, or None for a built-in that has none."""
     try:
-        return inspect.signature(function)
+        return read_signature(function)
     except (TypeError, ValueError):
         return None
 
 
 def task_signature(task: AnyTask) -> Signature:
     """Return the parameters that a caller of the task passes, which exclude the context."""
-    parameters = list(inspect.signature(task.func).parameters.values())
+    parameters = list(read_signature(task.func).parameters.values())
     return Signature(parameters[1:] if task.takes_context else parameters)
 
 

@@ -15,6 +15,7 @@ from inspect import Parameter, Signature
 from typing import Any, Final
 
 from django_pgbus.compat import AnyTask
+from django_pgbus.signatures import read_signature
 from django_pgbus.tasks import key_arguments
 from django_pgbus.tasks.key_arguments import NAMED, POSITIONAL, names_of
 
@@ -67,7 +68,7 @@ def _own_parameters(wrapper: Callable[..., Any], *, takes_context: bool) -> list
     """Return the parameters that a wrapper was defined with, except the context."""
     if not inspect.isfunction(wrapper) or hasattr(wrapper, "__signature__"):
         return list(_REST)
-    own = list(inspect.signature(wrapper, follow_wrapped=False).parameters.values())
+    own = list(read_signature(wrapper, follow_wrapped=False).parameters.values())
     names_context = takes_context and own and own[0].kind in POSITIONAL
     return own[1:] if names_context else own
 

@@ -15,6 +15,7 @@ from itertools import chain, repeat
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from django_pgbus.compat import AnyTask, AnyTaskResult
+from django_pgbus.signatures import read_signature
 from django_pgbus.tasks.calls import RESULT_ATTRIBUTES
 from django_pgbus.tasks.lookup import is_missing
 from django_pgbus.tasks.policy import policy_of
@@ -78,7 +79,7 @@ def secrets_of(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) ->
 
 def _defaults_of(func: Callable[..., Any]) -> list[tuple[str, Any]]:
     try:
-        parameters = inspect.signature(func).parameters.values()
+        parameters = read_signature(func).parameters.values()
     except (TypeError, ValueError):  # A key function may be a builtin without a signature.
         return []
     return [(one.name, one.default) for one in parameters if one.default is not one.empty]
@@ -126,7 +127,7 @@ def has_injected_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[s
     if not hasattr(task.func, "__wrapped__"):
         return False
     try:
-        inspect.signature(task.func).bind(*[None] * bool(task.takes_context), *args, **kwargs)
+        read_signature(task.func).bind(*[None] * bool(task.takes_context), *args, **kwargs)
     except TypeError:
         return True
     return False
@@ -135,7 +136,7 @@ def has_injected_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[s
 @lru_cache(maxsize=512)
 def parameters_of(func: Callable[..., Any], takes_context: bool) -> tuple[list[str], str, set[str], str]:  # noqa: FBT001
     """Return the positional parameter names, the name of *args, all parameter names, and the name of **kwargs."""
-    parameters = list(inspect.signature(func).parameters.values())[1 if takes_context else 0 :]
+    parameters = list(read_signature(func).parameters.values())[1 if takes_context else 0 :]
     by_position = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
     return (
         [parameter.name for parameter in parameters if parameter.kind in by_position],

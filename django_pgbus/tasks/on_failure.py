@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Callable
 from datetime import datetime
 from functools import lru_cache
@@ -14,6 +13,7 @@ from django_pgbus.formats.document import to_store
 from django_pgbus.jobs.constraints import Constraints, FailureTask
 from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.reprs import short_repr
+from django_pgbus.signatures import read_signature
 from django_pgbus.tasks.calls import call_error
 from django_pgbus.tasks.policy import PREFIX
 
@@ -73,7 +73,7 @@ def _misfit(func: Callable[..., Any], skipped: int, follower: Callable[..., Any]
 
 
 def _parameters(func: Callable[..., Any]) -> list[Parameter]:
-    return list(inspect.signature(func, follow_wrapped=False).parameters.values())
+    return list(read_signature(func, follow_wrapped=False).parameters.values())
 
 
 def described(task: AnyTask | None) -> FailureTask | None:
@@ -106,4 +106,4 @@ def _inherited_secrets(task: AnyTask, follower: AnyTask) -> list[str]:
 
 @lru_cache(maxsize=1024)  # Each enqueue describes the task again.
 def _layout(func: Callable[..., Any], skipped: int) -> list[tuple[str, int]]:
-    return [(one.name, one.kind) for one in list(inspect.signature(func).parameters.values())[skipped:]]
+    return [(one.name, one.kind) for one in list(read_signature(func).parameters.values())[skipped:]]

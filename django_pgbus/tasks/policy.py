@@ -15,6 +15,7 @@ from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import ChildFailed, GiveUp, InvalidHandler, InvalidQueue, ReceiveTimeout, WorkflowError
 from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
+from django_pgbus.signatures import read_signature
 
 # The function attribute in which decorators below `@task` store their options.
 OPTIONS_ATTRIBUTE: Final = "_pgbus_declared"
@@ -168,7 +169,7 @@ def checked_backoff(value: object, second: str = "task_result") -> Backoff | Non
     if inspect.iscoroutinefunction(value):
         raise InvalidTask(f"{expected}, got an async function.")
     try:
-        inspect.signature(value).bind(None, None)
+        read_signature(value).bind(None, None)
     except TypeError as error:
         raise InvalidTask(
             f"{expected}, but {short_repr(getattr(value, '__name__', value))} cannot be called with two arguments: {error}."
@@ -215,7 +216,7 @@ def checked_sensitive(value: object, func: Callable[..., Any]) -> tuple[str, ...
             f"sensitive must be a tuple of argument names, such as ({short_repr(str(value))},), got {short_repr(value)}."
         )
     names = tuple(value)
-    parameters = inspect.signature(func).parameters
+    parameters = read_signature(func).parameters
     takes_any = any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
     for name in names:
         if not isinstance(name, str):

@@ -22,6 +22,7 @@ from django_pgbus.jobs.constraints import NO_CONSTRAINTS, B, Bound, Constraints
 from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.releases import known
 from django_pgbus.reprs import short_repr
+from django_pgbus.signatures import read_signature
 from django_pgbus.tasks import default_keys, key_arguments, on_failure, tenant_keys
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import Masked, scrubbed, secrets_of
@@ -172,7 +173,7 @@ def _misleading_key(rule: Rule, task: AnyTask) -> str | None:
     """Refuse a constant such as "order_id" or "order-{order_id}", which would make unrelated jobs duplicates."""
     if not isinstance(rule.key, str):
         return None
-    if rule.key not in inspect.signature(task.func).parameters and not KEY_TEMPLATE.search(rule.key):
+    if rule.key not in read_signature(task.func).parameters and not KEY_TEMPLATE.search(rule.key):
         return None
     return (
         f"has the key {short_repr(rule.key)}, which seems to refer to an argument, but a string is the same key for all "

@@ -12,6 +12,7 @@ from celery import Celery, Task
 from django_pgbus.contrib.celery.lookup import celery_app
 from django_pgbus.releases import call_shapes
 from django_pgbus.releases.needs import Need
+from django_pgbus.signatures import read_signature
 
 _HOOKS: Final = ("__call__", "before_start")  # They can change the arguments before the function gets them.
 
@@ -46,8 +47,8 @@ def signature_of(task: Any) -> inspect.Signature | None:
         plain = function.__func__ if inspect.ismethod(function) else function
         if hasattr(plain, "__signature__") or type(plain) is not FunctionType:
             return None  # A decorator may show the signature of the function that it wraps.
-        return inspect.signature(function, follow_wrapped=False)
-    except (AttributeError, NameError, TypeError, ValueError):
+        return read_signature(function, follow_wrapped=False)
+    except (AttributeError, TypeError, ValueError):
         return None
 
 

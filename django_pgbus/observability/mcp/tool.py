@@ -9,11 +9,12 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Final, get_type_hints
+from typing import Any, Final, get_type_hints  # noqa: TID251 (tools are our own functions)
 
 from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError, create_model
 
 from django_pgbus.observability.mcp.formatting import Refused
+from django_pgbus.signatures import read_signature
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,7 +32,7 @@ class Tool:
         """Create a tool from a function. The function's docstring becomes the tool's description."""
         hints = get_type_hints(function, include_extras=True)
         output_adapter = hints.pop("return")
-        parameters = inspect.signature(function).parameters
+        parameters = read_signature(function).parameters
         given: dict[str, Any] = {
             name: (hint, ... if parameters[name].default is inspect.Parameter.empty else parameters[name].default)
             for name, hint in hints.items()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import json
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -20,6 +19,7 @@ from django_pgbus.schedules.beat.entries import BeatEntry, UntranslatableError, 
 from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, Definition, Target, check_name, encode_arguments
 from django_pgbus.schedules.jobs import backend_of
 from django_pgbus.schedules.operations import pause_schedule, schedule
+from django_pgbus.signatures import read_signature
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.masking import masked
 
@@ -166,7 +166,7 @@ def _is_same_call(one: Definition, other: Definition) -> bool:
     if one.target.path != other.target.path:
         return False
     task = one.target.load()
-    signature = inspect.signature(task.func, follow_wrapped=False)
+    signature = read_signature(task.func, follow_wrapped=False)
 
     def values(definition: Definition) -> Mapping[str, object]:
         args, kwargs = payload.decode(definition.payload)
