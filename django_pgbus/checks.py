@@ -68,6 +68,7 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W038  a rule decorator is on a function that is not a task
     W039  a key function does not fit its task
     W040  CELERY_BEAT is set while django-celery-beat is installed
+    W041  celery-singleton keeps its locks at the broker's URL
     I001  pgbus overrides the `runworker` command of Channels
     I020  Celery's result backend shares the broker's server
     I021  Flower is installed

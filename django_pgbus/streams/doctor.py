@@ -9,6 +9,7 @@ from typing import Any, Final
 from django_pgbus.brokers.remote import GROUP, STREAM
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.plugins.findings import Finding, Grade
+from django_pgbus.reprs import first_few
 from django_pgbus.streams import declarations, group_sql, groups, logs, logs_sql, partitions, range_sql, sql, stats
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.stats import GroupState, HeldByEntry, HeldByGap, HeldByLease, Hold, StreamState, Writer
@@ -16,6 +17,7 @@ from django_pgbus.streams.stream import streams
 from django_pgbus.tasks.lookup import autodiscover
 
 MAX_STREAMS: Final = 200
+MAX_NAMES: Final = 5  # in one finding
 MAX_LAG_SECONDS: Final = 300.0  # Warn if a group's oldest unhandled entry is older than this.
 # Warn if a consumer group waits for an uncommitted append whose transaction is older than this.
 MAX_WRITER_AGE_SECONDS: Final = 60.0
@@ -30,6 +32,7 @@ def check() -> Iterator[Finding]:
         *_logs(known),
         *_partitions(),
         *_outdated(),
+        *_publications(),
         *_halted_groups(known),
         *_groups(known),
         *_never_followed(known),
@@ -91,6 +94,29 @@ def _outdated() -> Iterator[Finding]:
             f"{first}Run `manage.py migrate` as the owner of the tables.",
             row.name,
         )
+
+
+def _publications() -> Iterator[Finding]:
+    """Report publications of streams. Logical replication does not create new partitions on the subscriber."""
+    for row in logs_sql.PUBLICATIONS.rows():
+        names = first_few(row.streams, MAX_NAMES)
+        if row.is_via_root:  # The rest of the remedy is on the subscriber, which this database cannot see.
+            yield Finding(
+                Grade.OK,
+                "streams",
+                f"the publication {row.name} publishes {names} through the parent table; whether its subscribers have "
+                "a partition for new entries was not checked",
+            )
+        else:
+            yield Finding(
+                Grade.WARN,
+                "streams",
+                f"the publication {row.name} will include the new partitions of {names}: a subscriber that lacks one "
+                "stops applying changes to every table",
+                "Publish only the tables that you need, or set publish_via_partition_root and give the subscriber a "
+                'DEFAULT partition. Follow "Logical replication" in the streams reference, so that no entry is skipped.',
+                row.name,
+            )
 
 
 def _halted_groups(known: list[StreamState]) -> Iterator[Finding]:

@@ -279,6 +279,22 @@ PARTITION_INDEXES = Statement(
     ORDER BY number
     """
 )
+# Lists the publications that will include the future partitions of streams. The view pg_publication_tables cannot tell
+# them from a publication that names single partitions.
+PUBLICATIONS = Statement(
+    sql="""
+    SELECT quote_ident(publication.pubname) AS name, publication.pubviaroot AS is_via_root,
+           array_agg(log.name::text ORDER BY log.name) AS streams
+    FROM pg_publication AS publication
+    CROSS JOIN pgbus_streams AS log
+    JOIN pg_class AS parent ON parent.oid = to_regclass('pgbus_stream_' || log.id)
+    WHERE publication.puballtables
+       OR EXISTS (SELECT FROM pg_publication_rel WHERE prpubid = publication.oid AND prrelid = parent.oid)
+       OR EXISTS (SELECT FROM pg_publication_namespace WHERE pnpubid = publication.oid AND pnnspid = parent.relnamespace)
+    GROUP BY publication.pubname, publication.pubviaroot
+    ORDER BY publication.pubname
+    """
+)
 # Whether a partition has its unique index, and nobody has chosen its replica identity.
 LACKS_IDENTITY = Statement(
     sql="""

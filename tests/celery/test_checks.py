@@ -107,6 +107,28 @@ def test_a_second_app_must_use_pgbus_too(project, module):
     assert (message.id, ":sender" in message.msg, "secret" in str(message)) == ("pgbus.W027", True, False)
 
 
+@pytest.mark.parametrize(
+    ("values", "blocks"),
+    [
+        ({}, [True]),
+        ({"CELERY_BROKER_URL": "memory://"}, [True]),
+        ({"CELERY_SINGLETON_BACKEND_URL": "pgbus://"}, [True]),
+        ({"CELERY_RESULT_BACKEND": "rediss://localhost"}, [True]),
+        ({"CELERY_SINGLETON_BACKEND_CLASS": "shop.CacheLocks"}, [False]),
+        ({"CELERY_SINGLETON_BACKEND_URL": "redis://localhost"}, []),
+        ({"CELERY_RESULT_BACKEND": "redis://localhost"}, []),
+    ],
+)
+def test_celery_singleton_needs_another_url_than_the_brokers(project, values, blocks):
+    class Singleton(Task):
+        __module__ = "celery_singleton.singleton"
+
+    app = project(**values)
+    app.task(name="reindex", base=Singleton, shared=False)(ids)
+    found = [one for one in findings.findings(findings.Project(app=app, tasks=app.tasks)) if one.id == "pgbus.W041"]
+    assert [(one.names, one.blocks) for one in found] == [(["reindex"], one) for one in blocks]
+
+
 def test_tasks_that_take_a_lock_are_named_unless_they_are_sent_at_once(project, settings):
     class Locking(Task):
         def apply_async(self, *args, **kwargs):

@@ -158,6 +158,46 @@ def test_a_logical_cut_over(old, new):
     assert drain(new) == [1, 2, 3, 4]
 
 
+def test_the_remedies_for_a_subscriber_that_lacks_new_partitions(old, new):
+    def append_in_partition(number):
+        old.sql(f"SELECT pgbus_attach_partition(1, {number})")
+        old.sql(f"SELECT setval('pgbus_stream_1_position', {number} * partition_size) FROM pgbus_streams WHERE id = 1")
+        append(old, number)
+
+    def catch_up():
+        entries = "SELECT position FROM pgbus_stream_1 ORDER BY 1"
+        until(lambda: new.sql("SELECT bool_and(srsubstate = 'r') FROM pg_subscription_rel") == [True], 60)
+        until(lambda: new.sql(entries) == old.sql(entries), 60)
+
+    manage(old, "migrate")
+    old.run("pg_dump", "-Fc", "--schema-only", "-f", "schema")
+    old.sql("CREATE PUBLICATION warehouse FOR TABLE pgbus_streams, pgbus_stream_1")
+    new.create().start("wal_retrieve_retry_interval=200ms")
+    new.run("pg_restore", "--exit-on-error", "-d", "postgres", old.folder / "schema")
+    new.sql(f"CREATE SUBSCRIPTION copy CONNECTION 'host={old.folder} user=postgres' PUBLICATION warehouse")
+    catch_up()
+
+    append_in_partition(3)
+    until(lambda: new.sql("SELECT apply_error_count > 0 FROM pg_stat_subscription_stats") == [True], 60)
+    new.sql("SELECT pgbus_attach_partition(1, 3)")
+    new.sql("ALTER SUBSCRIPTION copy REFRESH PUBLICATION")
+    catch_up()
+
+    old.sql("ALTER PUBLICATION warehouse SET (publish_via_partition_root = true)")
+    new.sql("SELECT pgbus_attach_partition(1, n) FROM generate_series(4, 5) AS n")
+    new.sql("ALTER SUBSCRIPTION copy REFRESH PUBLICATION WITH (copy_data = false)")
+    append_in_partition(5)
+    catch_up()
+
+    new.sql("CREATE TABLE pgbus_stream_1_rest PARTITION OF pgbus_stream_1 DEFAULT")
+    new.sql("ALTER TABLE pgbus_stream_1_rest REPLICA IDENTITY USING INDEX pgbus_stream_1_rest_position_idx")
+    append_in_partition(6)
+    catch_up()
+    assert new.sql("SELECT count(*) FROM pgbus_stream_1") == [3]
+    old.sql("DELETE FROM pgbus_stream_1")
+    catch_up()
+
+
 def test_point_in_time_recovery(old, new):
     old.sql("ALTER SYSTEM SET wal_keep_size = '1GB'")
     old.sql("SELECT pg_reload_conf()")

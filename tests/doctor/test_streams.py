@@ -72,6 +72,24 @@ def test_a_group_without_a_worker_is_named(look: Look, follows: str) -> None:
     assert only(look("ledger/mail, ledger/totals"), "stream(s), ")[0] == Grade.OK
 
 
+@pytest.mark.parametrize(
+    ("published", "grades"),
+    [
+        ("ALL TABLES", [Grade.WARN]),
+        ("TABLES IN SCHEMA CURRENT_SCHEMA", [Grade.WARN]),
+        ("TABLE {log}", [Grade.WARN]),
+        ("ALL TABLES WITH (publish_via_partition_root)", [Grade.OK]),
+        ("TABLE {log}_p0, pgbus_streams", []),
+    ],
+)
+def test_a_publication_of_future_partitions_is_named(look: Look, published: str, grades: list[Grade]) -> None:
+    execute(f"CREATE PUBLICATION warehouse FOR {published.format(log=log(a_stream()))}")
+    try:
+        assert [grade for grade, said in look() if "warehouse" in said] == grades
+    finally:
+        execute("DROP PUBLICATION warehouse")
+
+
 def test_a_project_without_streams_passes(look: Look) -> None:
     assert [grade for grade, _ in look()] == [Grade.OK]
 

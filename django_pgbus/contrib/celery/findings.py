@@ -124,6 +124,7 @@ def findings(project: Project) -> Iterator[Finding]:
         _queues,
         _foreign_tasks,
         _transactions,
+        _singleton_locks,
         _serializers,
         _extensions,
         _control,
@@ -482,6 +483,27 @@ def _transactions(project: Project) -> Iterator[Finding]:
             names=places,
             blocks=False,
             is_check=False,
+        )
+
+
+def _singleton_locks(project: Project) -> Iterator[Finding]:
+    conf = project.app.conf
+    if (url := conf.get("singleton_backend_url")) is not None:
+        uses_broker = str(url).startswith("pgbus:")
+    else:  # The library prefers the result backend only with this scheme, and not with rediss://.
+        uses_broker = not str(conf.get("result_backend")).startswith("redis://")
+    names = [name for name, task in sorted(project.tasks.items()) if task_classes.is_singleton(task)]
+    if names and uses_broker:
+        backend = conf.get("singleton_backend_class")
+        needs_url = backend is None or "redis" in str(backend).lower()  # A project's own backend may ignore the URL.
+        yield Finding(
+            id="pgbus.W041",
+            message="celery-singleton keeps its locks at the broker's URL, but pgbus:// is not a Redis server. With the "
+            "library's Redis backend, every send of its tasks fails.",
+            hint="Set CELERY_SINGLETON_BACKEND_URL to the URL of Redis.",
+            names=names,
+            blocks=needs_url,
+            is_check=needs_url,
         )
 
 

@@ -27,6 +27,11 @@ def refuse_batched(task: Any) -> None:
         )
 
 
+def is_singleton(task: Any) -> bool:
+    """Return whether a task's class comes from celery-singleton."""
+    return any(base.__module__.partition(".")[0] == "celery_singleton" for base in type(task).__mro__)
+
+
 def locks_when_sent(task: Any) -> bool:
     """
     Return whether sending a task takes a lock that a rollback would not release, as celery-once and celery-singleton do.
