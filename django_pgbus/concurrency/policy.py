@@ -147,6 +147,7 @@ class BoundLimit(Bound):
     """The concurrency key of one job, with its limit (`to`) and the `duration` of its slot's lease in seconds."""
 
     option = "limit"
+    prevents_overlap = True
     waits_for = "semaphore"
     ordered: ClassVar[bool] = False
     texts = Texts(

@@ -12,7 +12,7 @@ from types import CoroutineType
 from typing import Any, Final, TypeVar
 
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
-from django_pgbus.execution import timeouts
+from django_pgbus.execution import aborting, timeouts
 from django_pgbus.queues.message import Delivery, Stop
 
 T = TypeVar("T")
@@ -116,11 +116,13 @@ async def await_while_leased(delivery: Delivery, call: Awaitable[T]) -> T:
             pending.cancel()
             while not pending.done():
                 await asyncio.wait([pending], timeout=timeouts.HARD_MARGIN_SECONDS)
-                if delivery.stop is Stop.LEASE_LOST:  # Its cleanup may have replaced the cancellation with an error.
+                if aborting.must_abort(delivery):  # Its cleanup may have replaced the cancellation with an error.
                     pending.cancel()
             await asyncio.gather(pending, return_exceptions=True)
             if delivery.stop is Stop.CANCELLED:
                 raise JobCancelled
+            if not (aborting.may_be_lost(delivery) or pending.cancelled() or pending.exception()):
+                break  # The coroutine has finished its work, and the lease was renewed.
             raise TaskSuperseded("The job lost its lease and may be running in another worker.")
         await asyncio.wait([pending], timeout=LEASE_POLL_SECONDS)
     return pending.result()

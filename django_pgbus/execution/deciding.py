@@ -311,6 +311,10 @@ def _fail_by_policy(run: JobRun, error: BaseException, failure: FailureDescripti
     is_forbidden = _forbids_retry(run, error)
     step = next_step(run.delivery.attempts, run.max_attempts, is_forbidden=is_forbidden, has_returned=run.returned)
 
+    # The job has done its work, but the database could not record that.
+    if shortages.excuses_bookkeeping(run.delivery, error, is_final=step != "retry"):
+        return _postponed(run, None, _error_entry(run, error, failure))
+
     # A feature, such as an open circuit breaker, lets the job keep its attempt.
     if excuse := _ask_for_excuse(run, error, may_retry=not is_forbidden, is_last=step == "exhausted"):
         entry = _error_entry(run, error, failure) | {"excused": True}
@@ -394,13 +398,17 @@ def _excuse_for(delivery: Delivery, error: BaseException, *, may_retry: bool, is
     return next(filter(None, hooks.excuses(delivery, error, may_retry=may_retry, is_last=is_last)), None)
 
 
-def _postponed(run: JobRun, shortage: shortages.Shortage, entry: dict[str, Any]) -> Outcome:
-    """Return the outcome of a run that is excused for a shortage. Its stored error counts the excuses."""
+def _postponed(run: JobRun, shortage: shortages.Shortage | None, entry: dict[str, Any]) -> Outcome:
+    """Return the outcome of a run that is excused for a database problem. Its stored error counts the excuses."""
     count = shortages.excuses_used(run.delivery) + 1
     outcome = snoozed(run.sender, run.call, shortages.delay_after(count))
     if not isinstance(outcome, Rescheduled):  # The job would expire before then.
         return outcome
-    return replace(outcome, error=json.dumps(entry | {"shortages": count}), shortage=shortage.value)
+    return replace(
+        outcome,
+        error=json.dumps(entry | {"shortages": count}),
+        shortage=shortage.value if shortage else outcome.shortage,
+    )
 
 
 def _after_backoff(call: Call, error: BaseException, step: NextStep) -> tuple[float | None, NextStep]:

@@ -59,7 +59,7 @@ from django_pgbus.execution.outcomes import (
 )
 from django_pgbus.execution.reporting import asend_safely, masked
 from django_pgbus.execution.runnable import Call, Fate, Runnable, RunnableTask, load
-from django_pgbus.execution.timeouts import TimeoutWatch
+from django_pgbus.execution.timeouts import TimeoutWatch, aborting_queries
 from django_pgbus.formats.document import PLAIN_PREFIX
 from django_pgbus.jobs import end, hooks
 from django_pgbus.jobs.constraints import readable
@@ -424,7 +424,7 @@ class Executor:
         timeout = run.runnable.policy.timeout
         remaining = None if timeout is None else max(0.0, run.call.began + timeout - time.monotonic())
         coroutine = awaiting.await_with_steps(run.delivery, coroutine)
-        with self._watch.awaiting(run.delivery, remaining, self._on_armed):
+        with self._watch.awaiting(run.delivery, remaining, self._on_armed), aborting_queries(run.delivery):
             return async_to_sync(await_while_leased)(
                 run.delivery, await_with_timeout(remaining, coroutine, declared=timeout)
             )
@@ -438,6 +438,7 @@ class Executor:
         """
         for tries in range(1, MAX_CONFLICT_TRIES + 1):
             committed = threading.Event()
+            success = None
             try:
                 if tries == 1 and run.delivery.start is not None:
                     # Connect first. Connecting after the token is spent would make the job start too late for its limit.
@@ -471,6 +472,8 @@ class Executor:
                     continue
                 if is_connection_loss(error) and not shortages.behind(error) and self._settled_before(run):
                     break
+                if success is not None:
+                    shortages.mark_bookkeeping_error(error)
                 raise
             break
         endings.succeeded(run.call, value)

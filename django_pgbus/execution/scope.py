@@ -19,6 +19,7 @@ from typing import Any, Final, TypeVar
 
 from django_pgbus import signals
 from django_pgbus.execution import programs
+from django_pgbus.execution.aborting import LeasedWork
 from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.postgres import cancelling
 from django_pgbus.queues.message import Delivery, current_job, handler_job
@@ -55,6 +56,8 @@ class Scope:
         self.tenants: dict[str, Any] = {}
         self.stoppable = False
         self.stopped = False
+        self.stopped_at: float | None = None  # the monotonic time of the first stop
+        self.held: LeasedWork | None = None  # set for a run that is interrupted if it loses its lease
         self.finished = False  # the job was stopped, and its function has returned
         self.closed = False
         self._mark: str | None = None
@@ -105,6 +108,7 @@ class Scope:
         # List what to terminate before making any system call. Such a call releases the GIL, and the job's thread could
         # then start cleanup statements or subprocesses, which must be left running.
         statements, known, now = self.statements.copy(), self.programs.copy(), time.monotonic()
+        self.stopped_at = self.stopped_at or now
         self.stopped = True
         if self._mark is not None:
             self._earlier_marks.append(self._mark)
@@ -153,6 +157,8 @@ class _ThreadState(threading.local):
     scope: Scope | None = None
     # True while this pool thread runs a call that its job submitted before the job was stopped.
     before_stop = False
+    # Called before each query of a call that no interrupt reaches; see `timeouts.QueryGuard`.
+    query_guard: Callable[[], None] | None = None
     context = Context()  # Each job of this thread runs in a copy of this context.
 
 

@@ -25,7 +25,14 @@ from django.db import DEFAULT_DB_ALIAS
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import GiveUp, TaskTimeout
 from django_pgbus.execution.scope import Scope
-from django_pgbus.postgres.retrying import DISK_FULL, is_connection_loss, sqlstate
+from django_pgbus.postgres.retrying import (
+    DISK_FULL,
+    TRANSACTION_TIMEOUTS,
+    is_busy,
+    is_connection_loss,
+    is_temporary,
+    sqlstate,
+)
 from django_pgbus.postgres.session_state import mark_changed, state_of
 from django_pgbus.queues.message import Delivery, handler_job
 from django_pgbus.queues.run_state import LOCAL, TO_WORKER, RunState
@@ -253,7 +260,26 @@ def excuse(delivery: Delivery, error: BaseException) -> Shortage | None:
     """Return the shortage for which this run uses no attempt. A timeout counts if the run has waited for a connection."""
     waited = ConnectionWait.of(delivery).waited_for if isinstance(error, TaskTimeout) else None
     shortage = behind(error) or waited
-    return shortage if shortage and Excuses.of(delivery).are_allowed and excuses_used(delivery) < MAX_EXCUSES else None
+    return shortage if shortage and _has_excuses_left(delivery) else None
+
+
+def mark_bookkeeping_error(error: BaseException) -> None:
+    """Mark a temporary error of a statement that records a job's work. A transaction's length is the job's own doing."""
+    if is_temporary(error) and sqlstate(error) not in TRANSACTION_TIMEOUTS:
+        vars(error)["pgbus_bookkeeping"] = True
+
+
+def excuses_bookkeeping(delivery: Delivery, error: BaseException, *, is_final: bool) -> bool:
+    """
+    Return whether the run uses no attempt, because the database could not record its work.
+
+    The job itself may have caused a conflict or a lost connection, so those are excused only if they would end it.
+    """
+    return "pgbus_bookkeeping" in vars(error) and (is_final or is_busy(error)) and _has_excuses_left(delivery)
+
+
+def _has_excuses_left(delivery: Delivery) -> bool:
+    return Excuses.of(delivery).are_allowed and excuses_used(delivery) < MAX_EXCUSES
 
 
 def excuses_used(delivery: Delivery) -> int:

@@ -10,7 +10,7 @@ backoff, or becomes a dead letter if it has no attempts left. If the process had
 failure (`killed.py`).
 
 A run that has lost its lease has no hard limit for that reason, because ending the process would hit other jobs. If it
-catches `TaskSuperseded` and goes on, it gets `Aborted` every `HARD_MARGIN_SECONDS`.
+catches `TaskSuperseded` and goes on, it gets `Aborted` every `HARD_MARGIN_SECONDS`, unless `aborting.py` spares it.
 """
 
 from __future__ import annotations
@@ -28,7 +28,8 @@ from typing import Final, Protocol
 
 from django_pgbus import interrupts
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
-from django_pgbus.execution import scope
+from django_pgbus.execution import aborting, scope
+from django_pgbus.execution.aborting import LeasedWork
 from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.queues.message import Delivery, Stop
 from django_pgbus.tasks.policy import Policy
@@ -51,12 +52,6 @@ class Aborted(BaseException):
         """Return the interrupt that this stands for, with the same traceback."""
         kind = TaskSuperseded if job.stop is Stop.LEASE_LOST else JobCancelled if job.cancel_seen else TaskTimeout
         return kind().with_traceback(self.__traceback__)
-
-
-class LeasedWork(Protocol):
-    """Work that a worker holds under a lease: a job, or consecutive stream entries that were claimed together."""
-
-    superseded: bool
 
 
 class HardLimits(Protocol):
@@ -98,12 +93,12 @@ class _Armed(_Timed):
     def next_deadline(self) -> float:
         if self.raised:
             return min(self.hard_limit, self.abort_at)
-        return min(self.deadline, self.soft_deadline)
+        return min(self.deadline, self.soft_deadline, self.abort_at)
 
     @property
     def is_lost(self) -> bool:
         """Return whether another worker may repeat the work, so that this run must stop."""
-        return self.held.superseded and not (isinstance(self.held, Delivery) and self.held.at_most_once)
+        return aborting.must_abort(self.held) if self.aborts else aborting.may_be_repeated(self.held)
 
     def stop_started(self) -> None:
         # Kill subprocesses only after interrupting the thread. Otherwise the job could see one exit and carry on as if it
@@ -136,6 +131,8 @@ class TimeoutWatch:
         deadline = time.monotonic() + timeout if timeout is not None else float("inf")
         thread_id, hard_limit = threading.get_ident(), deadline + HARD_MARGIN_SECONDS
         armed = _Armed(held, deadline, hard_limit, aborts=policy is not None and policy.aborts)
+        if armed.started is not None:
+            armed.started.held = held
         if policy is not None and policy.soft_timeout is not None:
             seconds, armed.soft_exception = policy.soft_timeout
             armed.soft_deadline = time.monotonic() + seconds
@@ -265,17 +262,21 @@ class TimeoutWatch:
         return stuck
 
     def _interrupt_if_due(self, thread: int, armed: _Armed, now: float) -> None:
+        if not aborting.may_be_lost(armed.held):
+            armed.abort_at = float("inf")
         if armed.abort_at <= now:
             # Repeat it, because failing cleanup code can replace it with an error that the job catches.
             armed.abort_at = now + HARD_MARGIN_SECONDS
-            self._stop(thread, armed, Aborted)
+            if aborting.must_abort(armed.held):
+                self._stop(thread, armed, Aborted)
         elif armed.stuck or armed.raised:
             return
         elif armed.deadline <= now:
             self._stop(thread, armed, TaskTimeout)
-        elif armed.is_lost:
+        elif armed.is_lost and armed.abort_at == float("inf"):
             armed.abort_at = now + HARD_MARGIN_SECONDS
             self._stop(thread, armed, TaskSuperseded)
+            armed.raised = armed.aborts or aborting.is_gone(armed.held)  # A run that may go on keeps its timeout.
         elif armed.soft_exception is not None and armed.soft_deadline <= now:
             armed.soft_deadline = float("inf")
             interrupts.send(thread, armed.soft_exception, self._raise_in)
@@ -355,6 +356,49 @@ class SignalWatch(TimeoutWatch):
         # The worker process signals a child that is overdue. A C call that checks for signals, such as a regular
         # expression, then releases the GIL here, so that the thread which calls `interrupt()` can run.
         time.sleep(0.001)
+
+
+class QueryGuard:
+    """
+    Aborts a lost run's call in `sync_to_async()` or an executor at its next query, because no interrupt reaches it.
+
+    Like the run's own thread, the call gets `HARD_MARGIN_SECONDS` to clean up, and again after each `Aborted`.
+    """
+
+    def __init__(self, started: scope.Scope) -> None:
+        self._started = started
+        self._margin_began = time.monotonic()
+        self._noticed_at: float | None = None
+
+    @contextlib.contextmanager
+    def applied(self) -> Iterator[None]:
+        """Guard this thread's queries during the block."""
+        outer = scope.thread_state.query_guard
+        try:
+            scope.thread_state.query_guard = self._check
+            yield
+        finally:
+            scope.thread_state.query_guard = outer
+
+    def _check(self) -> None:
+        held = self._started.held
+        if held is None or not held.superseded:
+            return
+        now = time.monotonic()
+        self._noticed_at = self._noticed_at or self._started.stopped_at or now
+        if not aborting.must_abort(held):
+            self._margin_began = now
+        elif now >= max(self._margin_began, self._noticed_at) + HARD_MARGIN_SECONDS:
+            self._margin_began = now
+            raise Aborted
+
+
+def aborting_queries(held: LeasedWork) -> contextlib.AbstractContextManager[None]:
+    """Apply a `QueryGuard` to this thread, while it waits for a coroutine and runs its `sync_to_async()` calls."""
+    if (started := scope.current()) is None:
+        return contextlib.nullcontext()
+    started.held = held
+    return QueryGuard(started).applied()
 
 
 @contextlib.contextmanager

@@ -23,6 +23,7 @@ from django.db.backends.signals import connection_created
 from django_pgbus import patches
 from django_pgbus.execution import programs, shortages, threads
 from django_pgbus.execution.scope import Scope, current, of_process, thread_state
+from django_pgbus.execution.timeouts import QueryGuard
 from django_pgbus.isolation import helper_threads, kept_sessions
 from django_pgbus.postgres import cancelling
 from django_pgbus.postgres.session_state import SessionState, driver_options, mark_changed, settings_of, state_of
@@ -56,6 +57,8 @@ def _raise_if_job_stopped(scope: Scope) -> None:
     """Raise CancelledError in an executor call whose job was interrupted, so that it cannot overlap the job's retry."""
     if scope.finished and thread_state.before_stop:
         raise CancelledError("The job that submitted this call was stopped.")
+    if thread_state.query_guard is not None:
+        thread_state.query_guard()
 
 
 # --- programs and threads -------------------------------------------------------------------------------
@@ -120,10 +123,15 @@ def _prepare_pool_call(scope: Scope, executor: Any, call: Callable[[], Any]) -> 
     return partial(
         helper_threads.run_for,
         scope,
-        call,
+        partial(_guarded, QueryGuard(scope), call),
         before_stop=not scope.stopped,
         cleans_itself=executor is SyncToAsync.single_thread_executor,
     )
+
+
+def _guarded(guard: QueryGuard, call: Callable[[], Any]) -> Any:
+    with guard.applied():
+        return call()
 
 
 # --- statements -----------------------------------------------------------------------------------------

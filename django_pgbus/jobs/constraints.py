@@ -58,6 +58,7 @@ class Bound:
     texts: ClassVar[Texts]
     waits_for: ClassVar[str]  # the `waits_for` value of a job that this rule has parked
     is_exclusive: ClassVar[bool] = False  # whether the key is one that only one job or batch can hold
+    prevents_overlap: ClassVar[bool] = False  # whether a run holds a slot or key that keeps other runs out
     needs_cleanup: ClassVar[bool] = True  # whether an `on_end` hook has work to do when the job succeeds
     requires: ClassVar[frozenset[str]] = frozenset()  # the features that a worker needs to enforce the rule
 

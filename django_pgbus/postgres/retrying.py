@@ -20,6 +20,9 @@ LOCK_NOT_AVAILABLE = "55P03"
 # The SQLSTATEs of a serialization failure, a deadlock and a lock timeout.
 CONFLICTS = frozenset({"40001", "40P01", LOCK_NOT_AVAILABLE})
 MAX_ATTEMPTS = 5
+TRANSACTION_TIMEOUTS = frozenset({"25P03", "25P04"})
+# How long a job's thread repeats the write of finished work while `is_busy()`. The value itself may be what times out.
+MAX_BUSY_SECONDS = 3600.0
 CONNECTION_ERRORS = (OperationalError, InterfaceError, psycopg.OperationalError, psycopg.InterfaceError)
 # Matches the error messages of a failed login, which libpq reports only as text, without a SQLSTATE. A message that is
 # not in English does not match this pattern, and is treated as a temporary outage.
@@ -60,6 +63,11 @@ def is_server_trouble(error: BaseException) -> bool:
     # SQLSTATE 53: out of memory or disk. 57: cancelled. 58: I/O error. Internal errors (XX) are excluded: they may be
     # permanent.
     return (sqlstate(error) or "").startswith(("53", "57", "58"))
+
+
+def is_busy(error: BaseException) -> bool:
+    """Return whether the connection works, but the statement timed out or the server lacked a resource."""
+    return sqlstate(error) == LOCK_NOT_AVAILABLE or (is_server_trouble(error) and not is_connection_loss(error))
 
 
 def is_outage(error: BaseException) -> bool:

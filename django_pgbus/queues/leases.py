@@ -11,6 +11,16 @@ from dataclasses import dataclass, field
 from django_pgbus import features
 from django_pgbus.queues import lease_sql
 from django_pgbus.queues.message import Delivery, token_arrays
+from django_pgbus.queues.run_state import FLAG_TO_CHILD, RunState
+
+
+class LeaseDoubt(RunState):
+    """Why a run is marked as `superseded`. That flag is never cleared, because it explains an interrupt on its way."""
+
+    # The lease was not renewed in time. It may yet be, for example after a restart of the database.
+    was_overdue: bool = field(default=False, metadata=FLAG_TO_CHILD)
+    # The database has shown that the lease is lost.
+    is_gone: bool = field(default=False, metadata=FLAG_TO_CHILD)
 
 
 class HeldDeliveries:
@@ -32,6 +42,7 @@ class HeldDeliveries:
             for delivery in deliveries:
                 older = self._by_id.get(delivery.id)
                 if older is not None and older is not delivery and not older.ended:
+                    LeaseDoubt.of(older).is_gone = True
                     older.superseded = True
                     replaced.append(older)
                 self._by_id[delivery.id] = delivery
@@ -124,7 +135,10 @@ def _mark_superseded(held: HeldDeliveries, not_renewed: list[Delivery]) -> list[
         if delivery.token in still_leased:
             continue
         # The row is also gone if this process has just stored the job's outcome. Do not report that as a lost lease.
-        if held.has(delivery) and not (delivery.superseded or delivery.ended):
+        if delivery.ended or not held.has(delivery):
+            continue
+        LeaseDoubt.of(delivery).is_gone = True
+        if not delivery.superseded:
             delivery.superseded = True
             superseded.append(delivery)
     return superseded
@@ -158,3 +172,8 @@ def last_confirmed(confirmed_at: float, lease: float) -> float:
     first_committed_at, last_sent_at = series()
     renewed_in_time = first_committed_at <= confirmed_at + lease
     return max(confirmed_at, last_sent_at) if renewed_in_time else confirmed_at
+
+
+def is_overdue(confirmed_at: float, lease: float) -> bool:
+    """Return whether a lease has expired by this process's clock."""
+    return last_confirmed(confirmed_at, lease) < time.monotonic() - lease

@@ -82,6 +82,7 @@ class BoundKey(Bound):
     """The uniqueness key of one job."""
 
     option = "unique"
+    prevents_overlap = True
     waits_for = "key"
     texts = Texts(
         title=_("uniqueness key"),

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from logging import WARNING
 from typing import Final
 
-from django_pgbus.execution import timeouts
+from django_pgbus.execution import aborting, timeouts
 from django_pgbus.jobs.constraints import readable
 from django_pgbus.log import log_without_signal
 from django_pgbus.queues.message import Delivery
@@ -49,6 +49,9 @@ class LostRuns:
                 continue
             if job.ended or not job.started:
                 del self._runs[job]
+                continue
+            if not aborting.must_abort(job):  # Keep following it, because it may yet lose its lease.
+                run.lost_at = run.cancelled_at = now
                 continue
             was_aborted = run.cancelled_at > run.lost_at
             if was_aborted and now >= run.cancelled_at + margin * CLEANUP_SHARE and not run.is_reported:

@@ -24,11 +24,11 @@ from django_pgbus.brokers.inbox.loop import InboxLoop
 from django_pgbus.conf import PROCESS, get_settings
 from django_pgbus.events import names as event_names
 from django_pgbus.events import subscriptions
+from django_pgbus.execution.aborting import LeasedWork as Leased
 from django_pgbus.execution.executor import Executor, Outcome
 from django_pgbus.execution.outcomes import Committed
 from django_pgbus.execution.shortages import ConnectionWait, Shortage
 from django_pgbus.execution.stop_signal import Grace, StopSignal
-from django_pgbus.execution.timeouts import LeasedWork as Leased
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.isolation import kept_sessions
 from django_pgbus.joblogs import capturing

@@ -9,7 +9,8 @@ from typing import Final, TypeVar
 from django.db import connections
 
 from django_pgbus.conf import database
-from django_pgbus.postgres.retrying import is_connection_loss, is_temporary
+from django_pgbus.execution import shortages, timeouts
+from django_pgbus.postgres.retrying import MAX_BUSY_SECONDS, is_busy, is_connection_loss, is_temporary
 
 T = TypeVar("T")
 
@@ -32,3 +33,16 @@ def with_reconnects(call: Callable[[], T]) -> T:
             connection.close()
         time.sleep(delay)
     return call()
+
+
+def while_busy(call: Callable[[], T], is_leaving: Callable[[], bool]) -> T:
+    """Like `with_reconnects()`, but also outlast a long lock, because giving up would repeat a finished step."""
+    deadline = time.monotonic() + MAX_BUSY_SECONDS
+    with timeouts.paused():
+        while True:
+            try:
+                return with_reconnects(call)
+            except Exception as error:
+                may_pass = is_busy(error) and not shortages.behind(error) and time.monotonic() < deadline
+                if not may_pass or is_leaving() or connections[database()].in_atomic_block:
+                    raise

@@ -29,7 +29,7 @@ from django.db import Error, connections, transaction
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, TaskSuperseded, TaskTimeout, WorkflowError
-from django_pgbus.execution import scope, threads
+from django_pgbus.execution import aborting, scope, shortages, threads
 from django_pgbus.execution.awaiting import main_task
 from django_pgbus.execution.backoff import snooze_seconds
 from django_pgbus.execution.outcomes import StepPending, Suspension, WorkerStopping
@@ -221,6 +221,8 @@ class WorkflowRun:
             # A stopped job begins no other step, and must end for the reason that it was stopped.
             if self.is_stopped or (only_outages and not is_outage(error)):
                 raise
+            if not only_outages:
+                shortages.mark_bookkeeping_error(error)
             self.halt(error)
 
     def cancellation(self, name: str) -> Failure | None:
@@ -341,7 +343,8 @@ class WorkflowRun:
     def is_stopped(self) -> bool:
         """Return whether the worker is stopping the job, which is never the outcome of a step."""
         delivery, started = self.delivery, scope.current()
-        return delivery.superseded or delivery.discard or delivery.hand_back or bool(started and started.stopped)
+        is_lost = aborting.may_be_lost(delivery)
+        return is_lost or delivery.discard or delivery.hand_back or bool(started and started.stopped)
 
     @property
     def is_cancelled(self) -> bool:
@@ -355,7 +358,7 @@ class WorkflowRun:
             raise delivery.halt
         if self.has_ended:
             raise Suspension("The run of the workflow has ended, so it cannot start another step.")
-        if (stop := delivery.stop) is Stop.LEASE_LOST:
+        if (stop := delivery.stop) is Stop.LEASE_LOST and self.is_stopped:
             self.halt_as_superseded()
         if stop is Stop.CANCELLED or self._cancel_requested:
             delivery.discard = delivery.cancel_seen = True

@@ -35,7 +35,7 @@ from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.workflows import retries, store
 from django_pgbus.workflows.chain_results import ChainResult
 from django_pgbus.workflows.errors import error_from_value, error_to_value
-from django_pgbus.workflows.outages import with_reconnects
+from django_pgbus.workflows.outages import while_busy, with_reconnects
 from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, decode, in_order
 from django_pgbus.workflows.scheduling import AsyncCall, current_call
 from django_pgbus.workflows.store import DONE, FAILED, Checkpoint
@@ -230,7 +230,8 @@ def _outcome(stored: Checkpoint) -> Any:
 def _store(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
     """Store the value of a step whose function has returned. Outlast a brief outage, or the function would run again."""
     with run.bookkeeping():
-        return with_reconnects(partial(_write, run, name, _encoded(run, name, value), atomic=False))
+        write = partial(_write, run, name, _encoded(run, name, value), atomic=False)
+        return while_busy(write, lambda: run.is_stopped)
 
 
 def _store_failure(run: WorkflowRun, name: str, error: Exception) -> None:
@@ -322,6 +323,7 @@ def _run_atomic(run: WorkflowRun, name: str, func: Callable[[], Any]) -> Checkpo
 
 def _was_committed(run: WorkflowRun, name: str, error: Exception) -> bool:
     """Return whether a step was committed although COMMIT or an on_commit hook raised `error`."""
+    shortages.mark_bookkeeping_error(error)
     try:
         found = with_reconnects(partial(run.reload, name))
     except Error:

@@ -110,6 +110,23 @@ def test_a_success_is_stored_although_the_connection_is_lost_again_and_again(see
 
 
 @committing
+def test_a_success_is_stored_although_its_write_times_out_again_and_again(seen, monkeypatch):
+    monkeypatch.setattr("django_pgbus.contrib.celery.committing.RETRY_SECONDS", 0)
+    monkeypatch.setattr("django_pgbus.contrib.celery.committing.MAX_TRIES", 2)
+    store, failures = app.backend.store_result, iter(range(4))
+
+    def timing_out(*args, **kwargs):
+        if next(failures, None) is not None:
+            execute("DO $$ BEGIN RAISE query_canceled; END $$")
+        return store(*args, **kwargs)
+
+    monkeypatch.setattr(app.backend, "store_result", timing_out)
+    (own.acts.s(1) | own.notes.s()).delay()
+    run_all()
+    assert (seen, count("pgbus_dead_letters")) == (["run", 1], 0)
+
+
+@committing
 def test_every_kind_of_end_is_stored_after_a_lost_connection(seen, during, monkeypatch):
     def then(step):
         return lambda task: (disconnect(), step(task))

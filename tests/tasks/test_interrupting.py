@@ -15,6 +15,7 @@ from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
 from django_pgbus.execution.executor import Executor
 from django_pgbus.execution.timeouts import HARD_MARGIN_SECONDS, TimeoutWatch
 from django_pgbus.jobs.outcomes import DeadLettered
+from django_pgbus.queues.leases import LeaseDoubt
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from tests.support.queueing import COMMITTED, claim_one, long_server_uptime, put  # noqa: F401
 from tests.support.waiting import until
@@ -141,6 +142,8 @@ def test_a_thread_that_is_interrupted_while_it_waits_for_the_watch_does_not_bloc
     watch, armed, go, raised = TimeoutWatch(), threading.Event(), threading.Event(), []
 
     class Lease:
+        doubt = LeaseDoubt()
+
         @property
         def superseded(self):
             """`interrupt()` reads this while it holds the watch's lock."""

@@ -19,6 +19,7 @@ from django_pgbus.execution.scope import Scope
 from django_pgbus.execution.timeouts import Aborted, TimeoutWatch
 from django_pgbus.isolation import interception
 from django_pgbus.joblogs import capturing
+from django_pgbus.queues.leases import LeaseDoubt
 from django_pgbus.signals import Signal
 from django_pgbus.tasks.policy import Policy
 from tests.support.waiting import until
@@ -55,7 +56,7 @@ class Job(threading.Thread):
         self.kind = kind
         self.work = work
         self.watch = TimeoutWatch()
-        self.held = SimpleNamespace(superseded=False)
+        self.held = SimpleNamespace(superseded=False, doubt=LeaseDoubt())
         self.caught = []
         self.afterwards = Gate()
 

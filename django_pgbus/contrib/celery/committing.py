@@ -25,7 +25,15 @@ from django_pgbus.contrib.celery.errbacks import Errbacks
 from django_pgbus.execution import endings, timeouts
 from django_pgbus.jobs import end
 from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Enqueued, NewJob, Success
-from django_pgbus.postgres.retrying import DISK_FULL, is_conflict, is_connection_loss, is_temporary, sqlstate
+from django_pgbus.postgres.retrying import (
+    DISK_FULL,
+    MAX_BUSY_SECONDS,
+    is_busy,
+    is_conflict,
+    is_connection_loss,
+    is_temporary,
+    sqlstate,
+)
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import create
 
@@ -216,6 +224,7 @@ class Commit:
     def _patiently(self, step: Callable[[], object]) -> None:
         """Call `step` until no outage hinders it. The task has ended, so its time limits do not run meanwhile."""
         aliases, tries = {database(), self.results or database()}, 0
+        busy_until = time.monotonic() + MAX_BUSY_SECONDS
         with timeouts.paused():
             for round in itertools.count():
                 try:
@@ -231,7 +240,8 @@ class Commit:
                     time.sleep(RETRY_SECONDS if round else 0.0)
                     code = sqlstate(error)
                     is_outage = code == DISK_FULL or (code is not None and is_connection_loss(error))
-                    tries += all(map(_reconnects, aliases)) and not is_outage
+                    may_pass = is_outage or (is_busy(error) and time.monotonic() < busy_until)
+                    tries += all(map(_reconnects, aliases)) and not may_pass
                     if tries >= MAX_TRIES:
                         raise
 

@@ -14,7 +14,7 @@ from asgiref.sync import async_to_sync
 
 from django_pgbus.conf import database
 from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
-from django_pgbus.execution import scope, shortages, timeouts
+from django_pgbus.execution import aborting, scope, shortages, timeouts
 from django_pgbus.execution.failures import FailureDescription, Scrub, describe
 from django_pgbus.formats import payload
 from django_pgbus.postgres import is_connection_loss
@@ -121,7 +121,7 @@ def _run_coroutine(
             raise TaskSuperseded("The lease was lost while the handler waited for the event loop.")
         # The loop's thread serves many jobs, so the context must say who owns the handler's programs and statements.
         context.run(scope.of_async_job.set, scope.current())
-        with control.awaited(held, consumer.timeout):
+        with control.awaited(held, consumer.timeout), timeouts.aborting_queries(held):
             context.run(async_to_sync(_await_handler), consumer, begin, held)
 
     control.call_attached(run)
@@ -142,13 +142,14 @@ async def _await_handler(consumer: Consumer, begin: Callable[[], Awaitable[Any]]
             scope.stop()
         while handler is not None:  # Its cleanup may replace the cancellation with an error that it catches.
             await asyncio.sleep(timeouts.HARD_MARGIN_SECONDS)
-            handler.cancel()
+            if aborting.must_abort(held):
+                handler.cancel()
 
     watcher = asyncio.create_task(cancel_when_lost())
     try:
         async with scope.stoppable(consumer.timeout), limit:
             await begin()
-    except (Exception, asyncio.CancelledError) as error:
+    except (Exception, asyncio.CancelledError, timeouts.Aborted) as error:
         if lost.is_set():
             raise TaskSuperseded("The handler was cancelled because its lease was lost.") from error
         if limit.expired() and isinstance(error, TimeoutError):

@@ -24,7 +24,7 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import Snooze, TaskSuperseded
 from django_pgbus.log import logger, with_traceback
 from django_pgbus.postgres.after_commit import isolate_commit_hooks
-from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, is_conflict, is_server_trouble, sqlstate
+from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, is_busy, is_conflict, is_server_trouble, sqlstate
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.backing_off import BackoffRequest, request_in
 from django_pgbus.streams.consuming.calling import (
@@ -74,6 +74,7 @@ class CallOutcome:
     error: BaseException | None = None
     delay: float = 0.0
     backoff: BackoffRequest | None = None
+    was_busy: bool = False  # With UNKNOWN: the handler had returned, but the database was too busy to record that.
 
 
 SUCCESS: Final = CallOutcome(Ending.SUCCEEDED)
@@ -169,7 +170,7 @@ def _call_in_transaction(
             return CallOutcome(Ending.UNKNOWN)
         # The entries are not at fault if our own statement times out, for example behind a rewind.
         if has_returned and (is_server_trouble(error) or sqlstate(error) == LOCK_NOT_AVAILABLE):
-            return CallOutcome(Ending.UNKNOWN)
+            return CallOutcome(Ending.UNKNOWN, was_busy=is_busy(error))
         return outcome
     return SUCCESS
 

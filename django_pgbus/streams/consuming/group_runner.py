@@ -163,6 +163,7 @@ class GroupRunner:
             self._thread = thread
         with self._lock:
             item.lease.recalled = self._recalling
+            item.lease.is_keyed = self.consumer.key is not None
             self._held.add(item.lease)
             self._waiting += 1
         self.report_leases()

@@ -18,7 +18,7 @@ from operator import itemgetter
 from typing import Any, Final
 
 from django_pgbus.exceptions import ConsumeRefused
-from django_pgbus.queues.leases import last_confirmed
+from django_pgbus.queues.leases import LeaseDoubt, last_confirmed
 from django_pgbus.streams import claiming_sql, range_sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
 from django_pgbus.streams.consuming.progress import Checkpoint, Progress
@@ -79,6 +79,8 @@ class StreamLease:
     confirmed_at: float = 0.0
     lasts: float = float("inf")  # How many seconds the lease lasts after `confirmed_at`.
     superseded: bool = False
+    doubt: LeaseDoubt = field(default_factory=LeaseDoubt)
+    is_keyed: bool = False  # The group orders its entries by key.
     in_doubt: bool = False  # True once a statement that ends the lease has been sent, even if no reply arrived.
     recalled: bool = False  # The group is paused or backing off, so entries that have not started must be handed back.
     progress: Progress | None = None  # Set when the handler's thread begins a range or a backlog.

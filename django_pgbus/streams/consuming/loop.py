@@ -149,6 +149,7 @@ class StreamLoop(ConnectedLoop):
         lost = leases.renew([one for lease in held for one in lease.holds], self._shared.plan.lease)
         for lease in held:
             if lease.needs_any(lost):
+                lease.doubt.is_gone = True
                 lease.superseded = True
             else:
                 lease.confirmed_at = sent
@@ -161,6 +162,7 @@ class StreamLoop(ConnectedLoop):
             lease for runner in self._runners for lease in runner.held() if lease.is_lost and not lease.superseded
         ]
         for lease in overdue:
+            lease.doubt.was_overdue = True
             lease.superseded = True
         if overdue:
             self._on_lease_lost()

@@ -18,8 +18,10 @@ from django.db import connections
 
 from django_pgbus import signals
 from django_pgbus.conf import database
+from django_pgbus.execution import aborting, shortages
 from django_pgbus.execution.failures import FailureDescription, describe
 from django_pgbus.postgres import is_connection_loss
+from django_pgbus.postgres.retrying import is_temporary
 from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import leases
@@ -116,6 +118,8 @@ def _handle_one(consumer: Consumer, retry: RetryEntry, row: Row, control: RunCon
         case Ending.LOST:
             return RetryOutcome.LOST
         case Ending.UNKNOWN:
+            if outcome.was_busy and _store(retry, control, partial(retry_entries.undo, retry, RECONNECT_SECONDS)):
+                return RetryOutcome.WAITING
             return RetryOutcome.UNKNOWN
 
 
@@ -160,12 +164,14 @@ def _store(retry: RetryEntry, control: RunControl, write: Callable[[], bool], *,
     """
     Store an outcome by calling `write`. Return False if the lease was lost.
 
-    `dead` lists the positions that `write` turns into dead letters. After a connection loss, this keeps reconnecting
-    for the duration of one lease, so that finished work is not repeated.
+    `dead` lists the positions that `write` turns into dead letters. So that finished work is not repeated, this
+    tries again after a temporary error: for the duration of one lease, and after a timeout or conflict until the lease
+    is known to be lost.
     """
     deadline = time.monotonic() + retry.lasts
     is_first = True
     while True:
+        was_in_doubt = retry.in_doubt
         try:
             # Before the first try at writing the outcome, check that the entry's lease still exists. If the connection
             # broke while the handler ran, this read fails instead of the write, so there is no doubt about whether the
@@ -174,9 +180,13 @@ def _store(retry: RetryEntry, control: RunControl, write: Callable[[], bool], *,
                 return False
             return leases.settle(retry, write, dead=dead)
         except Exception as error:
-            if not is_connection_loss(error):
+            if is_connection_loss(error):
+                connections[database()].close()
+            elif not is_temporary(error) or shortages.behind(error) or connections[database()].in_atomic_block:
                 raise
-            connections[database()].close()
+            elif not aborting.is_gone(retry):
+                retry.in_doubt = was_in_doubt  # The server has answered, so this write was rolled back.
+                deadline = time.monotonic() + retry.lasts
             if not is_first and (time.monotonic() > deadline or not _pause(control)):
                 raise
             is_first = False

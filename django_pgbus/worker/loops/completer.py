@@ -6,10 +6,13 @@ import logging
 import time
 from collections import defaultdict, deque
 from collections.abc import Callable, Mapping, MutableMapping, Sequence
-from dataclasses import field
+from dataclasses import field, replace
 from typing import Any, Final
 
+from django.db import transaction
+
 from django_pgbus import signals
+from django_pgbus.conf import database
 from django_pgbus.execution import concluding, deciding
 from django_pgbus.execution import outcomes as unstorable
 from django_pgbus.execution.executor import Committed, Outcome, Requeued, Superseded
@@ -22,7 +25,7 @@ from django_pgbus.log import logger
 from django_pgbus.log.core import log_success
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres.own_connection import PIN_PLANS
-from django_pgbus.postgres.retrying import DISK_FULL, is_temporary, sqlstate
+from django_pgbus.postgres.retrying import is_conflict, is_temporary
 from django_pgbus.progress.reporting import ProgressWriter
 from django_pgbus.queues import requirements, start_marks
 from django_pgbus.queues.leases import HeldDeliveries
@@ -43,9 +46,9 @@ MAX_OUTCOMES_PER_WRITE: Final = 500
 # dies.
 MAX_PENDING_OUTCOMES: Final = 2 * MAX_OUTCOMES_PER_WRITE
 # How many times storing a job's outcome is retried after a timeout or a full disk, before a smaller outcome is stored in
-# its place.
+# its place. For a success, only the tries count that fail because of the size of its result.
 MAX_WRITE_RETRIES: Final = 20
-# A success with a result of up to this length waits for disk space without a limit, because a dead letter is no smaller.
+# A success with a result of up to this length is retried without a limit, because a dead letter is no smaller.
 SMALL_RESULT_CHARACTERS: Final = 2000
 SHOW_UNBOUND_SECONDS: Final = 30.0  # how long `pgbus status` still reports a failed binding after its job is due again
 
@@ -331,8 +334,7 @@ class Completer(ConnectedLoop):
             try:
                 written |= end.transition_for(outcome)([outcome], time.monotonic())
             except BaseException as error:
-                is_small = isinstance(outcome, Success) and len(outcome.result) <= SMALL_RESULT_CHARACTERS
-                if self.is_loss(error) or (is_small and sqlstate(error) == DISK_FULL):
+                if self.is_loss(error) or (isinstance(outcome, Success) and _is_blameless(outcome, error)):
                     raise
                 if is_temporary(error) and self._tries < MAX_WRITE_RETRIES:
                     self._tries += 1
@@ -367,6 +369,23 @@ class Completer(ConnectedLoop):
             state.is_reported = True
             self.superseded += 1
             concluding.superseded(type(self), delivery)
+
+
+def _is_blameless(success: Success, error: BaseException) -> bool:
+    """Return whether `error` is a temporary problem that the size of the job's result has not caused."""
+    if not is_temporary(error):
+        return False
+    if is_conflict(error) or len(success.result) <= SMALL_RESULT_CHARACTERS:
+        return True
+    # A timeout does not say whether the statement was slow or waited for a lock, so try it without the result.
+    trial = replace(success, result="null")
+    try:
+        with transaction.atomic(using=database()):
+            end.transition_for(trial)([trial], time.monotonic())
+            transaction.set_rollback(True, using=database())
+    except Exception as trial_error:
+        return is_temporary(trial_error)
+    return False
 
 
 def _holds_nothing(outcome: Outcome) -> bool:

@@ -33,7 +33,8 @@ class HeartbeatLoop(ConnectedLoop):
 
     A job whose lease has not been renewed for one lease period is treated as superseded (lost to another worker), because a
     process that cannot reach the database cannot know whether another worker has claimed it. The period is measured on the
-    monotonic clock, from just before the last successful renewal was sent.
+    monotonic clock, from just before the last successful renewal was sent. `execution/aborting.py` spares such a run if a
+    later renewal succeeds.
     """
 
     part = "heart"
@@ -222,6 +223,7 @@ class HeartbeatLoop(ConnectedLoop):
             if delivery.at_most_once:
                 continue  # No other worker would run it, so it goes on, and the next heartbeat takes it back.
             if leases.last_confirmed(delivery.confirmed_at, lease) < cutoff and not delivery.superseded:
+                leases.LeaseDoubt.of(delivery).was_overdue = True
                 delivery.superseded = True
                 self._on_superseded(delivery)
         self._expire_stream_leases()

@@ -155,6 +155,7 @@ class CoroutinePool:
 
     async def _wrapped(self, delivery: Delivery, prepared: Any, cell: int | None, job_context: JobContext) -> None:
         scope = self._scopes[delivery]
+        scope.held = delivery
         of_async_job.set(scope)
         try:
             await self._run(prepared)
