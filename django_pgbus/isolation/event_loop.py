@@ -18,6 +18,7 @@ from django_pgbus.execution import awaiting
 from django_pgbus.execution.scope import outside_job
 from django_pgbus.isolation import interception
 from django_pgbus.isolation.cleanup import reset_thread
+from django_pgbus.isolation.thread_health import ThreadHealth
 from django_pgbus.signals import report_error
 
 
@@ -26,36 +27,46 @@ class EventLoopThread:
 
     def __init__(self, name: str) -> None:
         self.loop: asyncio.AbstractEventLoop | None = None
+        self.health = ThreadHealth("event loop", self.start)
         self._name = name
         self._lock = threading.Lock()
         self._stopped = False
 
     def start(self) -> asyncio.AbstractEventLoop:
-        """Return the event loop, and start it if necessary. If that fails, raise without changing anything."""
+        """Return the event loop, and start it if necessary. Raise if it cannot start or has died."""
         with self._lock:
+            if self.health.is_dead:
+                raise RuntimeError("The event loop has failed, so this worker process is exiting.")
             if self.loop is None:
-                interception.install()
-                loop = asyncio.new_event_loop()
-                awaiting.track(loop)
-                name = f"pgbus-{self._name}-async"
                 try:
-                    outside_job(
-                        threading.Thread(target=self._run_event_loop, args=[loop], name=name, daemon=True).start
-                    )
-                except RuntimeError:
-                    loop.close()
+                    self.loop = self._start_new_loop()
+                except Exception as error:
+                    self.health.start_failed(error)
                     raise
-                self.loop = loop
+                self.health.started()
             return self.loop
+
+    def _start_new_loop(self) -> asyncio.AbstractEventLoop:
+        interception.install()
+        loop = asyncio.new_event_loop()
+        try:
+            awaiting.track(loop)
+            run = partial(self.health.run, self._run_event_loop, loop)
+            outside_job(threading.Thread(target=run, name=f"pgbus-{self._name}-async", daemon=True).start)
+        except Exception:
+            loop.close()
+            raise
+        return loop
 
     def _run_event_loop(self, loop: asyncio.AbstractEventLoop) -> None:
         """
         Run the event loop until `stop()` is called, even if a job stops the loop or exits.
 
         asyncio lets a SystemExit or KeyboardInterrupt from a task or callback escape from `run_forever()`. When the loop
-        is restarted, it delivers the exception to the code that awaits the task.
+        is restarted, it delivers the exception to the code that awaits the task. Any other exception means that the loop
+        itself is broken or closed.
         """
-        while not self._stopped and not loop.is_closed():
+        while not self._stopped:
             try:
                 loop.run_forever()
             except (SystemExit, KeyboardInterrupt) as error:

@@ -253,7 +253,7 @@ def _queue_unused(*, queue: str, nearest: str | None, **kwargs: Any) -> None:
 def _process_ended(
     *, name: str, pid: int, code: int, ending: str, held: int, restart: float | None, **kwargs: Any
 ) -> None:
-    level = WARNING if ending in {"died", "timed out"} else INFO
+    level = WARNING if ending in {"died", "timed out", "failed"} else INFO
     outcome = {"done": "finished", "recycled": "was recycled"}.get(ending, ending)
     unfinished = f" and left {held} {'job' if held == 1 else 'jobs'} unfinished" if held else ""
     restarting = "" if restart is None else f" Restarting in {restart:.1f} s."

@@ -3,6 +3,8 @@ A worker process: it starts the background threads (loops), connects them to eac
 
 The process exits when it is asked to, when `--burst` finds no more work, when it reaches its job, memory or age limit
 (recycling), or when a timed-out job or stream handler does not stop. In the last two cases its replacement starts at once.
+It also exits when a thread that it needs has died or cannot start, and is then replaced after a backoff.
+
 At shutdown it stores the outcomes of finished jobs and requeues those that are not running. The supervisor requeues the
 rest after the process has exited.
 """
@@ -30,7 +32,8 @@ from django_pgbus.execution.outcomes import Committed
 from django_pgbus.execution.shortages import ConnectionWait, Shortage
 from django_pgbus.execution.stop_signal import Grace, StopSignal
 from django_pgbus.execution.timeouts import TimeoutWatch
-from django_pgbus.isolation import kept_sessions
+from django_pgbus.isolation import interception, kept_sessions
+from django_pgbus.isolation.thread_health import ThreadHealth
 from django_pgbus.joblogs import capturing
 from django_pgbus.jobs.outcomes import Rescheduled, Success
 from django_pgbus.plugins.loops import Loop, Outage
@@ -70,7 +73,15 @@ from django_pgbus.worker.recycling import JobBudget, reason_to_recycle, resident
 from django_pgbus.worker.reports import Reporter, Reports, watch_supervisor
 from django_pgbus.worker.shared_memory import Scoreboard, cells_for
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage, shutdown_requests
-from django_pgbus.worker.supervisor.exit_codes import DONE, HARD_TIMEOUT, HELD_AT_STOP, RECYCLE, SOME_FAILED
+from django_pgbus.worker.supervisor.exit_codes import (
+    DONE,
+    HARD_TIMEOUT,
+    HELD_AT_STOP,
+    MAX_CAUSE_CHARACTERS,
+    RECYCLE,
+    SOME_FAILED,
+    THREAD_FAILED,
+)
 
 RECYCLE_CHECK_SECONDS: Final = 1.0
 FIRST_BEAT_SECONDS: Final = 2.0  # how long storing the release waits for the worker's row
@@ -93,6 +104,7 @@ def main(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID | None, rep
     stages.load_project(name, plan)
     # The reloader runs every job in this process, so that a debugger can stop in it.
     starter = _prepare_process_pool(plan, worker, name) if reports is not None else None
+    interception.install()  # Every job needs this, so an error must end the process before it is ready.
     code = WorkerProcess(
         plan, worker, supervisor, reports, name, shutdown, schedules.registry.definitions(), starter
     ).run()
@@ -242,6 +254,16 @@ class WorkerProcess:
         self._worked_at = 0.0
         self._outage = Outage()
         self._threads: dict[Loop, threading.Thread] = {}
+        self._loop_health = ThreadHealth("background thread")
+        self._thread_health = {
+            self._loop_health,
+            *(group.threads.health for group in self._groups),
+            *(group.coroutines.event_loop.health for group in self._groups),
+            *self._stream_loop.thread_health,
+        }
+        for health in self._thread_health:
+            health.on_trouble = shutdown.poke
+        self._thread_troubles: list[str] = []
 
     def run(self) -> int:
         """Start the loops, wait for a reason to exit, shut down and return the exit code."""
@@ -268,13 +290,23 @@ class WorkerProcess:
                 call_safely("list of tasks", inventory.announce_code)
                 self._checks_queues = True  # `_declare()` does it, because this thread has no connection.
             for loop in loops:
-                loop.outage = self._outage
-                self._threads[loop] = threading.Thread(target=loop.run, name=f"pgbus-{loop.part}", daemon=True)
-                self._threads[loop].start()
+                self._start_loop(loop)
             code = self._wait_for_exit_reason()
         code = self._shut_down(code)
         own.forget()  # The process of an embedded worker goes on.
         return code
+
+    def _start_loop(self, loop: Loop) -> None:
+        loop.outage = self._outage
+        thread = threading.Thread(target=self._loop_health.run, args=[loop.run], name=f"pgbus-{loop.part}", daemon=True)
+        try:
+            thread.start()
+        except RuntimeError as error:
+            if self._consumer not in self._threads:
+                raise
+            self._loop_health.died(error)  # Jobs may be running by now, and a crash would cost them an attempt.
+        else:
+            self._threads[loop] = thread
 
     def _report_consumer_groups(self) -> None:
         """
@@ -299,11 +331,24 @@ class WorkerProcess:
             self._lost_runs.check(time.monotonic())
             if level > ShutdownStage.RUN:
                 return DONE
+            if cause := self._check_threads():
+                self._reporter.failing(cause[:MAX_CAUSE_CHARACTERS])
+                return THREAD_FAILED
             if self._plan.burst and not self._lacks_pool_for and self._nothing_left():
                 return DONE
             if reason := self._problem() or self._limit_reached():
                 signals.process_recycled.send_robust(sender=type(self), reason=reason)
                 return RECYCLE
+
+    def _check_threads(self) -> str | None:
+        """Retry the threads that could not start, and update the readiness. Return why the process must exit, or None."""
+        for health in self._thread_health:
+            health.retry_start()
+        troubles = sorted({trouble for health in self._thread_health if (trouble := health.trouble())})
+        if troubles != self._thread_troubles:
+            self._thread_troubles = troubles
+            self._beat_now()
+        return next((reason for health in self._thread_health if (reason := health.reason_to_exit())), None)
 
     def _limit_reached(self) -> str | None:
         age = time.monotonic() - self._began
@@ -358,7 +403,7 @@ class WorkerProcess:
         If jobs are still running after that, a supervised process exits at once and the supervisor requeues them.
         """
         self._state = "draining"
-        if StopSignal.received or code == RECYCLE:
+        if StopSignal.received or code in {RECYCLE, THREAD_FAILED}:
             self._heartbeat.wake()  # It stores the new state. See `_stored_status()`.
         self._completer.prompt = True
         self._scheduler.drain()
@@ -381,15 +426,17 @@ class WorkerProcess:
         flushed_by = time.monotonic() + FLUSH_TIMEOUT_SECONDS
         self._completer.flush(flushed_by)
         self._stream_loop.flush(flushed_by)
-        self._await_children(FLUSH_SECONDS if self._busy() else EXIT_SECONDS + 1)
+        self._await_children(FLUSH_SECONDS if self._busy() or code == THREAD_FAILED else EXIT_SECONDS + 1)
         if code == HARD_TIMEOUT or (self._busy() and self._supervised):
-            self._exit_immediately(code if code == HARD_TIMEOUT else HELD_AT_STOP, stuck)
+            self._exit_immediately(code if code in {HARD_TIMEOUT, THREAD_FAILED} else HELD_AT_STOP, stuck)
         self._state = "stopping"
         for loop in reversed(self._threads):
             loop.stop()
         for thread in self._threads.values():
             thread.join(FLUSH_TIMEOUT_SECONDS)
-        has_failed = self._failures() or self._broken_modules.unrun_jobs
+        has_failed = (
+            self._failures() or self._broken_modules.unrun_jobs or self._thread_troubles or self._lacks_children()
+        )
         return SOME_FAILED if code == DONE and self._plan.burst and has_failed else code
 
     def _wait_for_jobs(self, *, is_recycled: bool) -> Leased | None:
@@ -409,7 +456,9 @@ class WorkerProcess:
             # Also wait until the loops have stopped claiming: the jobs of a claim in progress are not in `_held` yet.
             drained = self._consumer.drained and (self._stream_loop.drained or self._stream_loop.busy)
             claiming = not (drained and self._inbox_loop.drained) and now < drained_by
-            jobs = [one for one in self._held.all() if one not in stuck]
+            stranded = self._stranded_jobs()
+            stuck = {one: since for one, since in stuck.items() if one not in stranded}
+            jobs = [one for one in self._held.all() if one not in stuck and one not in stranded]
             has_handlers = self._stream_loop.busy > sum(not isinstance(one, Delivery) for one in stuck)
             if (
                 not (jobs or has_handlers or claiming)
@@ -419,6 +468,13 @@ class WorkerProcess:
             ):
                 return min(stuck, key=stuck.__getitem__, default=None)
             self._shutdown.wait(0.05 if self._busy() else 0.005)
+
+    def _stranded_jobs(self) -> set[Delivery]:
+        """Return the jobs that are not worth waiting for, because the thread that would end them may be dead."""
+        stranded = {job for group in self._groups for job in group.coroutines.stranded()}
+        if self._loop_health.is_dead:
+            stranded.update(job for job in self._held.all() if job.ended)
+        return stranded
 
     def _await_children(self, seconds: float) -> None:
         """Wait for the children that are exiting. The supervisor kills those that run a job, after this process's exit."""
@@ -453,7 +509,8 @@ class WorkerProcess:
         for group in self._groups:
             group.coroutines.cancel_all()
         deadline = time.monotonic() + FLUSH_TIMEOUT_SECONDS
-        while any(c.coroutines.pending for c in self._groups) and time.monotonic() < deadline:
+        pools = [group.coroutines for group in self._groups if not group.coroutines.event_loop.health.is_dead]
+        while any(pool.pending for pool in pools) and time.monotonic() < deadline:
             self._shutdown.wait(0.02)
 
     def _exit_immediately(self, code: int, stuck: Leased | None) -> None:
@@ -581,6 +638,7 @@ class WorkerProcess:
             database=confirmed,
             troubles=[trouble for loop in list(self._threads) if (trouble := loop.trouble())]
             + self._broken_modules.troubles()
+            + self._thread_troubles
             + (["a child of the process pool could not start"] if self._lacks_children() else []),
         )
 

@@ -37,7 +37,7 @@ from django_pgbus.worker import console
 from django_pgbus.worker.config import WorkerPlan
 from django_pgbus.worker.migration_wait import wait_for_migrations
 from django_pgbus.worker.shutdown import STOP_SIGNALS, ShutdownRequests, ShutdownStage, shutdown_requests
-from django_pgbus.worker.supervisor.exit_codes import ExitReason
+from django_pgbus.worker.supervisor.exit_codes import THREAD_FAILED, ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair
 from django_pgbus.worker.supervisor.worker_process import MAIN
 
@@ -161,7 +161,9 @@ def _work_as_child(plan: WorkerPlan, worker: uuid.UUID) -> int:
         with contextlib.suppress(Error):  # The worker's threads report it, and keep trying.
             wait_for_migrations(shutdown, seconds=math.inf)
         if shutdown.level == ShutdownStage.RUN:
-            import_string(MAIN)(plan.process, worker, None, None, plan.name)
+            code = import_string(MAIN)(plan.process, worker, None, None, plan.name)
+            if code == THREAD_FAILED:  # Django's autoreloader would keep the process alive without a worker.
+                console.exit_now(code)
 
     console.write_whole_lines()
     console.announce_start(plan)

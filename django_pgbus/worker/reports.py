@@ -222,6 +222,10 @@ class Reporter(Loop):
         """Ask the supervisor to start this process's replacement."""
         self._send("recycling", True)
 
+    def failing(self, cause: str) -> None:
+        """Report the error because of which this process cannot run jobs."""
+        self._send("failing", cause)
+
     def leaving(self, code: int) -> None:
         """Report that this process is about to exit deliberately with this code."""
         self._send("leaving", code)

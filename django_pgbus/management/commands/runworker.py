@@ -33,9 +33,9 @@ class Command(BaseCommand):
     help = (
         "Runs tasks, event handlers and stream handlers until stopped. The first SIGTERM or Ctrl-C lets running "
         "jobs finish within the grace period. Another, at least two seconds later, interrupts them and requeues "
-        "them. Exits with 0 after a normal stop, and with 1 if the worker could not start, jobs failed or were left "
-        "to a broken module during --burst, or jobs could not be requeued. It also accepts these options of "
-        "`celery worker`: -l, -n, --max-tasks-per-child and --max-memory-per-child."
+        "them. Exits with 0 after a normal stop, and with 1 if the worker could not start or run jobs, jobs failed or "
+        "were left to a broken module during --burst, or jobs could not be requeued. It also accepts these "
+        "options of `celery worker`: -l, -n, --max-tasks-per-child and --max-memory-per-child."
     )
 
     from_command_line = False

@@ -30,6 +30,8 @@ class StreamClaimer:
         found = False
         if runner.consumer.route_to is not None:
             return self._route_claimed(runner) or self._route(runner)
+        if runner.may_have_work or runner.has_expired_range or runner.due_at <= time.monotonic():
+            runner.start()
         ranges_are_next = runner.claimed_retries_last and (runner.may_have_work or runner.has_expired_range)
         if runner.capacity and runner.due_at <= time.monotonic() and not ranges_are_next:
             # Alternate between retries and new entries, so that entries which keep failing cannot starve new ones.

@@ -15,15 +15,17 @@ import uuid
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from queue import SimpleQueue
+from queue import Empty, SimpleQueue
 from typing import Any, Final
 
 from django.core.cache import caches
 from django.db import connections
 
+from django_pgbus.exceptions import TryLater
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.isolation.cleanup import adopt_thread, reset_between_calls, reset_thread
 from django_pgbus.isolation.event_loop import EventLoopThread
+from django_pgbus.isolation.thread_health import ThreadHealth
 from django_pgbus.queues import leases as job_leases
 from django_pgbus.signals import report_error
 from django_pgbus.streams import claiming_sql, retry_entries
@@ -43,6 +45,7 @@ GAP_PROBE_BOUNDS_SECONDS: Final = (0.005, 0.25)
 # The shortest time between two searches for a stream's appenders. Reading pg_locks briefly blocks the server's lock table.
 APPENDER_CHECK_SECONDS: Final = 0.1
 MAX_RETRY_ENTRIES_PER_CLAIM: Final = 20
+NO_EVENT_LOOP: Final = "The event loop of a worker is not running."
 # A search for entries to retry counts as slow above this duration. It usually had to skip many entries that wait behind an
 # earlier one with the same ordering key.
 SLOW_SEARCH_SECONDS: Final = 0.02
@@ -136,6 +139,9 @@ class GroupRunner:
         self._busy = False
         self._stopping = threading.Event()
         self._thread: threading.Thread | None = None
+        self._running: WorkItem | None = None
+        self._on_event_loop: WorkItem | None = None  # the running item, while its handler needs the event loop
+        self.health = ThreadHealth(f"thread of consumer group {consumer.name}", self._start_thread)
 
     # --- held ranges and retry entries ------------------------------------------------------------------
 
@@ -154,13 +160,48 @@ class GroupRunner:
         with self._lock:
             return list(self._held)
 
+    def start(self) -> None:
+        """Start the threads that the handler needs, or raise. Call this before a claim, so that a failure costs nothing."""
+        self._start_thread()
+        if self.consumer.is_async:
+            self._event_loop.start()
+
+    def _start_thread(self) -> None:
+        with self._lock:
+            if self._thread is not None:
+                return
+            name = f"pgbus-{self.consumer.name}"
+            thread = threading.Thread(target=self.health.run, args=[self._work], name=name, daemon=True)
+            try:
+                thread.start()
+            except Exception as error:
+                self.health.start_failed(error)
+                raise
+            self.health.started()
+            self._thread = thread
+
+    def hand_back_stranded(self) -> None:
+        """After `stop()`, end the items that a dead handler thread or event loop will never finish. They use no attempt."""
+        hanging = self._on_event_loop if self._event_loop.health.is_dead else None
+        if hanging is None and not self.health.is_dead:
+            return
+        if hanging is not None and self._busy:
+            request = backing_off.BackoffRequest(NO_EVENT_LOOP, None)
+            self.ended.append(WorkResult(hanging, handling.outcome_of(hanging.lease, request), 0.0))
+        self._busy = False
+        with contextlib.suppress(Empty):
+            while (item := self._items.get_nowait()) is not None:
+                try:
+                    self.ended.append(WorkResult(item, self._handle(item), 0.0))
+                except Exception:
+                    self._items.put(item)
+                    raise
+                with self._lock:
+                    self._waiting -= 1
+
     def put(self, item: WorkItem) -> None:
         """Queue an item for the handler thread. If the thread cannot be started, raise and let the item's lease expire."""
-        if self._thread is None:
-            name = f"pgbus-{self.consumer.name}"
-            thread = threading.Thread(target=self._work, name=name, daemon=True)
-            thread.start()
-            self._thread = thread
+        self._start_thread()
         with self._lock:
             item.lease.recalled = self._recalling
             item.lease.is_keyed = self.consumer.key is not None
@@ -441,7 +482,16 @@ class GroupRunner:
 
     def call_attached(self, function: Callable[[], None]) -> None:
         """Call `function` in this thread, so that its `async_to_sync()` calls run on the shared event loop."""
-        self._event_loop.call_attached(function)
+        try:
+            self._event_loop.start()  # `start()` cannot see an async handler behind a sync decorator.
+        except Exception as error:
+            report_error("start of the event loop", error)
+            raise TryLater(NO_EVENT_LOOP) from error
+        self._on_event_loop = self._running
+        try:
+            self._event_loop.call_attached(function)
+        finally:
+            self._on_event_loop = None
 
     def _work(self) -> None:
         adopt_thread()
@@ -472,7 +522,8 @@ class GroupRunner:
         if self._items.empty():
             with contextlib.suppress(Exception):
                 reset_thread(idle=True)
-        item = self._items.get()
+        self._running = None
+        item = self._running = self._items.get()
         self._busy = True
         with self._lock:
             self._waiting -= item is not None

@@ -22,6 +22,7 @@ from typing import Any, Final
 from django_pgbus import signals
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.isolation.event_loop import EventLoopThread
+from django_pgbus.isolation.thread_health import ThreadHealth
 from django_pgbus.plugins.loops import FIRST_BACKOFF_SECONDS, ConnectedLoop, LoopPlan, backoff
 from django_pgbus.postgres.own_connection import PIN_PLANS, SessionSettings
 from django_pgbus.streams import groups, logs, resuming, sql
@@ -75,6 +76,7 @@ class StreamLoop(ConnectedLoop):
         self._runners = [
             GroupRunner(consumer.decorated(), watch, on_deadline_set, self.wake, event_loop) for consumer in consumers
         ]
+        self.thread_health: list[ThreadHealth] = [event_loop.health, *(runner.health for runner in self._runners)]
         self._on_lease_lost = on_lease_lost
         self._server: str | None = None
         self._notifications: deque[tuple[int, bool]] = deque()  # (stream id, whether to keep polling)
@@ -251,6 +253,8 @@ class StreamLoop(ConnectedLoop):
 
     def _settle(self, runner: GroupRunner) -> bool:
         self._claimer.find_lost_claim(runner)
+        if runner.stopping():
+            runner.hand_back_stranded()
         now = time.monotonic()
         if runner.ended or not runner.busy:  # A range that ends within the interval needs no checkpoint.
             runner.checkpoint_at = now + CHECKPOINT_SECONDS

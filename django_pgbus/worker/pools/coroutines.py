@@ -60,6 +60,7 @@ class CoroutinePool:
         self._open_contexts: deque[tuple[float, JobContext]] = deque()
         self._cache_timer: asyncio.TimerHandle | None = None
         self.pending = 0
+        self._jobs: set[Delivery] = set()  # includes those that the event loop has not begun
         self._cleaned_at = 0.0
         # The database connections of asgiref's thread, which runs the sync calls of async code.
         self._connections: Sequence[Any] = ()
@@ -69,6 +70,7 @@ class CoroutinePool:
         loop = self.event_loop.start()
         with self._lock:
             self.pending += 1
+            self._jobs.add(delivery)
             cell = self._free.pop() if self._free else None
         if cell is None:
             self._on_no_cell()
@@ -76,15 +78,22 @@ class CoroutinePool:
             call_safely("scoreboard", self._set_running, cell, delivery.id)
         loop.call_soon_threadsafe(self._begin, delivery, prepared, cell)
 
+    def stranded(self) -> set[Delivery]:
+        """Return the jobs that will never end, because the event loop has died. Thread-safe."""
+        with self._lock:
+            return set(self._jobs) if self.event_loop.health.is_dead else set()
+
     def cancel(self, delivery: Delivery) -> None:
         """Cancel a job unless it has already ended. Thread-safe."""
-        if self._loop is not None:
-            self._loop.call_soon_threadsafe(self._cancel, delivery)
+        self._call_in_loop(self._cancel, delivery)
 
     def cancel_all(self) -> None:
         """Cancel all running jobs. Thread-safe."""
-        if self._loop is not None:
-            self._loop.call_soon_threadsafe(self._cancel_each)
+        self._call_in_loop(self._cancel_each)
+
+    def _call_in_loop(self, function: Callable[..., None], *args: Any) -> None:
+        if self._loop is not None and not self._loop.is_closed():
+            self._loop.call_soon_threadsafe(function, *args)
 
     def _cancel_each(self) -> None:
         for delivery in list(self._tasks):
@@ -130,6 +139,7 @@ class CoroutinePool:
             call_safely("scoreboard", self._set_running, cell, 0)
         with self._lock:
             self.pending -= 1
+            self._jobs.discard(delivery)
             if cell is not None:
                 self._free.append(cell)
 

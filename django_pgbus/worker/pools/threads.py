@@ -19,6 +19,7 @@ from queue import Empty, SimpleQueue
 
 from django_pgbus.isolation import kept_sessions
 from django_pgbus.isolation.cleanup import JobContext, adopt_thread, reset_thread
+from django_pgbus.isolation.thread_health import ThreadHealth
 from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import report_error
 
@@ -46,6 +47,7 @@ class ThreadPool:
         `on_idle` is called when a thread goes idle, with whether it was the last busy one.
         """
         self.size = size
+        self.health = ThreadHealth("job thread", self._start_first_thread)
         self.taken = 0  # total number of jobs that threads have taken from the buffer
         self._run = run
         self._set_running = set_running
@@ -148,10 +150,21 @@ class ThreadPool:
         else:
             number = self._threads
             name = f"pgbus-{self._name}-{number}"
-            threading.Thread(target=self._work, args=[number], name=name, daemon=True).start()
+            try:
+                threading.Thread(target=self.health.run, args=[self._work, number], name=name, daemon=True).start()
+            except Exception as error:
+                if not self._threads:  # A pool with fewer threads still runs jobs.
+                    self.health.start_failed(error)
+                raise
+            self.health.started()
             self._threads += 1  # Counted after start(), which can fail.
             self._start_failed = False
         self._waking += 1
+
+    def _start_first_thread(self) -> None:
+        with self._lock:
+            if not self._threads:
+                self._wake_one()
 
     def _report_start_failure(self, error: RuntimeError) -> None:
         """Report once that a thread could not be started. `wake_if_stalled()` retries, and stalled jobs are requeued."""

@@ -26,6 +26,7 @@ SOME_FAILED: Final = 1  # a --burst worker found its queues empty, but jobs had 
 HELD_AT_STOP: Final = 64  # sync jobs were still running when the grace period ended
 HARD_TIMEOUT: Final = 65
 RECYCLE: Final = 66
+THREAD_FAILED: Final = 67
 
 
 class ExitReason(StrEnum):
@@ -37,6 +38,8 @@ class ExitReason(StrEnum):
     # A job did not stop after its timeout, so the process was ended. That job fails. The other jobs are requeued without
     # counting an attempt.
     TIMED_OUT = "timed out"
+    # A thread that the process needs died or could not start. Its jobs are requeued without counting an attempt.
+    FAILED = "failed"
     # The process crashed. Each job that had started uses up an attempt, and the process's jobs are marked as possible
     # causes of the crash.
     DIED = "died"
@@ -65,6 +68,8 @@ def exit_reason(
         return ExitReason.STOPPED
     if code in {HARD_TIMEOUT, -signal.SIGKILL} and timed_out:
         return ExitReason.TIMED_OUT
+    if code == leaving == THREAD_FAILED:
+        return ExitReason.FAILED
     if holds:
         return ExitReason.DIED
     if code == RECYCLE:
@@ -137,8 +142,12 @@ class StartFailures:
     def _count(self, name: str, cause: str, *, at_once: bool) -> None:
         self._failed[name] += 1
         if at_once or self._failed[name] >= MAX_FAILED_STARTS:
-            self.failure = self.failure or f"Worker process {name} cannot start: {cause}"
-            self._give_up()
+            self.give_up(f"Worker process {name} cannot start: {cause}")
+
+    def give_up(self, message: str) -> None:
+        """Make `runworker` stop and exit with this error, unless it already has one."""
+        self.failure = self.failure or message
+        self._give_up()
 
 
 def _has_started(reported: ReportedState) -> bool:

@@ -60,6 +60,7 @@ class ReportedState:
         self.leaving: int | None = None
         self.is_recycling = False  # the process only finishes its running jobs, and has asked to be replaced
         self.start_error: tuple[str, bool] | None = None  # the exception that ended the process; see exit_codes.py
+        self.failure: str | None = None  # why the process cannot run jobs
         self.declared = False  # the process has written its event subscriptions
         self.process_tasks: set[str] = set()  # the tasks for which the process lacked a process pool
         self.ran: frozenset[int] | None = None  # the running job ids, as last read from shared memory
@@ -76,6 +77,7 @@ class ReportedState:
             "handler_timed_out": self._on_handler_timed_out,
             "state": self._on_state,
             "recycling": self._on_recycling,
+            "failing": self._on_failing,
             "leaving": self._on_leaving,
             "declared": self._on_declared,
             "process_task": self.process_tasks.add,
@@ -92,7 +94,7 @@ class ReportedState:
     def phase(self) -> str:
         """Return the phase that the process last reported: starting, running, draining or stopping."""
         phase = str(self.state.get("state", "running")) if self.states else "starting"
-        return "draining" if self.is_recycling and phase != "stopping" else phase
+        return "draining" if (self.is_recycling or self.failure) and phase != "stopping" else phase
 
     @property
     def running(self) -> list[int]:
@@ -155,6 +157,9 @@ class ReportedState:
 
     def _on_recycling(self, _: object) -> None:
         self.is_recycling = True
+
+    def _on_failing(self, cause: str) -> None:
+        self.failure = cause
 
     def _on_leaving(self, code: int) -> None:
         self.leaving = code

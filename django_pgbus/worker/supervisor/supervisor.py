@@ -21,7 +21,13 @@ from django_pgbus import signals
 from django_pgbus.plugins.loops import backoff
 from django_pgbus.worker.config import ProcessPlan, WorkerPlan
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage, shutdown_requests
-from django_pgbus.worker.supervisor.exit_codes import SOME_FAILED, ExitReason, StartFailures, exit_reason
+from django_pgbus.worker.supervisor.exit_codes import (
+    MAX_FAILED_STARTS,
+    SOME_FAILED,
+    ExitReason,
+    StartFailures,
+    exit_reason,
+)
 from django_pgbus.worker.supervisor.hard_timeouts import HardTimeoutMonitor
 from django_pgbus.worker.supervisor.http_health import SupervisorStatus
 from django_pgbus.worker.supervisor.lease_renewal import LeaseRenewer, Prober, Renewal
@@ -41,6 +47,8 @@ REPAIR_WAIT_SECONDS: Final = 5.0  # how long a new process waits for its predece
 FIRST_BACKOFF_SECONDS: Final = 0.25
 MAX_BACKOFF_SECONDS: Final = 10.0
 HEALTHY_AFTER_SECONDS: Final = 10.0  # a process that ran this long resets the restart backoff
+# The same for a process whose thread failed. It allows for the tries to start the thread, and for the default grace period.
+HEALTHY_THREADS_AFTER_SECONDS: Final = 60.0
 QUICK_EXIT_SECONDS: Final = 1.0
 # How many recycled processes of one slot may drain beside the current one. If that is recycled too, it is replaced only when
 # one of them exits. Otherwise long jobs could multiply the memory and the connections without limit.
@@ -304,7 +312,9 @@ class Supervisor:
             self._repairs.submit(slot.repair)
         if self.plan.process.burst:
             failed = (
-                why in {ExitReason.DIED, ExitReason.TIMED_OUT} or code == SOME_FAILED or state.state.get("failed", 0)
+                why in {ExitReason.DIED, ExitReason.TIMED_OUT, ExitReason.FAILED}
+                or code == SOME_FAILED
+                or state.state.get("failed", 0)
             )
             self._some_failed |= bool(failed)
         delay = None
@@ -338,6 +348,8 @@ class Supervisor:
             self._starts.ended(
                 slot.name, supervised.reported, code, [other.reported for other in self._all_supervised()]
             )
+            if why is ExitReason.FAILED and slot.failures >= MAX_FAILED_STARTS:
+                self._starts.give_up(f"Worker process {slot.name} cannot run jobs: {supervised.reported.failure}")
             delay = None if self._starts.failure else delay
         slot.start_at = None if delay is None else now + delay
         return delay
@@ -354,7 +366,9 @@ class Supervisor:
             return 0.0 if supervised.began < slot.drained_at else None
         lived = now - supervised.began
         worked = supervised.reported.done > 0 or lived > HEALTHY_AFTER_SECONDS
-        if why is not ExitReason.DIED and (worked or lived > QUICK_EXIT_SECONDS):
+        if why is ExitReason.FAILED:  # `done` proves nothing here, because it includes the jobs that were handed back.
+            worked = lived > HEALTHY_THREADS_AFTER_SECONDS
+        elif why is not ExitReason.DIED and (worked or lived > QUICK_EXIT_SECONDS):
             slot.failures = 0
             return 0.0
         delay = slot.failed(reset=worked)

@@ -1,0 +1,77 @@
+"""Record that a thread which the worker needs has died or cannot start. `worker/process.py` acts on the record."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Callable
+from typing import Any, Final
+
+from django_pgbus.signals import report_error
+
+# How long a process keeps trying to start a thread. If it has leaked threads or files, only a new process helps.
+START_PATIENCE_SECONDS: Final = 10.0
+
+
+class ThreadHealth:
+    """The state of one thread, or of the threads of one pool."""
+
+    def __init__(self, part: str, start: Callable[[], object] = lambda: None) -> None:
+        """`part` names the thread in messages. `start` starts it unless it is running, and must be thread-safe."""
+        self.on_trouble: Callable[[], None] = lambda: None
+        self._part = part
+        self._start = start
+        self._fatal_error: BaseException | None = None
+        self._start_error: tuple[float, Exception] | None = None  # the first in a row, with its monotonic time
+
+    def run(self, target: Callable[..., None], *args: Any) -> None:
+        """Call the thread's main function, and record any exception that ends it."""
+        try:
+            target(*args)
+        except BaseException as error:
+            self.died(error)
+
+    def died(self, error: BaseException) -> None:
+        """Record and report that the thread is gone for good."""
+        try:
+            report_error(self._part, error)  # This comes first, because the process may exit at once.
+        finally:
+            self._fatal_error = error
+            self.on_trouble()
+
+    def start_failed(self, error: Exception) -> None:
+        """Record that the thread could not start. The caller reports the error."""
+        if self._start_error is None:
+            self._start_error = time.monotonic(), error
+            self.on_trouble()
+
+    def started(self) -> None:
+        """Record that the thread has started."""
+        self._start_error = None
+
+    def retry_start(self) -> None:
+        """Repeat a failed start. The next job would do that too, but other workers may get all the jobs."""
+        if self._start_error is not None:
+            with contextlib.suppress(Exception):
+                self._start()
+
+    @property
+    def is_dead(self) -> bool:
+        """Return whether the thread is gone for good."""
+        return self._fatal_error is not None
+
+    def trouble(self) -> str | None:
+        """Return why the worker is not ready, or None. The probe is public, so this omits the error's message."""
+        if self.is_dead:
+            return f"the {self._part} failed"
+        return f"the {self._part} could not start" if self._start_error else None
+
+    def reason_to_exit(self) -> str | None:
+        """Return why the process must be replaced, or None."""
+        if self._fatal_error is not None:
+            return f"the {self._part} failed with {self._fatal_error!r}"
+        if (start_error := self._start_error) is not None:
+            since, error = start_error
+            if time.monotonic() - since >= START_PATIENCE_SECONDS:
+                return f"the {self._part} could not start because of {error!r}"
+        return None
