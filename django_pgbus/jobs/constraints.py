@@ -135,6 +135,7 @@ class Constraints:
     idempotent: bool = False  # True if the job runs an event handler that was declared with idempotent=True
     requires: frozenset[str] = frozenset()
     on_failure: FailureTask | None = None
+    parked_in_outage: bool = False  # True once an open circuit breaker has parked the job
 
     def get(self, kind: type[B]) -> B | None:
         """Return the job's rule of this class, if it has one."""
@@ -177,6 +178,8 @@ class Constraints:
         }
         if self.idempotent:
             document["idempotent"] = True
+        if self.parked_in_outage:
+            document["parked_in_outage"] = True
         requires = self.requires.union(*(rule.requires for rule in self.rules))
         if self.on_failure:
             document["on_failure"] = self.on_failure._asdict()
@@ -246,6 +249,7 @@ def read(text: str | None) -> Constraints:
         idempotent=document.get("idempotent") is True,
         requires=requires,
         on_failure=on_failure,
+        parked_in_outage=document.get("parked_in_outage") is True,
     )
 
 
