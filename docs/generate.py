@@ -441,6 +441,7 @@ COLUMNS = {
     "pgbus_workflow_messages": {
         "value": "Encoded like the value of a step.",
         "checked": "Whether a sweep has looked for a waiting job.",
+        "has_default_expiry": "Whether the message outlasts `expires_at` while a job waits for it.",
     },
     "pgbus_queue_states": {
         "paused_at": "When the queue was paused until further notice. NULL during a timed pause.",

@@ -31,6 +31,10 @@ class Bookmark:
 
     resume_points: dict[Statement, ResumePoint] = field(default_factory=dict)
 
+    def has_caught_up_once(self, statement: Statement) -> bool:
+        """Return whether a statement has caught up exactly once since it started at the oldest row."""
+        return self.resume_points.get(statement, ResumePoint()).times_caught_up == 1
+
 
 def next_batch(statement: Statement, bookmark: Bookmark | None, *, limit: int, **params: Any) -> list[Any]:
     """

@@ -1,6 +1,7 @@
 """The statements that delete old rows from the archive and the dead letters."""
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import restarted_as
 
 # An archived job (`job`) may be deleted only if the next three conditions are all true.
 
@@ -61,8 +62,17 @@ CASE WHEN strpos(job.payload::text, '"chain":{"ids":[' || job.id || ',') = 0 THE
     )
 ) END"""
 
-# Deletes the archived jobs that are older than `age` and that no workflow or chain still needs. A job with pending
-# compensations (`on_cancel()` tasks) is kept too: `compensations.settle()` reads its outcome to decide whether they run.
+# True if no workflow or chain needs the archived job. A job with pending compensations (`on_cancel()` tasks) is needed too:
+# `compensations.settle()` reads its outcome to decide whether they run.
+_IS_NOT_NEEDED = f"""
+    NOT EXISTS (SELECT FROM pgbus_compensations WHERE job_id = job.id OFFSET 0)
+    AND {_NO_PARENT_NEEDS_RESULT}
+    AND {_HAS_NO_DEAD_CHILD}
+    AND NOT {_STARTS_KEPT_CHAIN}
+"""
+
+# Deletes the archived jobs that are older than `age` and not needed. cancel() finds the latest job of a series through the
+# jobs that have restarted, so those are left to `SHORTEN_SERIES` while their successors exist.
 # Both purges skip the rows before the time `after`, and return each deleted row's time as `reached`, in seconds since
 # 1970. `purging.next_batch()` passes the latest of these times as the next `after`.
 PURGE_ARCHIVE = Statement(
@@ -73,10 +83,8 @@ PURGE_ARCHIVE = Statement(
         FROM pgbus_archive AS job
         WHERE finished_at < statement_timestamp() - %(age)s::interval
           AND finished_at >= to_timestamp(%(after)s::float8)
-          AND NOT EXISTS (SELECT FROM pgbus_compensations WHERE job_id = job.id OFFSET 0) -- `settle()` needs the outcome
-          AND {_NO_PARENT_NEEDS_RESULT}
-          AND {_HAS_NO_DEAD_CHILD}
-          AND NOT {_STARTS_KEPT_CHAIN}
+          AND {_IS_NOT_NEEDED}
+          AND CASE WHEN {restarted_as("job")} IS NULL THEN true END IS NOT NULL -- The planner expects most to pass.
         ORDER BY finished_at
         LIMIT (SELECT %(limit)s::int)
         FOR UPDATE OF job SKIP LOCKED
@@ -84,6 +92,40 @@ PURGE_ARCHIVE = Statement(
     RETURNING id, extract(epoch FROM finished_at)::float8 AS reached
     """,
     locks=("archive",),
+)
+
+# Locks the jobs that are older than `age` and lie between two others in a series of restarts, and the job before each.
+LOCK_INSIDE_SERIES = Statement(
+    sql=f"""
+    SELECT earlier.id AS predecessor, inside.id, inside.successor
+    FROM pgbus_archive AS earlier
+    CROSS JOIN LATERAL (
+        SELECT job.id, {restarted_as("job")} AS successor
+        FROM pgbus_archive AS job
+        WHERE job.id = {restarted_as("earlier")}
+          AND (job.finished_at < statement_timestamp() - %(age)s::interval) IS TRUE -- The planner must use the id.
+          AND {_IS_NOT_NEEDED}
+        FOR UPDATE OF job SKIP LOCKED
+    ) AS inside
+    WHERE earlier.finished_at < statement_timestamp() - %(age)s::interval
+      AND inside.successor IS NOT NULL
+    ORDER BY earlier.finished_at
+    LIMIT (SELECT %(limit)s::int)
+    FOR UPDATE OF earlier SKIP LOCKED
+    """,
+    locks=("archive",),
+)
+
+# Deletes the locked jobs `ids`, and points each of the jobs `kept` at its element of `successors`.
+SHORTEN_SERIES = Statement(
+    sql="""
+    WITH deleted AS (DELETE FROM pgbus_archive WHERE id = ANY (%(ids)s::bigint[]))
+    UPDATE pgbus_archive
+    SET result = ('{"restarted_as": "' || (%(successors)s::bigint[])[array_position(%(kept)s::bigint[], id)] || '"}')::json
+    WHERE id = ANY (%(kept)s::bigint[])
+    """,
+    locks=("archive",),
+    again=("archive",),
 )
 
 # Deletes the dead letters that are older than `age`. A dead letter is kept in two cases:

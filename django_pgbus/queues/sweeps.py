@@ -7,12 +7,13 @@ from typing import Final, NamedTuple
 
 from django_pgbus import features
 from django_pgbus.conf import get_settings
-from django_pgbus.postgres import Statement
+from django_pgbus.postgres import Statement, atomically
 from django_pgbus.queues import level_sql, queue, retention_sql, wake
 from django_pgbus.queues.message import Level
 from django_pgbus.queues.purging import Bookmark, next_batch
 
 MAX_ROWS_PER_SWEEP: Final = 1000  # the most rows that one call of a sweep moves or deletes
+MAX_SERIES_BATCHES: Final = 10  # per call of `purge_archive()`
 
 
 class Sweep(NamedTuple):
@@ -60,10 +61,37 @@ def purge_archive(bookmark: Bookmark | None = None) -> int:
     """
     Delete up to `MAX_ROWS_PER_SWEEP` archived jobs older than `ARCHIVE_RETENTION`, and return the count.
 
+    The old jobs inside series of restarts are deleted in addition. Their search reads every expired row, so it runs only
+    once in each round of the bookmark, when no other jobs are left to delete.
+
     Locks: archive (skipping); then, in separate transactions, compensations (skipping), steps (skipping),
     workflow_waits (skipping).
     """
-    return _purge(retention_sql.PURGE_ARCHIVE, bookmark, get_settings().ARCHIVE_RETENTION)
+    age = get_settings().ARCHIVE_RETENTION
+    bookmark = bookmark or Bookmark()
+    count = _purge(retention_sql.PURGE_ARCHIVE, bookmark, age)
+    if count == MAX_ROWS_PER_SWEEP or not bookmark.has_caught_up_once(retention_sql.PURGE_ARCHIVE):
+        return count
+    for _ in range(MAX_SERIES_BATCHES):
+        ids = atomically(lambda: _shorten_series(age))
+        _delete_related(ids)
+        count += len(ids)
+        if len(ids) < MAX_ROWS_PER_SWEEP:
+            return count
+    bookmark.resume_points.clear()  # More may be left, so the next call begins a new round.
+    return count
+
+
+def _shorten_series(age: float) -> list[int]:
+    """Delete old jobs inside series of restarts, point the jobs before them past the gap, and return the deleted ids."""
+    rows = retention_sql.LOCK_INSIDE_SERIES.rows(age=f"{age} seconds", limit=MAX_ROWS_PER_SWEEP)
+    successors: dict[int, int] = {}
+    for row in sorted(rows, key=lambda row: -row.id):  # A successor has a higher id, so its entry is already final.
+        successors[row.predecessor] = successors.pop(row.id, row.successor)
+    ids = [row.id for row in rows]
+    if ids:
+        retention_sql.SHORTEN_SERIES.count(ids=ids, kept=list(successors), successors=list(successors.values()))
+    return ids
 
 
 def purge_dead_letters(bookmark: Bookmark | None = None) -> int:
@@ -79,6 +107,10 @@ def purge_dead_letters(bookmark: Bookmark | None = None) -> int:
 def _purge(statement: Statement, bookmark: Bookmark | None, age: float) -> int:
     """Delete jobs older than `age` seconds, then their related rows, such as workflow steps. Return the job count."""
     ids = [row.id for row in next_batch(statement, bookmark, age=f"{age} seconds", limit=MAX_ROWS_PER_SWEEP)]
+    _delete_related(ids)
+    return len(ids)
+
+
+def _delete_related(ids: list[int]) -> None:
     for on_purged in features.attributes("sweeps", "on_purged"):
         on_purged(ids)
-    return len(ids)

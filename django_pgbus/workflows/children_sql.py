@@ -1,6 +1,7 @@
 """The statements that find the child jobs of `gather()` and the links of chains."""
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import restarted_as
 
 # A step that has not stored its results has the value {"children": [ids], ...}. The ids are needed besides the batch,
 # because a redriven job leaves its batch. `batches/sql.py` explains why batch ids are compared with BETWEEN.
@@ -254,33 +255,22 @@ STORED_LINKS = Statement(
     """
 )
 
-# Follows at most `limit` restarts from each job, and returns the furthest job reached. The result is matched as text,
-# because JSON operators raise an error for a result that contains U+0000. A task can return the same value by itself, so
-# the successor must be a later job of the same task.
+# Follows at most `limit` restarts from each job, and returns the furthest job reached.
 FOLLOW_RESTARTS = Statement(
-    sql="""
+    sql=f"""
     WITH RECURSIVE series (start, id, restarts) AS (
         SELECT id, id, 0 FROM unnest(%(ids)s::bigint[]) AS asked (id)
         UNION ALL
         SELECT series.start, job.successor, series.restarts + 1
         FROM series
         CROSS JOIN LATERAL (
-            SELECT task,
-                   CASE WHEN result::text ~ '^[{]"restarted_as": ?"[0-9]{1,18}"[}]$'
-                        THEN split_part(result::text, '"', 4)::bigint END AS successor
-            FROM pgbus_archive
+            SELECT {restarted_as("archived")} AS successor
+            FROM pgbus_archive AS archived
             WHERE id = series.id
             OFFSET 0
         ) AS job
         WHERE series.restarts < %(limit)s::int
-          AND job.successor > series.id
-          AND job.task = coalesce(
-              (SELECT task FROM pgbus_archive WHERE id = job.successor),
-              (SELECT task FROM pgbus_messages WHERE id = job.successor),
-              (SELECT task FROM pgbus_delayed WHERE id = job.successor),
-              (SELECT task FROM pgbus_blocked_executions WHERE id = job.successor),
-              (SELECT task FROM pgbus_dead_letters WHERE id = job.successor)
-          )
+          AND job.successor IS NOT NULL
     )
     SELECT DISTINCT ON (start) start, id, restarts
     FROM series

@@ -60,7 +60,14 @@ def post(
     retention = as_seconds(get_settings().WORKFLOW_MESSAGE_RETENTION)
     end = retention if expires is None else expires
     at, seconds = (end, None) if isinstance(end, datetime) else (None, end)
-    message = {"key": key, "tenant": tenant, "value": value, "at": at, "seconds": seconds}
+    message = {
+        "key": key,
+        "tenant": tenant,
+        "value": value,
+        "at": at,
+        "seconds": seconds,
+        "is_default": expires is None,
+    }
     if id is None:
         return bool(mailbox_sql.POST.count(**message))
     id_key = reserved_key(f"{owner}:{key}") if (owner := tenant_keys.owner(tenant)) else key

@@ -25,10 +25,58 @@ def _tenant_of(wait: str) -> str:
     )"""
 
 
+# Whether the job of the row `wait` is still in the sleep that the row was written for. Every claim increments the
+# delivery number, so a wait that has become stale stays stale, and cannot shorten a later sleep or retry backoff.
+IS_ASLEEP = """(
+    EXISTS (SELECT FROM pgbus_delayed AS job WHERE job.id = wait.job_id AND job.delivery = wait.delivery OFFSET 0)
+    OR EXISTS (
+        SELECT
+        FROM pgbus_blocked_executions AS job
+        WHERE job.id = wait.job_id AND (job.due_at IS NOT NULL AND job.delivery = wait.delivery) IS TRUE
+        OFFSET 0
+    )
+)"""
+
+
+def _is_awaited(message: str) -> str:
+    """
+    Return whether a message outlasts its default expiry, because an unfinished job has waited for it since before then.
+
+    Waking a job deletes its wait, so only its step shows this. A job that sleeps for something else has left that step.
+    """
+    return f"""({message}.has_default_expiry AND EXISTS (
+        SELECT
+        FROM pgbus_steps AS receiver
+        WHERE receiver.key = {message}.key AND receiver.kind = 'receive' AND receiver.state = 'waiting'
+          AND receiver.started_at < {message}.expires_at
+          AND {_reaches(f"{message}.tenant", "receiver.tenant")}
+          AND coalesce(
+              (
+                  SELECT wait.key IS NOT DISTINCT FROM receiver.key OR EXISTS (
+                      SELECT FROM pgbus_concurrent_waits WHERE job_id = wait.job_id AND key = receiver.key OFFSET 0
+                  )
+                  FROM pgbus_workflow_waits AS wait
+                  WHERE wait.job_id BETWEEN receiver.job_id AND receiver.job_id AND {IS_ASLEEP}
+                  ORDER BY wait.job_id
+              ),
+              (SELECT true FROM pgbus_messages WHERE id = receiver.job_id),
+              (SELECT true FROM pgbus_delayed WHERE id = receiver.job_id),
+              (SELECT true FROM pgbus_blocked_executions WHERE id = receiver.job_id),
+              (SELECT true FROM pgbus_dead_letters WHERE id = receiver.job_id)
+          )
+        OFFSET 0
+    ))"""
+
+
+def _is_unexpired(message: str) -> str:
+    """Return whether a message can still be received. `_reaches()` explains the form of the condition."""
+    return f"CASE WHEN {message}.expires_at > statement_timestamp() OR {_is_awaited(message)} THEN true END IS NOT NULL"
+
+
 POST = Statement(
     sql="""
-    INSERT INTO pgbus_workflow_messages (key, tenant, value, sent_at, expires_at)
-    VALUES (%(key)s::text, %(tenant)s::text, %(value)s::text, statement_timestamp(),
+    INSERT INTO pgbus_workflow_messages (key, tenant, value, has_default_expiry, sent_at, expires_at)
+    VALUES (%(key)s::text, %(tenant)s::text, %(value)s::text, %(is_default)s::boolean, statement_timestamp(),
             coalesce(%(at)s::timestamptz, statement_timestamp() + make_interval(secs => %(seconds)s::float8)))
     """
 )
@@ -56,8 +104,9 @@ POST_ONCE = Statement(
         WHERE known.expires_at <= statement_timestamp()
         RETURNING known.key
     )
-    INSERT INTO pgbus_workflow_messages (key, tenant, value, sent_at, expires_at)
-    SELECT %(key)s::text, %(tenant)s::text, %(value)s::text, statement_timestamp(), message.expires_at
+    INSERT INTO pgbus_workflow_messages (key, tenant, value, has_default_expiry, sent_at, expires_at)
+    SELECT %(key)s::text, %(tenant)s::text, %(value)s::text, %(is_default)s::boolean,
+           statement_timestamp(), message.expires_at
     FROM first, message
     """,
     locks=("workflow_message_ids",),
@@ -72,7 +121,7 @@ TAKE = Statement(
         SELECT oldest.id
         FROM pgbus_workflow_messages AS oldest
         WHERE oldest.key BETWEEN %(key)s::text AND %(key)s::text
-          AND oldest.expires_at > statement_timestamp()
+          AND {_is_unexpired("oldest")}
           AND {_reaches("oldest.tenant", "%(tenant)s::text")}
         ORDER BY oldest.key, oldest.id
         LIMIT 1
@@ -105,7 +154,7 @@ KEYS_WITH_MESSAGES = Statement(
         SELECT message.sent_at
         FROM pgbus_workflow_messages AS message
         WHERE message.key BETWEEN wanted.key AND wanted.key
-          AND message.expires_at > statement_timestamp()
+          AND {_is_unexpired("message")}
           AND {_reaches("message.tenant", _tenant_of("wanted"))}
         ORDER BY message.key, message.id
         LIMIT 1
@@ -114,13 +163,14 @@ KEYS_WITH_MESSAGES = Statement(
 )
 
 PURGE_EXPIRED = Statement(
-    sql="""
+    sql=f"""
     DELETE FROM pgbus_workflow_messages AS message
     WHERE message.ctid = ANY (ARRAY(
         SELECT expired.ctid
         FROM pgbus_workflow_messages AS expired
         WHERE expired.expires_at <= statement_timestamp()
           AND expired.expires_at >= to_timestamp(%(after)s::float8)
+          AND CASE WHEN {_is_awaited("expired")} THEN NULL ELSE true END IS NOT NULL
         ORDER BY expired.expires_at
         LIMIT (SELECT %(limit)s::int)
         FOR UPDATE SKIP LOCKED
@@ -194,18 +244,6 @@ END_EARLIER_WAIT = Statement(
     sql="DELETE FROM pgbus_workflow_waits WHERE job_id = %(job)s::bigint AND delivery < %(delivery)s::int",
     locks=("workflow_waits",),
 )
-
-# Whether the job of the row `wait` is still in the sleep that the row was written for. Every claim increments the
-# delivery number, so a wait that has become stale stays stale, and cannot shorten a later sleep or retry backoff.
-IS_ASLEEP = """(
-    EXISTS (SELECT FROM pgbus_delayed AS job WHERE job.id = wait.job_id AND job.delivery = wait.delivery OFFSET 0)
-    OR EXISTS (
-        SELECT
-        FROM pgbus_blocked_executions AS job
-        WHERE job.id = wait.job_id AND (job.due_at IS NOT NULL AND job.delivery = wait.delivery) IS TRUE
-        OFFSET 0
-    )
-)"""
 
 # For each address, read up to `most` waits of each table, oldest job first. A job can appear more than once.
 FIND_WAITS = Statement(
@@ -283,8 +321,8 @@ END_WAITS = Statement(
 
 # The key of an expired message is returned as NULL, because that message must not wake a job.
 UNCHECKED_MESSAGES = Statement(
-    sql="""
-    SELECT id, CASE WHEN expires_at > statement_timestamp() THEN key END AS key, tenant
+    sql=f"""
+    SELECT id, CASE WHEN {_is_unexpired("pgbus_workflow_messages")} THEN key END AS key, tenant
     FROM pgbus_workflow_messages
     WHERE NOT checked
     ORDER BY id

@@ -30,6 +30,11 @@ class StoredStep(models.Model):
         default_permissions = ()
         indexes = [
             models.Index(fields=["batch_id"], name="pgbus_steps_batch", condition=models.Q(batch_id__isnull=False)),
+            models.Index(
+                fields=["key", "started_at"],
+                name="pgbus_steps_receiving",
+                condition=models.Q(kind="receive", state="waiting"),
+            ),
         ]
 
     def __str__(self) -> str:
@@ -90,6 +95,7 @@ class WorkflowMessage(models.Model):
     expires_at = models.DateTimeField()
     checked = models.BooleanField(db_default=False)  # whether the sweep has looked for a waiting job
     tenant = models.TextField(null=True)  # noqa: DJ001  (the only tenant that may receive it; NULL for any)
+    has_default_expiry = models.BooleanField(null=True)  # whether send() got no `expires`; 0.6.0 leaves it NULL
 
     class Meta:
         db_table = "pgbus_workflow_messages"

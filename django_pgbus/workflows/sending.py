@@ -26,7 +26,8 @@ def send(
     Send `value` to one `receive()` of `key`, which may start before or after this call. Return False for a duplicate.
 
     The message is part of the caller's transaction. If nothing receives it, it is deleted after `expires` (seconds, a
-    timedelta or an aware datetime), which defaults to the `WORKFLOW_MESSAGE_RETENTION` setting.
+    timedelta or an aware datetime), which defaults to the `WORKFLOW_MESSAGE_RETENTION` setting. Without `expires`, it is
+    kept beyond that for a job that it has woken and that has yet to run.
 
     A message is a duplicate, and is ignored, if one with the same key and `id` was sent within that retention, or within
     its `expires` if that is longer. Ids are compared as text, of at most 255 characters. If an open transaction has sent

@@ -50,9 +50,10 @@ def cases(rows):
     waits = {"ids": [5, rows + 5], "deliveries": [1, 1]}
     keys = ["hot", "k5", "missing"]
     to = {"key": "hot", "tenant": "acme"}
+    message = {**to, "value": "null", "at": None, "seconds": 1, "is_default": True}
     return {
-        "POST": (JOB, {**to, "value": "null", "at": None, "seconds": 1}),
-        "POST_ONCE": (JOB, {**to, "value": "null", "at": None, "seconds": 1, "id": "5", "id_key": "a", "retention": 1}),
+        "POST": (JOB, message),
+        "POST_ONCE": (JOB, {**message, "id": "5", "id_key": "a", "retention": 1}),
         "TAKE": (JOB, to),
         "CLEAR": (JOB, {"key": "k5"}),
         "END_EARLIER_WAIT": (JOB, {"job": 5, "delivery": 2}),
