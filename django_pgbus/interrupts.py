@@ -12,6 +12,9 @@ rotated, and a handler's `except Exception` would swallow it. So log calls are *
 `BrokenOff` can leave a lock of `logging` with the thread, and so can an interrupt in a call such as `getLogger()`. The
 thread releases such locks when a shielded call begins or is broken off, and when its run ends.
 
+Loguru and structlog are shielded too, but their locks have no owner, so a thread cannot tell whether to release one. Only
+the oldest of their calls is broken off, because a later one may be waiting for a lock and would keep it.
+
 `execution/timeouts.py` decides which job to interrupt, and when.
 """
 
@@ -25,6 +28,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import wraps
+from types import FunctionType
 from typing import Final, ParamSpec, TypeVar
 
 from django_pgbus.locking import InterruptSafeLock
@@ -58,6 +62,7 @@ class _Sending:
 _shielded: Final[set[int]] = set()
 _deferred: Final[dict[int, _Deferred]] = {}
 _may_hold_log_locks: Final[set[int]] = set()
+_in_log_library: Final[dict[int, None]] = {}  # the threads in a call of Loguru or structlog, oldest call first
 
 
 def send(thread: int, exception: type[BaseException], raise_in: RaiseIn) -> None:
@@ -79,6 +84,8 @@ def break_off_if_overdue(thread: int, now: float) -> bool:
         if deferred is None or now < deferred.break_off_at or thread not in _shielded:
             return False
         deferred.break_off_at = now + MAX_DELAY_SECONDS
+        if thread in list(_in_log_library.copy())[1:]:
+            return False
         _may_hold_log_locks.add(thread)
         deferred.raise_in(thread, BrokenOff)
         return True
@@ -123,8 +130,44 @@ def shielded(function: Callable[P, T]) -> Callable[P, T]:
 
 def shield_handle(handle: Callable[P, T]) -> Callable[P, T]:
     """Return the replacement of `Logger.handle`."""
-    wrapper = shielded(handle)
-    # Handlers such as Loguru's find the caller by skipping the frames of `logging`, so ours must count as one of them.
+    return _decorate_as("logging", shielded, handle)
+
+
+def shield_loguru(emit: Callable[P, T]) -> Callable[P, T]:
+    """Return the replacement of Loguru's `Handler.emit`."""
+    return _decorate_as("loguru", shielded, _decorate_as("loguru", _in_order, emit))
+
+
+def shield_structlog(log: Callable[P, T]) -> Callable[P, T]:
+    """Return the replacement of the method that runs structlog's processors and writes their result."""
+    return _decorate_as("structlog", shielded, _decorate_as("structlog", _in_order, log))
+
+
+def _in_order(function: Callable[P, T]) -> Callable[P, T]:
+    """Decorate a function, so that its calls are listed in `_in_log_library`."""
+
+    @wraps(function)
+    def wrapper(*args: P.args, **kwargs: P.kwargs) -> T:
+        thread = threading.get_ident()
+        if thread in _in_log_library:
+            return function(*args, **kwargs)
+        try:
+            _in_log_library[thread] = None
+            return function(*args, **kwargs)
+        finally:
+            _in_log_library.pop(thread, None)
+
+    return wrapper
+
+
+def _decorate_as(library: str, decorator: Callable[..., object], function: Callable[P, T]) -> Callable[P, T]:
+    """
+    Apply a decorator of this module, so that the search for a log line's caller skips the wrapper's frame.
+
+    `logging` and Loguru's handler for it skip frames by file name. structlog skips them by the module name in their globals.
+    """
+    namespace = globals() | {"__name__": library}  # A copy is enough, because no global is ever reassigned.
+    wrapper: Callable[P, T] = FunctionType(decorator.__code__, namespace)(function)
     wrapper.__code__ = wrapper.__code__.replace(co_filename=logging.__file__, co_name="shielded_by_pgbus")
     return wrapper
 
@@ -150,6 +193,7 @@ def _release_log_locks(thread: int) -> None:
     """Release the locks of `logging` that an interrupt has left with the calling thread."""
     if thread not in _may_hold_log_locks:
         return
+    _in_log_library.pop(thread, None)  # `BrokenOff` may have cut the removal short.
     handlers = [reference() for reference in getattr(logging, "_handlerList", []).copy()]
     locks = [getattr(handler, "lock", None) for handler in handlers]
     for lock in (getattr(logging, "_lock", None), *locks):
@@ -164,6 +208,7 @@ def _forget_threads() -> None:
     _Sending.lock = InterruptSafeLock()
     _shielded.clear()
     _deferred.clear()
+    _in_log_library.clear()
     _may_hold_log_locks.clear()
 
 

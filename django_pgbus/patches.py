@@ -11,6 +11,7 @@ at installation, accepts any arguments, and passes on those that it does not use
 
 from __future__ import annotations
 
+import logging
 import threading
 from collections.abc import Callable
 from enum import Enum
@@ -18,12 +19,16 @@ from inspect import unwrap
 from pkgutil import resolve_name
 from typing import Any, Final, NamedTuple
 
+logger: Final = logging.getLogger("django_pgbus")
+
 
 class When(Enum):
     """The processes that install a patch. Each value is a heading in the manual."""
 
     JOBS = "In a process that runs jobs, including tests"
     WORKER = "In a worker process"
+    LOGURU = "In a worker process that has imported Loguru"
+    STRUCTLOG = "In a worker process that has imported structlog"
     CELERY_WORKER = "In a worker process with a Celery app"
     CELERY_THREADS = "In a worker process that runs Celery tasks in threads"
     CELERY_SENDER = "In a process that has sent a Celery task inside a transaction"
@@ -39,6 +44,9 @@ class Patch(NamedTuple):
     reason: str
     in_child: bool = False  # whether a child of the process pool installs it too
 
+
+# The groups that wait for the project to import their library. A worker also runs if it cannot install them.
+OPTIONAL: Final = {When.LOGURU: "loguru", When.STRUCTLOG: "structlog"}
 
 _THREADS: Final = "execution.threads"
 _SCOPE: Final = "isolation.interception"
@@ -88,6 +96,12 @@ PATCHES: Final = (
           "A job reuses the clean session of its thread's previous job, and waits if a limit refuses a new one.", True),
     Patch(When.WORKER, "django.db.backends.base.base:BaseDatabaseWrapper", "close", f"{_SESSIONS}:close_kept_too",
           "Closing a connection also closes the session that was kept for it.", True),
+
+    Patch(When.LOGURU, "loguru._handler:Handler", "emit", "interrupts:shield_loguru",
+          "An interrupt is raised after a line is written, so that no handler swallows it or stays locked.", True),
+
+    Patch(When.STRUCTLOG, "structlog:BoundLoggerBase", "_proxy_to_logger", "interrupts:shield_structlog",
+          "An interrupt is raised after a log call, so that no processor swallows it and no file stays locked.", True),
 
     Patch(When.CELERY_WORKER, "celery.fixups.django:DjangoWorkerFixup", "install", f"{_CELERY}:skip_fixup",
           "The fixup would close every connection before and after each task. The worker has its own cleanup.", True),
@@ -164,8 +178,8 @@ HOOKS: Final = (
     Hook(
         "interrupts",
         "Reads `logging._lock`, `logging._handlerList` and each handler's `lock`, to release the locks that an "
-        "interrupt has left with a job's thread. Gives its wrapper of `Logger.handle` the file name of `logging`, so "
-        "that a handler which walks the stack still finds the caller.",
+        "interrupt has left with a job's thread. Gives its wrappers of log calls the file name of `logging` and the "
+        "library's module name, so that a handler which walks the stack still finds the caller.",
         "A lock that is missing, or is not an `RLock`, is not released. Other threads that need it would then wait.",
     ),
     Hook(
@@ -196,9 +210,9 @@ def install(when: When) -> bool:
         return False
     # Import before taking the lock, because another thread may call this function during an import.
     found = [
-        (resolve_name(patch.owner), patch.names.split(), resolve_name(f"django_pgbus.{patch.replace}"))
+        (find_owner(patch), patch.names.split(), resolve_name(f"django_pgbus.{patch.replace}"))
         for patch in PATCHES
-        if patch.when is when and (patch.in_child or not is_child)
+        if patch.when is when and (patch.in_child or not is_child) and _check_target(patch)
     ]
     with _installing:
         if when in _installed:
@@ -211,6 +225,41 @@ def install(when: When) -> bool:
     return True
 
 
+def find_owner(patch: Patch) -> Any:
+    """
+    Return the module or class to patch.
+
+    Another library may have put a proxy, a function or a subclass in a class's place, as Datadog does with
+    `psycopg.Cursor`. Existing subclasses still inherit from the original, so that is the one to patch.
+    """
+    found = unwrap(resolve_name(patch.owner))
+    module, _, name = patch.owner.partition(":")
+    for base in reversed(getattr(found, "__mro__", ())):
+        if base.__name__ == name and base.__module__.startswith(module):
+            return base
+    return found
+
+
+def _check_target(patch: Patch) -> bool:
+    """Return False, with a warning, if an optional library lacks what the patch replaces."""
+    if patch.when not in OPTIONAL:
+        return True
+    try:
+        for name in patch.names.split():
+            getattr(find_owner(patch), name)
+    except (ImportError, AttributeError) as error:
+        logger.warning(
+            "Could not patch %s: expected %s.%s, but %s. A timeout during a log call may be swallowed or block other "
+            "jobs. Upgrade django-pgbus, or install a version of the library that has this name.",
+            OPTIONAL[patch.when],
+            patch.owner,
+            patch.names,
+            error,
+        )
+        return False
+    return True
+
+
 def _subclasses_with_copy(owner: Any, name: str) -> list[type]:
     """
     Return the subclasses in which another library has wrapped the method that they inherit.
@@ -218,7 +267,7 @@ def _subclasses_with_copy(owner: Any, name: str) -> list[type]:
     Such a wrapper calls the method as it was then, and would bypass a patch of the base class. OpenTelemetry does this with
     `threading.Timer.start`.
     """
-    if not isinstance(owner, type) or not callable(method := getattr(owner, name, None)):
+    if not issubclass(type(owner), type) or not callable(method := getattr(owner, name, None)):
         return []
     subclasses: list[type] = type.__subclasses__(owner)
     for each in subclasses:

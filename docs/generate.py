@@ -812,7 +812,12 @@ Python, psycopg, Django and Celery have no hooks for some things that a worker m
 pgbus replaces these attributes instead. Importing pgbus replaces nothing in a module or class.
 
 Another library, such as a monitoring agent, may wrap the same attributes before or after pgbus does. If it has already
-wrapped one in a subclass, such as `threading.Timer.start`, pgbus patches that wrapper too.
+wrapped one in a subclass, such as `threading.Timer.start`, pgbus patches that wrapper too. If it has put a proxy or a
+subclass in a class's place, as Datadog does with `psycopg.Cursor`, pgbus patches the original class.
+
+pgbus imports neither Loguru nor structlog. If one is installed but not yet imported, the worker adds a finder to
+`sys.meta_path` that patches it on import. If its version lacks the attribute, the worker logs a warning and runs
+without that patch.
 
 A child of the process pool runs one job at a time, and installs only the patches that say so."""
 

@@ -20,11 +20,11 @@ from django.db import connections
 from django.db.backends.base import base
 from django.db.backends.signals import connection_created
 
-from django_pgbus import patches
+from django_pgbus import interrupts, patches
 from django_pgbus.execution import programs, shortages, threads
 from django_pgbus.execution.scope import Scope, current, of_process, thread_state
 from django_pgbus.execution.timeouts import QueryGuard
-from django_pgbus.isolation import helper_threads, kept_sessions
+from django_pgbus.isolation import helper_threads, imports, kept_sessions
 from django_pgbus.postgres import cancelling
 from django_pgbus.postgres.session_state import SessionState, driver_options, mark_changed, settings_of, state_of
 
@@ -37,6 +37,8 @@ def install() -> None:
     threads.install()
     if patches.install(patches.When.WORKER):
         os.register_at_fork(after_in_child=kept_sessions.forget_in_child)
+        for when, library in patches.OPTIONAL.items():
+            imports.after_import(library, partial(interrupts.shielded(patches.install), when))
 
 
 def _in_scope(handler: Callable[..., Any]) -> Callable[[Any], Any]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import importlib
 import inspect
 import pkgutil
@@ -12,9 +13,10 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from functools import wraps
 from multiprocessing.pool import ThreadPool
-from unittest import mock
+from unittest import TestCase, mock
 
 import django
+import wrapt
 from django.conf import settings
 
 from django_pgbus import patches
@@ -83,6 +85,87 @@ def subclass():
     """Wrap an inherited method in a subclass, as OpenTelemetry does."""
     start = threading.Timer.start
     threading.Timer.start = wraps(start)(lambda timer: start(timer))
+
+
+def forward(wrapped, instance, args, kwargs):
+    return wrapped(*args, **kwargs)
+
+
+STAND_INS = {
+    "proxy": lambda original: wrapt.FunctionWrapper(original, forward),
+    "function": lambda original: wraps(original, updated=())(lambda *args, **kwargs: original(*args, **kwargs)),
+    "subclass": lambda original: type(original.__name__, (original,), {}),
+}
+
+
+def proxies():
+    """Put a proxy in the place of every attribute of the table."""
+    for patch in patches.PATCHES:
+        for name in patch.names.split():
+            wrap_attribute(patches.find_owner(patch), name, "proxy")
+
+
+def wrap_attribute(owner, name, kind):
+    wrapped, original = STAND_INS["proxy" if kind == "proxy" else "function"], inspect.getattr_static(owner, name)
+    if isinstance(original, property):
+        setattr(owner, name, property(wrapped(original.fget), wrapped(original.fset)))
+    else:
+        setattr(owner, name, wrapped(original))
+
+
+def replace_classes(kind):
+    for path in {patch.owner for patch in patches.PATCHES if ":" in patch.owner}:
+        module, name = path.split(":")
+        setattr(sys.modules[module], name, STAND_INS[kind](pkgutil.resolve_name(path)))
+
+
+def reaches_pgbus(owner, name):
+    """Return whether using the attribute runs the package's code. The arguments need not suit the original."""
+    files = set()
+    attribute = getattr(owner, name)
+    sys.setprofile(lambda frame, *_: files.add(frame.f_globals.get("__file__") or ""))
+    with contextlib.suppress(TypeError, AttributeError, RuntimeError):
+        getattr(attribute, "fset", attribute)(object(), None)
+    sys.setprofile(None)
+    return any(file.startswith(str(foreign.PACKAGE)) for file in files)
+
+
+def table(kind):
+    set_up("django_pgbus.contrib.celery")
+    entries = [(pkgutil.resolve_name(patch.owner), name) for patch in patches.PATCHES for name in patch.names.split()]
+    for patch in patches.PATCHES:
+        pkgutil.resolve_name(f"django_pgbus.{patch.replace}")  # No module could inherit from a function later.
+    for is_installed in (False, True):
+        for entry in entries:
+            wrap_attribute(*entry, kind)
+        replace_classes(kind)
+        assert [entry for entry in entries if reaches_pgbus(*entry) != is_installed] == []
+        for when in patches.When:
+            patches.install(when)
+
+
+def log_libraries(moment):
+    set_up()
+    optional = [patch for patch in patches.PATCHES if patch.when in patches.OPTIONAL]
+    if moment == "late":
+        pgbus()
+        assert not sys.modules.keys() & patches.OPTIONAL.values()
+    entries = [(pkgutil.resolve_name(patch.owner), patch.names) for patch in optional]
+    if moment == "early":
+        pgbus()
+    assert [reaches_pgbus(*entry) for entry in entries] == [True, True]
+
+
+def changed_log_libraries():
+    import loguru
+    import structlog
+
+    set_up()
+    del loguru._handler.Handler, structlog.BoundLoggerBase._proxy_to_logger
+    with TestCase().assertLogs(patches.logger, "WARNING") as logged:
+        pgbus()
+    assert [record.args[0] for record in logged.records] == ["loguru", "structlog"]
+    assert reaches_pgbus(threading.Thread, "start")
 
 
 def sentry():

@@ -92,6 +92,26 @@ def test_imports_patch_nothing_and_a_worker_patches_only_what_the_table_lists():
     run("imports")
 
 
-@pytest.mark.parametrize("order", ["neighbour,pgbus,neighbour", "sentry,subclass,pgbus", "pgbus,sentry"])
+@pytest.mark.parametrize(
+    "order", ["neighbour,pgbus,neighbour", "sentry,subclass,pgbus", "pgbus,sentry", "proxies,pgbus,proxies"]
+)
 def test_a_jobs_threads_work_whoever_wraps_first(order):
     run("threads", *order.split(","))
+
+
+@pytest.mark.parametrize("kind", ["proxy", "function", "subclass"])
+def test_every_patch_survives_stand_ins_before_and_after_it(kind):
+    run("table", kind)
+
+
+@pytest.mark.parametrize("moment", ["early", "late"])
+def test_a_log_library_is_patched_once_the_project_imports_it(moment):
+    run("log_libraries", moment)
+
+
+def test_a_log_library_without_the_patched_name_causes_only_a_warning():
+    run("changed_log_libraries")
+
+
+def test_datadogs_plugin_is_not_loaded():
+    assert "ddtrace" not in sys.modules

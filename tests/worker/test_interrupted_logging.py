@@ -1,4 +1,4 @@
-"""`logging` swallows no interrupt, and works for other threads afterwards."""
+"""`logging`, Loguru and structlog swallow no interrupt, and work for other threads afterwards."""
 
 from __future__ import annotations
 
@@ -11,7 +11,9 @@ import time
 from traceback import walk_stack
 from types import SimpleNamespace
 
+import loguru
 import pytest
+import structlog
 
 from django_pgbus import interrupts
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
@@ -257,3 +259,69 @@ def test_breaking_off_a_call_stops_the_statements_that_it_has_started_since_the_
         job.watch._armed[job.ident].started = started
         job.break_off()
     assert started.stopped
+
+
+class SlowFile(io.StringIO):
+    def __init__(self):
+        super().__init__()
+        self.gate = Gate()
+
+    def write(self, text):
+        self.gate.wait()
+        return super().write(text)
+
+
+CALLER = structlog.processors.CallsiteParameterAdder([structlog.processors.CallsiteParameter.FUNC_NAME])
+
+
+def render(logger, method, fields):
+    return "{event} in {func_name}".format(**fields)
+
+
+@pytest.fixture
+def file():
+    return SlowFile()
+
+
+@pytest.fixture(params=["loguru", "PrintLogger", "WriteLogger"])
+def library(request, file):
+    interception.install()
+    if request.param == "loguru":
+        loguru.logger.remove()
+        loguru.logger.add(file, format="{message} in {function}")
+        yield loguru.logger
+        loguru.logger.remove()
+    else:
+        yield structlog.wrap_logger(getattr(structlog, request.param)(file), [CALLER, render])
+
+
+@each_kind
+def test_a_library_writes_its_line_with_the_caller_before_the_interrupt(kind, library, file):
+    with Job(kind, lambda: library.info("Row")) as job:
+        until(lambda: file.gate.is_reached, seconds=30, pause=0.001)
+        job.interrupt()
+        file.gate.is_open = True
+    assert job.caught == [kind]
+    assert file.getvalue() == "Row in <lambda>\n"
+
+
+def test_a_librarys_hanging_call_is_broken_off_but_not_one_that_waits_for_its_lock(library, file):
+    with Job(TaskTimeout, lambda: library.info("First")) as hanging:
+        until(lambda: file.gate.is_reached, seconds=30, pause=0.001)
+        with Job(TaskTimeout, lambda: library.info("Second")) as waiting:
+            until(lambda: waiting.ident in interrupts._in_log_library, seconds=30, pause=0.001)
+            for job in (waiting, hanging):
+                job.interrupt()
+                job.break_off()
+            until(lambda: hanging.caught, seconds=30, pause=0.001)
+            file.gate.is_open = True
+    assert hanging.caught == waiting.caught == [TaskTimeout]
+    assert file.getvalue() == "Second in <lambda>\n"
+
+
+def test_structlogs_formatter_finds_the_caller(logger, handler):
+    formatter = structlog.stdlib.ProcessorFormatter
+    caller = structlog.processors.CallsiteParameterAdder(additional_ignores=["sentry_sdk"])
+    handler.setFormatter(formatter(processors=[caller, render]))
+    structlog.wrap_logger(logger, [formatter.wrap_for_formatter]).info("Row")
+    assert handler.stream.getvalue() == "Row in test_structlogs_formatter_finds_the_caller\n"
