@@ -34,14 +34,30 @@ _KEY_HOLDER_IS_CANCELLED = """(
     FROM pgbus_messages AS holder
     WHERE holder.id = (SELECT message_id FROM pgbus_uniqueness_keys WHERE key = held.key)
 )"""
+# Part of PARK: whether that key is only reserved, for a job whose rule makes it wait for its key. A reservation for a job
+# that could itself be dropped does not count, or duplicates would keep parking behind each other.
+_KEY_IS_ONLY_RESERVED = """EXISTS (
+    SELECT
+    FROM (SELECT message_id, delivery, strategy FROM pgbus_uniqueness_keys WHERE key = held.key OFFSET 0) AS key_row
+    CROSS JOIN LATERAL (
+        SELECT constraints FROM pgbus_messages WHERE id = key_row.message_id
+        UNION ALL
+        SELECT constraints FROM pgbus_blocked_executions WHERE id = key_row.message_id
+        LIMIT 1
+    ) AS waiter
+    WHERE key_row.strategy = 'while_executing'
+      AND key_row.delivery IS NULL
+      AND strpos(waiter.constraints::text, '"on_conflict": "reject"') > 0
+)"""
 
 # Move claimed jobs to `pgbus_blocked_executions`, to wait for a slot or a uniqueness key. No attempt is counted.
 #
 # A job is archived as discarded instead if it has a cancel request, or if a `drop_reason` marks it as a duplicate. A
-# duplicate's note names the job that holds its key. The `drop_reason` is ignored in two cases:
+# duplicate's note names the job that holds its key. The `drop_reason` is ignored in three cases:
 #
 # - The job is a workflow that has stored a step. Its work would stay half done.
 # - The key's holder is cancelled. Neither job would do the work.
+# - The key is only reserved. No job is running with it, and that can last as long as the wait in a queue or for a limit.
 #
 # A `delivery_increment` of 1 changes the job's delivery number, so that the current run cannot store an outcome.
 # Only a job that has snoozed has a `due_in`. It has run without a crash, so it is no longer a suspect.
@@ -60,6 +76,7 @@ PARK = Statement(
                    WHEN held.drop_reason <> ''
                     AND NOT {_HAS_STEPS.format("message")}
                     AND {_KEY_HOLDER_IS_CANCELLED} IS NOT TRUE
+                    AND NOT {_KEY_IS_ONLY_RESERVED}
                    THEN held.drop_reason
                    ELSE ''
                END AS drop_reason

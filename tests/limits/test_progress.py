@@ -37,7 +37,7 @@ from django_pgbus.models import BlockedExecution, Delayed, Message
 from django_pgbus.queues.message import Level
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from tests.limits.rated import claim_waiting
-from tests.support.constrained import alone, alone_and_one, claim_and_pick_up, enqueue, keys, one, run
+from tests.support.constrained import alone, alone_and_one, alone_or_none, claim_and_pick_up, enqueue, keys, one, run
 from tests.support.queueing import COMMITTED, LEASE, claim, complete, fail, snooze, state
 from tests.support.sessions import execute
 from tests.tiers import examples
@@ -259,3 +259,32 @@ def test_a_job_that_cannot_get_its_slot_loses_its_reservation(ending):
         cancel(str(overdue))
     PromotionSweep().sweep()
     assert run().id == other
+
+
+@pytest.mark.parametrize("waits_in", ["queue", "line for a slot"])
+def test_a_job_is_not_dropped_for_a_key_that_is_only_reserved(waits_in):
+    enqueue(alone, "a")
+    holder = run()
+    waiter = enqueue((alone if waits_in == "queue" else alone_and_one).using(queue_name="slow"), "a", "busy")
+    enqueue(one, "busy")
+    claim_and_pick_up(levels=OTHER_QUEUE)
+    in_slot = run()
+    BlockedExecution.objects.filter(id=waiter).update(delivery=6)
+    complete(holder)
+    droppable = enqueue(alone_or_none, "a")
+    claim_and_pick_up()
+    assert (state(droppable), keys()) == ("parked", {"a": waiter})
+    complete(in_slot)
+    complete(run(levels=OTHER_QUEUE))
+    enqueue(alone_or_none, "a")
+    picked = claim_and_pick_up()
+    assert ([job.id for job in picked.taken], len(picked.dropped)) == ([droppable], 1)
+
+
+def test_a_droppable_job_that_has_often_snoozed_leaves_its_key_free_while_it_waits_for_a_token():
+    polling = enqueue(TASKS["dropping_and_rate"])
+    snooze(*pick_up(claim_waiting()).taken, delay=1)
+    Delayed.objects.update(delivery=10)
+    let_pass(2)
+    claim_and_pick_up()
+    assert (state(polling), keys()) == ("parked", {})
