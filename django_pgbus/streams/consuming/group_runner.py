@@ -400,7 +400,10 @@ class GroupRunner:
             self._search_rests_until = 0.0 if found else sent + MAX_SEARCH_REST_SECONDS
         if from_start or found:
             self._waits_for_keys = not found
-        return retry_entries.gather_snoozed(found, self.consumer.batch_size, lease=lease_seconds)
+        found = retry_entries.gather_snoozed(found, self.consumer.batch_size, lease=lease_seconds)
+        if self._searched_to:  # A search that continued inside a batch would split it if it has snoozed again.
+            self._searched_to = max([self._searched_to, *(position for retry in found for position in retry.backlog)])
+        return found
 
     def _search_may_rest(self, now: float) -> bool:
         """Return whether a slow search has found nothing, and nothing has changed since it began."""

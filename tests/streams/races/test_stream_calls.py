@@ -15,7 +15,7 @@ from django.utils import translation
 from django_pgbus import Snooze, signals
 from django_pgbus.models import EntryException, KeyLease, RangeLease, RoutedEntry
 from django_pgbus.streams import groups
-from django_pgbus.streams.consuming import executing, handling, leases, loop
+from django_pgbus.streams.consuming import executing, group_runner, handling, leases, loop
 from django_pgbus.testing import consume_stream
 from tests.streams.backoffs import HOUR, heard
 from tests.streams.producing import followed, lapse_ranges
@@ -287,7 +287,9 @@ def test_snooze_from_a_batch_postpones_that_batch(transactional):
 
 
 @BOTH
-def test_a_snoozed_batch_without_keys_returns_as_a_batch(transactional):
+def test_a_snoozed_batch_without_keys_returns_as_a_batch(transactional, monkeypatch):
+    monkeypatch.setattr(group_runner, "SLOW_SEARCH_SECONDS", 0.0)  # A slow search is continued.
+
     @top
     def handler(entries):
         seen.append(len(entries))
