@@ -36,18 +36,13 @@ _KEY_HOLDER_IS_CANCELLED = """(
 )"""
 # Part of PARK: whether that key is only reserved, for a job whose rule makes it wait for its key. A reservation for a job
 # that could itself be dropped does not count, or duplicates would keep parking behind each other.
-_KEY_IS_ONLY_RESERVED = """EXISTS (
-    SELECT
-    FROM (SELECT message_id, delivery, strategy FROM pgbus_uniqueness_keys WHERE key = held.key OFFSET 0) AS key_row
-    CROSS JOIN LATERAL (
-        SELECT constraints FROM pgbus_messages WHERE id = key_row.message_id
-        UNION ALL
-        SELECT constraints FROM pgbus_blocked_executions WHERE id = key_row.message_id
-        LIMIT 1
-    ) AS waiter
-    WHERE key_row.strategy = 'while_executing'
-      AND key_row.delivery IS NULL
-      AND strpos(waiter.constraints::text, '"on_conflict": "reject"') > 0
+_KEY_IS_ONLY_RESERVED = """(
+    SELECT strategy = 'while_executing' AND delivery IS NULL AND strpos(coalesce(
+        (SELECT constraints FROM pgbus_messages WHERE id = message_id),
+        (SELECT constraints FROM pgbus_blocked_executions WHERE id = message_id)
+    )::text, '"on_conflict": "reject"') > 0
+    FROM pgbus_uniqueness_keys
+    WHERE key = held.key
 )"""
 
 # Move claimed jobs to `pgbus_blocked_executions`, to wait for a slot or a uniqueness key. No attempt is counted.
@@ -76,7 +71,7 @@ PARK = Statement(
                    WHEN held.drop_reason <> ''
                     AND NOT {_HAS_STEPS.format("message")}
                     AND {_KEY_HOLDER_IS_CANCELLED} IS NOT TRUE
-                    AND NOT {_KEY_IS_ONLY_RESERVED}
+                    AND {_KEY_IS_ONLY_RESERVED} IS NOT TRUE
                    THEN held.drop_reason
                    ELSE ''
                END AS drop_reason
