@@ -72,6 +72,8 @@ def purge_archive(bookmark: Bookmark | None = None) -> int:
     count = _purge(retention_sql.PURGE_ARCHIVE, bookmark, age)
     if count == MAX_ROWS_PER_SWEEP or not bookmark.has_caught_up_once(retention_sql.PURGE_ARCHIVE):
         return count
+    if not retention_sql.LOCK_INSIDE_SERIES.rows(age=f"{age} seconds", limit=1):  # An idle sweep opens no transaction.
+        return count
     for _ in range(MAX_SERIES_BATCHES):
         ids = atomically(lambda: _shorten_series(age))
         _delete_related(ids)
