@@ -125,7 +125,7 @@ TAKE = Statement(
           AND {_reaches("oldest.tenant", "%(tenant)s::text")}
         ORDER BY oldest.key, oldest.id
         LIMIT 1
-        FOR UPDATE
+        FOR UPDATE OF oldest
     )
     RETURNING message.value
     """,
