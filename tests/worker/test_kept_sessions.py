@@ -68,6 +68,7 @@ def kill(backend):
 
 class Job:
     id = 1
+    superseded = False
 
     def __init__(self, function):
         self.function, self.value, self.error, self.ended = function, None, None, threading.Event()

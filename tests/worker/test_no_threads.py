@@ -76,7 +76,7 @@ def test_a_queue_group_without_its_event_loop_leaves_the_jobs_to_others():
 
 def test_a_range_without_a_thread_is_not_held_so_its_lease_expires(monkeypatch):
     ended = threading.Event()
-    runner = GroupRunner(SimpleNamespace(name="scarce"), TimeoutWatch(), lambda: None, ended.set)
+    runner = GroupRunner(SimpleNamespace(name="scarce", key=None), TimeoutWatch(), lambda: None, ended.set)
     monkeypatch.setattr(runner, "_handle", lambda job: None)
     with refused("scarce"), pytest.raises(RuntimeError):
         runner.put(WorkItem(mock.Mock(holds=[], confirmed_at=time.monotonic(), lasts=30.0)))
