@@ -125,10 +125,12 @@ def test_the_range_of_a_killed_process_is_handled_by_another_one_at_once(group, 
     worker = follow(group="*/" + group, processes=2, lease=60)
     appended(10, n5={"seconds": 60, "once": True})
     until(lambda: began(5))
+    stored = 4 if group == "entries" else 0  # A batch is one call, which has not finished.
+    until(lambda: leases()[0][0] == stored)
     killed, at = runner_of("step 5"), database_time()
     os.kill(killed, signal.SIGKILL)
     done_with(10, group)
-    assert ended(10) == [2, 2, 2, 2, 1, 1, 1, 1, 1, 1]
+    assert ended(10) == [1 if stored else 2] * 4 + [1] * 6
     assert runner_of("step 5") != killed
     print(f"begun again {when('step 5', 'began', 'max') - at:.2f} s after the kill")
     assert when("step 5", "began", "max") - at < 20
@@ -142,6 +144,7 @@ def test_the_ranges_of_a_worker_that_is_killed_as_a_whole_are_handled_when_their
     first = follow("*/entries", "--worker-id=first", lease=lease)
     appended(10, n5={"seconds": 60, "once": True})
     until(lambda: began(5))
+    until(lambda: leases()[0][0] == 4)
     victims = [first.pid, *first.children()]
     at = database_time()
     suspend(first.pid)  # It must not see that its process is gone.
@@ -152,7 +155,7 @@ def test_the_ranges_of_a_worker_that_is_killed_as_a_whole_are_handled_when_their
     expires = float(value("SELECT extract(epoch FROM min(until)) FROM pgbus_stream_leases"))
     second = follow("*/entries", "--worker-id=second", lease=lease)
     done_with(10)
-    assert ended(10) == [2, 2, 2, 2, 1, 1, 1, 1, 1, 1]
+    assert ended(10) == [1] * 10
     waited = when("step 5", "began", "max") - at
     print(f"begun again {waited:.2f} s after the kill, the lease is {lease} s")
     assert when("step 5", "began", "max") > expires > at, "somebody handled a range whose lease was valid"
@@ -214,10 +217,10 @@ def test_a_handler_that_ignores_the_grace_period_is_handed_back_after_its_proces
     appended(10, n4={"seconds": 60, "once": True})
     until(lambda: began(4))
     assert first.stop() in {0, 64}
-    assert leases() == [(0, 10, -1, True)]
+    assert leases() == [(3, 10, -1, True)]
     second = follow("*/entries", lease=60)
     done_with(10)
-    assert ended(10) == [2, 2, 2, 1, 1, 1, 1, 1, 1, 1]
+    assert ended(10) == [1] * 10
     assert second.stop() == 0
 
 
@@ -339,7 +342,7 @@ def test_three_processes_handle_the_entries_of_one_key_in_order(follow):
 @pytest.mark.release
 def test_several_groups_consume_one_stream_each_at_its_own_pace(follow):
     worker = follow("steps/entries,steps/others")
-    appended(20, n3={"seconds": 5})
+    appended(20, n1={"seconds": 5})
     done_with(20, "others")
     assert leases() == [(0, 20, 0, False)]
     assert ended(20, name="others step", event="ran") == [1] * 20
