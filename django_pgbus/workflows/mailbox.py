@@ -74,9 +74,9 @@ def post(
     return bool(mailbox_sql.POST_ONCE.count(**message, id=id, id_key=id_key, retention=retention))
 
 
-def take(key: str, tenant: str | None = None) -> str | None:
-    """Delete a key's oldest message for this tenant, and return its encoded value or None. Locks: workflow_messages."""
-    message = mailbox_sql.TAKE.row(key=key, tenant=tenant)
+def take(key: str, tenant: str | None = None, *, job: int | None = None) -> str | None:
+    """Delete a key's oldest message for this tenant and job, and return its encoded value. Locks: workflow_messages."""
+    message = mailbox_sql.TAKE.row(key=key, tenant=tenant, job=job)
     return message.value if message else None
 
 

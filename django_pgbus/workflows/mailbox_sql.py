@@ -38,17 +38,18 @@ IS_ASLEEP = """(
 )"""
 
 
-def _is_awaited(message: str) -> str:
+def _is_awaited(message: str, *, by: str = "true") -> str:
     """
     Return whether a message outlasts its default expiry, because an unfinished job has waited for it since before then.
 
     Waking a job deletes its wait, so only its step shows this. A job that sleeps for something else has left that step.
+    `by` is a further condition on that step, which is the row `receiver`.
     """
     return f"""({message}.has_default_expiry AND EXISTS (
         SELECT
         FROM pgbus_steps AS receiver
         WHERE receiver.key = {message}.key AND receiver.kind = 'receive' AND receiver.state = 'waiting'
-          AND receiver.started_at < {message}.expires_at
+          AND receiver.started_at < {message}.expires_at AND ({by}) IS TRUE
           AND {_reaches(f"{message}.tenant", "receiver.tenant")}
           AND coalesce(
               (
@@ -68,9 +69,10 @@ def _is_awaited(message: str) -> str:
     ))"""
 
 
-def _is_unexpired(message: str) -> str:
-    """Return whether a message can still be received. `_reaches()` explains the form of the condition."""
-    return f"CASE WHEN {message}.expires_at > statement_timestamp() OR {_is_awaited(message)} THEN true END IS NOT NULL"
+def _is_unexpired(message: str, *, for_job: str) -> str:
+    """Return whether a job can still receive a message. `_reaches()` explains the form of the condition."""
+    is_awaited = _is_awaited(message, by=f"receiver.job_id = {for_job}")
+    return f"CASE WHEN {message}.expires_at > statement_timestamp() OR {is_awaited} THEN true END IS NOT NULL"
 
 
 POST = Statement(
@@ -121,7 +123,7 @@ TAKE = Statement(
         SELECT oldest.id
         FROM pgbus_workflow_messages AS oldest
         WHERE oldest.key BETWEEN %(key)s::text AND %(key)s::text
-          AND {_is_unexpired("oldest")}
+          AND {_is_unexpired("oldest", for_job="%(job)s::bigint")}
           AND {_reaches("oldest.tenant", "%(tenant)s::text")}
         ORDER BY oldest.key, oldest.id
         LIMIT 1
@@ -154,7 +156,7 @@ KEYS_WITH_MESSAGES = Statement(
         SELECT message.sent_at
         FROM pgbus_workflow_messages AS message
         WHERE message.key BETWEEN wanted.key AND wanted.key
-          AND {_is_unexpired("message")}
+          AND {_is_unexpired("message", for_job="wanted.job_id")}
           AND {_reaches("message.tenant", _tenant_of("wanted"))}
         ORDER BY message.key, message.id
         LIMIT 1
@@ -319,10 +321,16 @@ END_WAITS = Statement(
 
 # --- The sweep ------------------------------------------------------------------------------------------
 
-# The key of an expired message is returned as NULL, because that message must not wake a job.
+_NOT_WOKEN = "EXISTS (SELECT FROM pgbus_workflow_waits WHERE job_id = receiver.job_id OFFSET 0)"
+
+# The key of an expired message is returned as NULL, unless it has yet to wake a job for which it is kept.
 UNCHECKED_MESSAGES = Statement(
     sql=f"""
-    SELECT id, CASE WHEN {_is_unexpired("pgbus_workflow_messages")} THEN key END AS key, tenant
+    SELECT id,
+           CASE WHEN expires_at > statement_timestamp() OR {_is_awaited("pgbus_workflow_messages", by=_NOT_WOKEN)}
+                THEN key
+           END AS key,
+           tenant
     FROM pgbus_workflow_messages
     WHERE NOT checked
     ORDER BY id

@@ -127,7 +127,7 @@ def _take_message(
     tenant = _tenant(run)
     with transaction.atomic(using=database()):
         run.fence()
-        if (value := mailbox.take(key, tenant)) is not None:
+        if (value := mailbox.take(key, tenant, job=run.delivery.id)) is not None:
             _require_room(run, name, value)
             step = run.write(name, value=value, key=key, due=due)
         elif is_late:

@@ -131,6 +131,19 @@ def test_a_later_wait_does_not_revive_a_message():
     assert (state(sleeper()), mailbox.purge_expired()) == ("delayed", 1)
 
 
+def test_a_message_that_is_kept_for_one_job_neither_reaches_nor_wakes_a_later_one():
+    woken = sleeper()
+    workflows.send("k", "paid")
+    execute("UPDATE pgbus_messages SET queue = 'paused'")
+    let_eight_days_pass()
+    later = sleeper()
+    waking.wake_missed()
+    assert state(later) == "delayed"
+    execute("UPDATE pgbus_messages SET queue = 'default'")
+    run_next()
+    assert result(woken) == "paid"
+
+
 @pytest.mark.parametrize("reason", ["cancelled", "other tenant", "other wait"])
 def test_a_message_expires_if_the_job_cannot_receive_it(reason):
     id = sleeper()

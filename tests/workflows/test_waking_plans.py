@@ -54,7 +54,7 @@ def cases(rows):
     return {
         "POST": (JOB, message),
         "POST_ONCE": (JOB, {**message, "id": "5", "id_key": "a", "retention": 1}),
-        "TAKE": (JOB, to),
+        "TAKE": (JOB, {**to, "job": 5}),
         "CLEAR": (JOB, {"key": "k5"}),
         "END_EARLIER_WAIT": (JOB, {"job": 5, "delivery": 2}),
         "RECORD_WAITS": (ANYWHERE, {**waits, "steps": ["a", "b"], "keys": ["k", None], "concurrent": []}),
