@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import sys
 import threading
 from dataclasses import replace
@@ -91,6 +92,24 @@ def test_sync_calls_wait_for_no_other_group_or_job():
     job_meets.enqueue()
     run_burst(**FOLLOW)
     assert sorted(seen) == [0, 1, 2]
+
+
+def test_no_coroutine_is_left_unawaited_if_a_tracer_wraps_them(monkeypatch):
+    coroutines = []
+    create_task = asyncio.create_task
+
+    async def traced(coroutine):
+        return await coroutine
+
+    def create_traced_task(coroutine):
+        coroutines.append(coroutine)
+        return create_task(traced(coroutine))
+
+    monkeypatch.setattr(asyncio, "create_task", create_traced_task)
+    a_stream(entries=2)
+    a_group(notes_loop)
+    follow()
+    assert {inspect.getcoroutinestate(one) for one in coroutines} == {inspect.CORO_CLOSED}
 
 
 async def exits():

@@ -145,7 +145,10 @@ async def _await_handler(consumer: Consumer, begin: Callable[[], Awaitable[Any]]
             if aborting.must_abort(held):
                 handler.cancel()
 
-    watcher = asyncio.create_task(cancel_when_lost())
+    watching = cancel_when_lost()
+    watcher = asyncio.create_task(watching)
+    # A tracer may wrap the coroutine, which Python would report as never awaited if the handler ends at once.
+    watcher.add_done_callback(lambda _: watching.close())
     try:
         async with scope.stoppable(consumer.timeout), limit:
             await begin()
