@@ -73,7 +73,7 @@ class RetryEntry(StreamLease):
     def unsent_ids(self) -> list[int]:
         """Return the ids of the rows that must still have the token, because no checkpoint can have stored them."""
         if self.progress is None:
-            return list({self.id, *self.backlog.values()})
+            return [id for id, _ in self.holds]
         return [id for position, id in self.backlog.items() if position not in self.progress.sent]
 
     def needs_any(self, missing: set[LeaseId]) -> bool:
@@ -201,9 +201,7 @@ def advance_backlog(retry: RetryEntry, checkpoint: Checkpoint) -> bool:
     if len(ids) == 1 and not checkpoint.failures:
         return bool(retry_sql.COMPLETE_RETRY.count(id=ids[0], token=retry.token))
     needed = [retry.backlog[position] for position in checkpoint.unsent]
-    return key_sql.END_BACKLOG.tuples(ids=ids, needed=needed, token=retry.token, **columns(checkpoint.failures)) != [
-        (0,)
-    ]
+    return _store_backlog(retry, ids, needed, checkpoint.failures)
 
 
 def end_backlog(retry: RetryEntry, upto: int, failures: Sequence[EntryFailure]) -> bool:
@@ -220,10 +218,12 @@ def end_backlog(retry: RetryEntry, upto: int, failures: Sequence[EntryFailure]) 
         if position > upto
     }
     staying.update((failure.position, failure) for failure in failures)
-    stored = key_sql.END_BACKLOG.tuples(
-        ids=list(retry.backlog.values()), needed=retry.unsent_ids, token=retry.token, **columns(list(staying.values()))
-    )
-    return stored != [(0,)]
+    return _store_backlog(retry, list(retry.backlog.values()), retry.unsent_ids, list(staying.values()))
+
+
+def _store_backlog(retry: RetryEntry, ids: list[int], needed: list[int], staying: Sequence[EntryFailure]) -> bool:
+    """Delete the rows `ids`, except for `staying`. Return False if one of the rows `needed` has lost the token."""
+    return key_sql.END_BACKLOG.tuples(ids=ids, needed=needed, token=retry.token, **columns(staying)) != [(0,)]
 
 
 def release_backlog(retry: RetryEntry) -> None:
