@@ -11,7 +11,8 @@ _OPTIONS: Final[dict[str, Any]] = {}
 if sys.version_info >= (3, 14):
     from annotationlib import Format
 
-    # Unlike STRING, this format uses the function's cached annotations, which matters on every enqueue.
+    # In every format, Python tries the annotations once. This one ignores their errors and, unlike STRING, uses the
+    # function's cached annotations, which matters on every enqueue.
     _OPTIONS["annotation_format"] = Format.FORWARDREF
 
 
