@@ -6,7 +6,7 @@ from typing import Protocol
 
 from django_pgbus.jobs.constraints import readable
 from django_pgbus.queues.leases import LeaseDoubt, is_overdue
-from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.message import Delivery, Stop
 
 
 class LeasedEntries(Protocol):
@@ -35,6 +35,26 @@ def may_be_lost(held: LeasedWork) -> bool:
     if not held.superseded:
         return False
     return is_gone(held) or is_overdue(held.confirmed_at, held.lease if isinstance(held, Delivery) else held.lasts)
+
+
+def was_renewed(held: LeasedWork) -> bool:
+    """Return whether the run was marked as superseded, but has kept its lease."""
+    return held.superseded and not may_be_lost(held)
+
+
+def is_in_doubt(job: Delivery, now: float) -> bool:
+    """Like `may_be_lost()`, but also count an expiry that the heartbeat has not noticed yet."""
+    return job.may_be_taken_over(now) and not was_renewed(job)
+
+
+def stop_of(job: Delivery) -> Stop | None:
+    """Return the strongest reason to stop the run that still holds. `Delivery.stop` does not know of renewals."""
+    return job.requested_stop if was_renewed(job) else job.stop
+
+
+def may_have_been_aborted(job: Delivery) -> bool:
+    """Return whether the lease can explain an `Aborted`, which may have been sent just before a renewal."""
+    return may_be_lost(job) or (job.superseded and _excludes_others(job))
 
 
 def may_be_repeated(held: LeasedWork) -> bool:

@@ -112,14 +112,14 @@ async def await_while_leased(delivery: Delivery, call: Awaitable[T]) -> T:
     """Await `call`. If the job loses its lease or is cancelled, cancel the call and raise TaskSuperseded or JobCancelled."""
     pending = asyncio.ensure_future(call)
     while not pending.done():
-        if delivery.stop in (Stop.LEASE_LOST, Stop.CANCELLED):
+        if aborting.stop_of(delivery) in (Stop.LEASE_LOST, Stop.CANCELLED):
             pending.cancel()
             while not pending.done():
                 await asyncio.wait([pending], timeout=timeouts.HARD_MARGIN_SECONDS)
                 if aborting.must_abort(delivery):  # Its cleanup may have replaced the cancellation with an error.
                     pending.cancel()
             await asyncio.gather(pending, return_exceptions=True)
-            if delivery.stop is Stop.CANCELLED:
+            if aborting.stop_of(delivery) is Stop.CANCELLED:
                 raise JobCancelled
             if not (aborting.may_be_lost(delivery) or pending.cancelled() or pending.exception()):
                 break  # The coroutine has finished its work, and the lease was renewed.

@@ -30,7 +30,7 @@ from django.db import connections
 
 from django_pgbus import signals
 from django_pgbus.exceptions import WorkerLost
-from django_pgbus.execution import endings, scope, shortages, wrapping
+from django_pgbus.execution import aborting, endings, scope, shortages, wrapping
 from django_pgbus.execution.failures import describe
 from django_pgbus.execution.outcomes import Outcome, Superseded
 from django_pgbus.execution.runnable import Call, Fate, load
@@ -70,7 +70,9 @@ def fate_of(call: Call, outcome: Outcome) -> Fate:
     if call.fate is None:
         if not isinstance(outcome, StoredOutcome):
             call.fate = Fate.STORED
-        elif not (_is_still_claimed(call.delivery) if _is_noticed(call, outcome) else not call.delivery.superseded):
+        elif (
+            not _is_still_claimed(call.delivery) if _is_noticed(call, outcome) else aborting.may_be_lost(call.delivery)
+        ):
             call.fate = Fate.SUPERSEDED
         elif call.delivery.discard and not _outranks_cancel(outcome):
             call.fate = Fate.DISCARDED

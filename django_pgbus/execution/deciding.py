@@ -27,6 +27,7 @@ Handling a failure runs the project's code, and so can fail too. There are three
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import json
 import time
@@ -37,7 +38,7 @@ from typing import Any, Final, Literal
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout, WorkerLost
-from django_pgbus.execution import backoff, concluding, endings, outcomes, shortages, stop_signal, wrapping
+from django_pgbus.execution import aborting, backoff, concluding, endings, outcomes, shortages, stop_signal, wrapping
 from django_pgbus.execution.failures import FailureDescription, describe, explain_exit, path_of, while_handling
 from django_pgbus.execution.job_run import JobRun
 from django_pgbus.execution.outcomes import (
@@ -109,7 +110,7 @@ def after_exception(run: JobRun, error: BaseException) -> Outcome:
     # Once the job has been told of its cancellation, treat any exception as that rather than as a failure, because a
     # library can wrap JobCancelled in another exception.
     is_told = run.delivery.cancel_seen or isinstance(error, JobCancelled)
-    if is_told and run.delivery.stop is not Stop.SHUTDOWN and (stopped := outcome_if_cancelled(run.call)):
+    if is_told and aborting.stop_of(run.delivery) is not Stop.SHUTDOWN and (stopped := outcome_if_cancelled(run.call)):
         return stopped
 
     # The job has raised Snooze or TryLater. Only TryLater says that a service is down.
@@ -146,7 +147,11 @@ def _hides_lost_lease(delivery: Delivery, error: BaseException) -> bool:
     """Return whether `error` has replaced the interrupt for a lost lease, as Django's does after an interrupted rollback."""
     if delivery.stop is not Stop.LEASE_LOST:
         return False
+    # A timeout and a workflow that ends its run also cancel the job's coroutine.
+    explains_cancellation = isinstance(error, TaskTimeout) or error is delivery.halt
     for _ in range(shortages.MAX_CAUSES):
+        if isinstance(error, asyncio.CancelledError) and not explains_cancellation:
+            return True
         if error.__context__ is None:
             break
         error = error.__context__
@@ -313,7 +318,9 @@ def _fail_by_policy(run: JobRun, error: BaseException, failure: FailureDescripti
 
     # The job has done its work, but the database could not record that.
     if shortages.excuses_bookkeeping(run.delivery, error, is_final=step != "retry"):
-        return _postponed(run, None, _error_entry(run, error, failure))
+        is_lasting = shortages.excuses_used(run.delivery) + 1 >= shortages.LASTING_EXCUSES
+        shown = shortages.Shortage.DELAYED_WRITES if is_lasting else None
+        return _postponed(run, shown, _error_entry(run, error, failure))
 
     # A feature, such as an open circuit breaker, lets the job keep its attempt.
     if excuse := _ask_for_excuse(run, error, may_retry=not is_forbidden, is_last=step == "exhausted"):

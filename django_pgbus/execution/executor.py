@@ -29,6 +29,7 @@ from django.db import Error, OperationalError, connections, transaction
 from django_pgbus.conf import database
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout, WorkerLost
 from django_pgbus.execution import (
+    aborting,
     awaiting,
     concluding,
     deciding,
@@ -330,7 +331,7 @@ class Executor:
             run.outcome = Success(run.delivery, encoded, now - run.call.began, now)
         if run.call.observers or run.runnable.has_success_receivers():
             run.call.defer_ending(endings.succeeded, run.call, value)
-        elif run.call.subject is not None and not run.delivery.may_be_taken_over(now):
+        elif run.call.subject is not None and not aborting.is_in_doubt(run.delivery, now):
             endings.succeeded(run.call, value)  # At most the subject is logged, which is worth no statement.
         return run.outcome
 
@@ -363,7 +364,7 @@ class Executor:
                     with self.middleware_limit(run):
                         async with wrapping.acontext_of(run.call):
                             await endings.asucceeded(run.call, value)
-            elif run.call.subject is not None and not run.delivery.may_be_taken_over(now):
+            elif run.call.subject is not None and not aborting.is_in_doubt(run.delivery, now):
                 await endings.asucceeded(run.call, value)
         return success
 
@@ -530,7 +531,7 @@ class Executor:
             # `retry_on` and the breakers are asked only if `started` is set. A timeout counts as an error of the function.
             # A crash does not, unless the task has turned off `repeats_crashes`, as most Celery tasks do.
             call.started = isinstance(error, TaskTimeout) or not runnable.policy.repeats_crashes
-            if isinstance(error, TaskTimeout) and delivery.stop is None:
+            if isinstance(error, TaskTimeout) and aborting.stop_of(delivery) is None:
                 call.defer_timeout(endings.timed_out, run.sender, delivery, hard=True)
             # The child would have sent the changed constraints with its outcome.
             call_safely("binding of new rules", _add_failure_task, run)
@@ -581,9 +582,9 @@ async def _await_token(call: Call, gate: StartGate) -> None:
 
 def _require_runnable(call: Call) -> None:
     """Raise if the job was cancelled, lost its lease or expired while it waited for a token."""
-    if call.delivery.may_be_taken_over(time.monotonic()):
+    if aborting.is_in_doubt(call.delivery, time.monotonic()):
         raise TaskSuperseded("The job lost its lease while it waited for its rate limit.")
-    if call.delivery.stop is Stop.CANCELLED:
+    if aborting.stop_of(call.delivery) is Stop.CANCELLED:
         raise JobCancelled
     if outcomes.expires_within(call, 0.0):
         raise outcomes.NotCalled(0)

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayload, Snooze
-from django_pgbus.execution import endings
+from django_pgbus.execution import aborting, endings
 from django_pgbus.execution.failures import FailureDescription, describe, path_of
 from django_pgbus.execution.runnable import Call
 from django_pgbus.formats.document import for_error_entry, options_in
@@ -83,7 +83,7 @@ def outcome_if_skipped(delivery: Delivery) -> Superseded | Cancelled | None:
 
 def outcome_if_cancelled(call: Call) -> Superseded | Cancelled | Requeued | None:
     """Return an outcome if a lost lease, a cancel request or a shutdown stopped the run, otherwise None."""
-    if (stop := call.delivery.stop) is None:
+    if (stop := aborting.stop_of(call.delivery)) is None:
         return None
     return _OUTCOME_OF_STOP[stop](delivery=call.delivery, ran_for=time.monotonic() - call.began)
 

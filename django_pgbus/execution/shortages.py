@@ -24,6 +24,7 @@ from django.db import DEFAULT_DB_ALIAS
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import GiveUp, TaskTimeout
+from django_pgbus.execution import aborting
 from django_pgbus.execution.scope import Scope
 from django_pgbus.postgres.retrying import (
     DISK_FULL,
@@ -47,6 +48,10 @@ MAX_DELAY_SECONDS: Final = 900.0
 MAX_CAUSES: Final = 10  # how far a chain of exceptions is followed
 # A refused client counts as waiting for this long. It exceeds the longest pause of a background thread between two tries.
 WAITING_SECONDS: Final = 2.0
+# `pgbus status` shows that finished work cannot be stored once that has lasted this long, or has cost this many runs.
+LASTING_SECONDS: Final = 5.0
+LASTING_EXCUSES: Final = 3
+SHOW_SECONDS: Final = 60.0  # how long it still shows a failed write or thread start
 
 
 class Shortage(StrEnum):
@@ -61,11 +66,19 @@ class Shortage(StrEnum):
     DISK_FULL = "disk_full"
     NO_CHILDREN = "no_children"  # not of the database, and only shown: the process pool backs off by itself
     NEW_RULES = "new_rules"  # only shown too, because other jobs can run; see `deciding.after_failed_binding()`
+    NO_THREADS = "no_threads"  # only shown
+    DELAYED_WRITES = "delayed_writes"  # only shown: the write of finished work keeps failing, and is repeated
 
     @property
     def is_limit(self) -> bool:
         """Return whether connections are what is lacking."""
-        return self not in {Shortage.READ_ONLY, Shortage.DISK_FULL, Shortage.NO_CHILDREN, Shortage.NEW_RULES}
+        return self in {
+            Shortage.SERVER_LIMIT,
+            Shortage.ROLE_LIMIT,
+            Shortage.DATABASE_LIMIT,
+            Shortage.POOLER_LIMIT,
+            Shortage.POOL_LIMIT,
+        }
 
 
 # libpq reports a refused connection only as text, without a SQLSTATE.
@@ -133,6 +146,12 @@ def note_worker_error(error: BaseException) -> None:
         announce(shortage, is_first=is_first)
 
 
+def note_failed_write(error: BaseException, since: float) -> None:
+    """Announce a write of finished work that a reachable database has refused since that monotonic time, if it lasts."""
+    if is_temporary(error) and not is_connection_loss(error) and time.monotonic() - since >= LASTING_SECONDS:
+        announce(Shortage.DELAYED_WRITES, is_first=False)
+
+
 def announce(shortage: Shortage, *, is_first: bool) -> None:
     """Tell the `listeners` of a refusal."""
     if shortage.is_limit:
@@ -166,7 +185,7 @@ def connect_patiently(scope: Scope, connection: Any, connect: Callable[[], Any])
     deadline, is_first = time.monotonic() + seconds, True
 
     def may_wait() -> bool:
-        is_leaving = job is not None and (job.stop is not None or (job.draining and not job.at_most_once))
+        is_leaving = job is not None and (aborting.stop_of(job) is not None or (job.draining and not job.at_most_once))
         return time.monotonic() < deadline and not (scope.stopped or is_leaving)
 
     def note(shortage: Shortage) -> None:

@@ -31,7 +31,7 @@ from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
 from django_pgbus.execution import aborting, scope
 from django_pgbus.execution.aborting import LeasedWork
 from django_pgbus.locking import InterruptSafeLock
-from django_pgbus.queues.message import Delivery, Stop
+from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.policy import Policy
 
 HARD_MARGIN_SECONDS: Final = 10.0  # seconds between a job's timeout and its hard limit
@@ -50,7 +50,8 @@ class Aborted(BaseException):
 
     def reason(self, job: Delivery) -> BaseException:
         """Return the interrupt that this stands for, with the same traceback."""
-        kind = TaskSuperseded if job.stop is Stop.LEASE_LOST else JobCancelled if job.cancel_seen else TaskTimeout
+        is_lost = aborting.may_have_been_aborted(job)
+        kind = TaskSuperseded if is_lost else JobCancelled if job.cancel_seen else TaskTimeout
         return kind().with_traceback(self.__traceback__)
 
 

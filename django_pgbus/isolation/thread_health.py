@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 from typing import Any, Final
 
+from django_pgbus.execution import shortages
 from django_pgbus.signals import report_error
 
 # How long a process keeps trying to start a thread. If it has leaked threads or files, only a new process helps.
@@ -23,6 +24,7 @@ class ThreadHealth:
         self._start = start
         self._fatal_error: BaseException | None = None
         self._start_error: tuple[float, Exception] | None = None  # the first in a row, with its monotonic time
+        self._refused_until = 0.0
 
     def run(self, target: Callable[..., None], *args: Any) -> None:
         """Call the thread's main function, and record any exception that ends it."""
@@ -39,15 +41,17 @@ class ThreadHealth:
             self._fatal_error = error
             self.on_trouble()
 
-    def start_failed(self, error: Exception) -> None:
+    def start_failed(self, error: Exception, *, is_needed: bool = True) -> None:
         """Record that the thread could not start. The caller reports the error."""
-        if self._start_error is None:
+        self._refused_until = time.monotonic() + shortages.SHOW_SECONDS
+        if is_needed and self._start_error is None:
             self._start_error = time.monotonic(), error
             self.on_trouble()
 
     def started(self) -> None:
         """Record that the thread has started."""
         self._start_error = None
+        self._refused_until = 0.0
 
     def retry_start(self) -> None:
         """Repeat a failed start. The next job would do that too, but other workers may get all the jobs."""
@@ -59,6 +63,11 @@ class ThreadHealth:
     def is_dead(self) -> bool:
         """Return whether the thread is gone for good."""
         return self._fatal_error is not None
+
+    @property
+    def is_refused(self) -> bool:
+        """Return whether the latest start has failed, and was recent."""
+        return time.monotonic() < self._refused_until
 
     def trouble(self) -> str | None:
         """Return why the worker is not ready, or None. The probe is public, so this omits the error's message."""

@@ -137,8 +137,10 @@ def _mark_superseded(held: HeldDeliveries, not_renewed: list[Delivery]) -> list[
         # The row is also gone if this process has just stored the job's outcome. Do not report that as a lost lease.
         if delivery.ended or not held.has(delivery):
             continue
-        LeaseDoubt.of(delivery).is_gone = True
-        if not delivery.superseded:
+        doubt = LeaseDoubt.of(delivery)
+        has_gone_on = doubt.was_overdue and not doubt.is_gone and not is_overdue(delivery.confirmed_at, delivery.lease)
+        doubt.is_gone = True
+        if has_gone_on or not delivery.superseded:
             delivery.superseded = True
             superseded.append(delivery)
     return superseded

@@ -210,8 +210,11 @@ class Delivery:
 
         The reasons are separate flags because threads set them without a lock.
         """
-        if self.superseded:
-            return Stop.LEASE_LOST
+        return Stop.LEASE_LOST if self.superseded else self.requested_stop
+
+    @property
+    def requested_stop(self) -> Stop | None:
+        """Return the strongest reason to stop this run other than its lease, or None."""
         if self.discard:
             return Stop.CANCELLED
         return Stop.SHUTDOWN if self.hand_back else None

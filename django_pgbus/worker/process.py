@@ -567,6 +567,8 @@ class WorkerProcess:
             self._broken_modules.note(outcome.need)
             if outcome.shortage == Shortage.NEW_RULES:
                 self._completer.note_unbound(outcome)
+            elif outcome.shortage == Shortage.DELAYED_WRITES:
+                self._throttle.note_delayed_write(outcome.delay)
             elif outcome.shortage:
                 shortage = Shortage(outcome.shortage)
                 # A refused connection has already lowered the limit, when the job began to wait.
@@ -648,6 +650,10 @@ class WorkerProcess:
     def _other_shortage(self) -> Shortage | None:
         if self._lacks_children():
             return Shortage.NO_CHILDREN
+        if any(health.is_refused for health in self._thread_health):
+            return Shortage.NO_THREADS
+        if self._completer.delayed.is_lasting or self._throttle.has_delayed_writes:
+            return Shortage.DELAYED_WRITES
         return Shortage.NEW_RULES if time.monotonic() < self._completer.unbound_until else None
 
     def _stored_status(self) -> dict[str, Any]:

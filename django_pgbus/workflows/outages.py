@@ -1,24 +1,30 @@
-"""Outlast a brief database outage. `WorkflowRun.bookkeeping()` ends the run after a longer one."""
+"""Outlast a database outage. `WorkflowRun.bookkeeping()` ends the run if these functions give up."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import Final, TypeVar
 
-from django.db import connections
+from django.db import Error, connections
 
 from django_pgbus.conf import database
-from django_pgbus.execution import shortages, timeouts
-from django_pgbus.postgres.retrying import MAX_BUSY_SECONDS, is_busy, is_connection_loss, is_temporary
+from django_pgbus.execution import aborting, shortages, timeouts
+from django_pgbus.postgres.retrying import MAX_BUSY_SECONDS, is_connection_loss, is_temporary
+from django_pgbus.queues.message import Delivery
 
 T = TypeVar("T")
 
 # Seconds to wait before each new try after a database error. Later, the job's lease has probably expired.
 RECONNECT_DELAYS: Final = (0.0, 0.1, 0.5, 1.0, 2.0, 2.0, 2.0, 2.0)
+# If so many rounds of those tries lose the connection although the server answers, the write itself is the cause.
+MAX_SUSPECT_ROUNDS: Final = 2
+RENEWAL_SECONDS: Final = 10.0
+RENEWAL_POLL_SECONDS: Final = 0.05
 
 
-def with_reconnects(call: Callable[[], T]) -> T:
+def with_reconnects(call: Callable[[], T], on_error: Callable[[Exception], None] = lambda error: None) -> T:
     """Return the result of `call`, and repeat it after temporary database errors. `call` must be safe to repeat."""
     connection = connections[database()]
     for delay in RECONNECT_DELAYS:
@@ -29,20 +35,46 @@ def with_reconnects(call: Callable[[], T]) -> T:
             # Reconnecting would destroy the transaction of a TestCase.
             if connection.in_atomic_block or not is_temporary(error):
                 raise
+            on_error(error)
         if is_lost:
             connection.close()
         time.sleep(delay)
     return call()
 
 
-def while_busy(call: Callable[[], T], is_leaving: Callable[[], bool]) -> T:
-    """Like `with_reconnects()`, but also outlast a long lock, because giving up would repeat a finished step."""
-    deadline = time.monotonic() + MAX_BUSY_SECONDS
+def until_stored(write: Callable[[], T], job: Delivery, is_leaving: Callable[[], bool]) -> T:
+    """Like `with_reconnects()`, but also outlast a long lock or outage, because giving up would lose a finished step."""
+    began = time.monotonic()
+    suspect_rounds = 0
     with timeouts.paused():
         while True:
             try:
-                return with_reconnects(call)
+                stored = with_reconnects(write, on_error=partial(shortages.note_failed_write, since=began))
             except Exception as error:
-                may_pass = is_busy(error) and not shortages.behind(error) and time.monotonic() < deadline
-                if not may_pass or is_leaving() or connections[database()].in_atomic_block:
+                may_pass = is_temporary(error) and not shortages.behind(error)
+                is_late = time.monotonic() >= began + MAX_BUSY_SECONDS
+                if not may_pass or is_late or is_leaving() or connections[database()].in_atomic_block:
                     raise
+                suspect_rounds = suspect_rounds + 1 if is_connection_loss(error) and _is_reachable() else 0
+                if suspect_rounds >= MAX_SUSPECT_ROUNDS:
+                    raise
+            else:
+                _wait_for_renewal(job, is_leaving)
+                return stored
+
+
+def _is_reachable() -> bool:
+    connection = connections[database()]
+    connection.close()
+    try:
+        connection.ensure_connection()
+    except Error:
+        return False
+    return connection.is_usable()  # A pooler accepts connections while its server is down.
+
+
+def _wait_for_renewal(job: Delivery, is_leaving: Callable[[], bool]) -> None:
+    """Give the heartbeat time to reconnect too, because the next step would end a run whose lease is overdue."""
+    deadline = time.monotonic() + RENEWAL_SECONDS
+    while aborting.may_be_lost(job) and not is_leaving() and time.monotonic() < deadline:
+        time.sleep(RENEWAL_POLL_SECONDS)

@@ -209,11 +209,12 @@ class WorkflowRun:
         self.postponed = self.postponed or error
 
     @contextlib.contextmanager
-    def bookkeeping(self, *, only_outages: bool = False) -> Iterator[None]:
+    def bookkeeping(self, *, only_outages: bool = False, may_excuse: bool = True) -> Iterator[None]:
         """
         Fail the attempt after a database error in the block, even if the job catches it. It is no outcome of a step.
 
         Pass `only_outages` inside a step's function, where other errors can result from the job's query or transaction.
+        Turn off `may_excuse` if another run would repeat a finished step, which only `max_attempts` may allow.
         """
         try:
             yield
@@ -221,7 +222,7 @@ class WorkflowRun:
             # A stopped job begins no other step, and must end for the reason that it was stopped.
             if self.is_stopped or (only_outages and not is_outage(error)):
                 raise
-            if not only_outages:
+            if may_excuse and not only_outages:
                 shortages.mark_bookkeeping_error(error)
             self.halt(error)
 
@@ -342,14 +343,18 @@ class WorkflowRun:
     @property
     def is_stopped(self) -> bool:
         """Return whether the worker is stopping the job, which is never the outcome of a step."""
+        return aborting.may_be_lost(self.delivery) or self.is_stopped_for_good
+
+    @property
+    def is_stopped_for_good(self) -> bool:
+        """Like `is_stopped`, but do not count a lease that is overdue and may yet be renewed."""
         delivery, started = self.delivery, scope.current()
-        is_lost = aborting.may_be_lost(delivery)
-        return is_lost or delivery.discard or delivery.hand_back or bool(started and started.stopped)
+        return aborting.is_gone(delivery) or delivery.discard or delivery.hand_back or bool(started and started.stopped)
 
     @property
     def is_cancelled(self) -> bool:
         """Return whether the job was cancelled and still belongs to this run, which can therefore store its steps."""
-        return self.delivery.discard and not (self.delivery.superseded or self.delivery.hand_back)
+        return self.delivery.discard and not (aborting.may_be_lost(self.delivery) or self.delivery.hand_back)
 
     def check(self) -> None:
         """Raise if the run has ended, is suspended or postponed, has lost its lease, was cancelled or has timed out."""
@@ -358,15 +363,17 @@ class WorkflowRun:
             raise delivery.halt
         if self.has_ended:
             raise Suspension("The run of the workflow has ended, so it cannot start another step.")
-        if (stop := delivery.stop) is Stop.LEASE_LOST and self.is_stopped:
+        if (stop := aborting.stop_of(delivery)) is Stop.LEASE_LOST:
             self.halt_as_superseded()
         if stop is Stop.CANCELLED or self._cancel_requested:
             delivery.discard = delivery.cancel_seen = True
             raise JobCancelled("The job was cancelled.")
         if stop is Stop.SHUTDOWN:
             self.halt(WorkerStopping("The worker is stopping."))
-        # The job has caught its timeout, or this is one of its other threads. Every other reason to stop it is above.
+        # The job has caught the interrupt for its timeout or overdue lease, or this is one of its other threads.
         if (started := scope.current()) is not None and started.stopped:
+            if delivery.superseded:
+                self.halt_as_superseded()
             raise TaskTimeout("The task ran longer than its timeout, so it cannot start another step.")
         if self.postponed is not None:
             self.halt(self.postponed)

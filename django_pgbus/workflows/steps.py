@@ -35,7 +35,7 @@ from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.workflows import retries, store
 from django_pgbus.workflows.chain_results import ChainResult
 from django_pgbus.workflows.errors import error_from_value, error_to_value
-from django_pgbus.workflows.outages import while_busy, with_reconnects
+from django_pgbus.workflows.outages import until_stored, with_reconnects
 from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, decode, in_order
 from django_pgbus.workflows.scheduling import AsyncCall, current_call
 from django_pgbus.workflows.store import DONE, FAILED, Checkpoint
@@ -228,10 +228,10 @@ def _outcome(stored: Checkpoint) -> Any:
 
 
 def _store(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
-    """Store the value of a step whose function has returned. Outlast a brief outage, or the function would run again."""
-    with run.bookkeeping():
+    """Store the value of a step whose function has returned. Outlast an outage, or the function would run again."""
+    with run.bookkeeping(may_excuse=False):
         write = partial(_write, run, name, _encoded(run, name, value), atomic=False)
-        return while_busy(write, lambda: run.is_stopped)
+        return until_stored(write, run.delivery, lambda: run.is_stopped_for_good)
 
 
 def _store_failure(run: WorkflowRun, name: str, error: Exception) -> None:

@@ -2,21 +2,29 @@
 
 from __future__ import annotations
 
+import threading
+import time
 from contextlib import contextmanager
+from unittest import mock
 
 import pytest
+from django.db import OperationalError, connection
 
 from django_pgbus import task, workflows
 from django_pgbus.execution import shortages
 from django_pgbus.models import EntryException
+from django_pgbus.queues import leases
+from django_pgbus.queues.message import current_job
+from django_pgbus.reporting.health import health_report
 from django_pgbus.streams import logs
 from django_pgbus.streams.consuming import retries
-from django_pgbus.worker.loops import completer
+from django_pgbus.worker.loops import completer, delayed_successes
 from django_pgbus.workflows import outages
 from tests.support.following import a_group, a_stream, empty_registries
-from tests.support.queueing import COMMITTED
+from tests.support.queueing import COMMITTED, claim_one
 from tests.support.running import a_worker
 from tests.support.sessions import execute
+from tests.support.settlements import success
 from tests.support.waiting import until
 
 pytestmark = COMMITTED
@@ -30,6 +38,8 @@ calls = []
 @pytest.fixture(autouse=True)
 def _short_waits(monkeypatch):
     calls.clear()
+    monkeypatch.setattr(shortages, "LASTING_SECONDS", 0.0)
+    retries._failed_commits.cache_clear()
     monkeypatch.setattr(completer, "MAX_WRITE_RETRIES", 1)
     monkeypatch.setattr(shortages, "delay_after", lambda excuses: 0.0)
     monkeypatch.setattr(outages, "RECONNECT_DELAYS", (0.0,))
@@ -37,7 +47,7 @@ def _short_waits(monkeypatch):
 
 
 @contextmanager
-def failing(write, code=TIMEOUT, condition=f"nextval('tries') <= {FAILURES}"):
+def failing(write, code=TIMEOUT, condition=f"nextval('tries') <= {FAILURES}", timing=""):
     execute(
         f"""
         CREATE SEQUENCE tries;
@@ -45,7 +55,7 @@ def failing(write, code=TIMEOUT, condition=f"nextval('tries') <= {FAILURES}"):
             IF {condition} THEN RAISE SQLSTATE '{code}'; END IF;
             RETURN NULL;
         END $$;
-        CREATE TRIGGER fail AFTER {write} FOR EACH ROW EXECUTE FUNCTION fail();
+        CREATE CONSTRAINT TRIGGER fail AFTER {write} {timing} FOR EACH ROW EXECUTE FUNCTION fail();
         """
     )
     try:
@@ -129,3 +139,138 @@ def test_a_stream_entry_keeps_the_success_of_its_last_attempt(transactional, req
         with a_worker(beat=0.1, streams=("*",)):
             until(lambda: 2 in calls and not EntryException.objects.exists())
     assert calls == ([1, 2, 2, 2] if transactional else [1, 2])
+
+
+def enqueue_charge(entry):
+    charge.enqueue(1)
+
+
+@pytest.fixture
+def _stream():
+    logs.forget()
+    with empty_registries():
+        a_stream(entries=1)
+        yield
+    logs.forget()
+
+
+@pytest.mark.usefixtures("_stream")
+@pytest.mark.parametrize("timing", ["", "INITIALLY DEFERRED"])
+def test_an_entry_whose_own_sql_always_times_out_ends_as_dead(timing):
+    a_group(enqueue_charge, max_attempts=2, backoff=lambda *args: 0, transactional=True)
+    with failing("INSERT ON pgbus_messages", condition="true", timing=timing):
+        with a_worker(beat=0.1, lease=1.0, streams=("*",)):
+            until(EntryException.objects.filter(status="dead").exists)
+    assert "OperationalError" in EntryException.objects.get().exception
+
+
+# --- problems that last -------------------------------------------------------------------------------------
+
+
+def problems():
+    return {problem.code for problem in health_report().problems}
+
+
+def recover():
+    execute("CREATE OR REPLACE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'")
+
+
+def has_succeeded(job):
+    job.refresh()
+    return job.status == "SUCCESSFUL"
+
+
+def test_a_success_that_always_times_out_lets_the_others_pass():
+    stuck, beside = charge.enqueue(1), charge.enqueue(2)
+    with failing("INSERT ON pgbus_archive", condition=f"NEW.id = {stuck.id}"), a_worker(beat=0.1):
+        until(lambda: has_succeeded(beside))
+        later = charge.enqueue(3)
+        until(lambda: has_succeeded(later))
+        until(lambda: "delayed_writes" in problems())
+        recover()
+        until(lambda: has_succeeded(stuck))
+        until(lambda: "delayed_writes" not in problems())
+    assert sorted(calls) == [1, 2, 3]
+
+
+@pytest.mark.parametrize(
+    ("table", "enqueue"), [("archive", book.enqueue), ("steps", lambda: order.enqueue(atomic=False))]
+)
+def test_the_status_shows_a_job_that_cannot_store_its_work(table, enqueue):
+    enqueue()
+    with failing(f"INSERT ON pgbus_{table}", condition="true"), a_worker(beat=0.1):
+        until(lambda: "delayed_writes" in problems())
+        recover()
+
+
+@pytest.mark.usefixtures("_stream")
+@pytest.mark.parametrize("transactional", [False, True])
+def test_the_status_shows_a_stream_handler_that_cannot_store_its_work(transactional):
+    a_group(fail_first, max_attempts=2, backoff=lambda *args: 0, transactional=transactional)
+    with failing("DELETE ON pgbus_stream_exceptions"), a_worker(beat=0.1, streams=("*",)):
+        until(lambda: "delayed_writes" in problems())
+
+
+@task
+def occupy():
+    until(lambda: calls)
+
+
+@pytest.mark.parametrize("number", [0, 1])
+def test_the_status_shows_a_refused_thread(number):
+    start = threading.Thread.start
+
+    def refuse(thread):
+        if thread.name.startswith("pgbus-") and thread.name.endswith(f"-{number}"):
+            raise RuntimeError("can't start new thread")
+        start(thread)
+
+    occupy.enqueue()
+    occupy.enqueue()
+    with mock.patch.object(threading.Thread, "start", refuse), a_worker(beat=0.1):
+        until(lambda: "throttled_workers" in problems())
+        calls.append("done")
+
+
+@task(max_attempts=1)
+def order_in_an_outage():
+    job, connect = current_job.get(), connection.get_new_connection
+    refusals = iter(range(20))
+
+    def refuse(parameters):
+        if next(refusals, None) is None:
+            return connect(parameters)
+        leases.LeaseDoubt.of(job).was_overdue = True
+        job.confirmed_at -= job.lease
+        job.superseded = True
+        raise OperationalError("connection refused")
+
+    def pay():
+        calls.append("charge")
+        connection.close()
+        connection.get_new_connection = refuse
+
+    workflows.step("charge", pay)
+    workflows.step("ship", lambda: calls.append("ship"))
+
+
+def test_a_finished_step_outlasts_an_outage_that_is_longer_than_its_lease():
+    assert (final_status(order_in_an_outage.enqueue()), calls) == ("SUCCESSFUL", ["charge", "ship"])
+
+
+def test_a_finished_step_that_can_never_be_stored_is_not_repeated_beyond_max_attempts():
+    with failing("INSERT ON pgbus_steps", "57P01", condition="true"):
+        assert (final_status(order.enqueue(atomic=False)), len(calls)) == ("FAILED", 1)
+
+
+@pytest.mark.parametrize("others_pass", [False, True])
+def test_a_slow_retry_gives_way_only_while_other_successes_can_be_stored(others_pass, monkeypatch):
+    monkeypatch.setattr(delayed_successes, "FIRST_BACKOFF_SECONDS", 0.0)
+    charge.enqueue(1)
+    delayed = delayed_successes.DelayedSuccesses()
+    delayed.add(success(claim_one()), time.monotonic() - 30)
+    if others_pass:
+        delayed.note_stored()
+    delayed.add(delayed.take(), time.monotonic() - 30)
+    assert bool(delayed.due_in(is_urgent=False)) is others_pass
+    assert delayed.due_in(is_urgent=True) == 0

@@ -22,7 +22,7 @@ from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import payloads, sending, sql
 from django_pgbus.contrib.celery.errbacks import Errbacks
-from django_pgbus.execution import endings, timeouts
+from django_pgbus.execution import endings, shortages, timeouts
 from django_pgbus.jobs import end
 from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Enqueued, NewJob, Success
 from django_pgbus.postgres.retrying import (
@@ -34,6 +34,7 @@ from django_pgbus.postgres.retrying import (
     is_temporary,
     sqlstate,
 )
+from django_pgbus.queues.leases import LeaseDoubt
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import create
 
@@ -201,6 +202,7 @@ class Commit:
             return True
         if end.settled_before([self.delivery]):
             return False
+        LeaseDoubt.of(self.delivery).is_gone = True
         self.delivery.superseded = True
         raise timeouts.Aborted
 
@@ -224,7 +226,7 @@ class Commit:
     def _patiently(self, step: Callable[[], object]) -> None:
         """Call `step` until no outage hinders it. The task has ended, so its time limits do not run meanwhile."""
         aliases, tries = {database(), self.results or database()}, 0
-        busy_until = time.monotonic() + MAX_BUSY_SECONDS
+        began = time.monotonic()
         with timeouts.paused():
             for round in itertools.count():
                 try:
@@ -233,6 +235,7 @@ class Commit:
                 except Error as error:
                     if connections[database()].in_atomic_block or not is_temporary(error):
                         raise
+                    shortages.note_failed_write(error, began)
                     if is_conflict(error):
                         continue
                     if not round:
@@ -240,7 +243,7 @@ class Commit:
                     time.sleep(RETRY_SECONDS if round else 0.0)
                     code = sqlstate(error)
                     is_outage = code == DISK_FULL or (code is not None and is_connection_loss(error))
-                    may_pass = is_outage or (is_busy(error) and time.monotonic() < busy_until)
+                    may_pass = is_outage or (is_busy(error) and time.monotonic() < began + MAX_BUSY_SECONDS)
                     tries += all(map(_reconnects, aliases)) and not may_pass
                     if tries >= MAX_TRIES:
                         raise

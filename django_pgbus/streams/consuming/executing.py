@@ -74,7 +74,8 @@ class CallOutcome:
     error: BaseException | None = None
     delay: float = 0.0
     backoff: BackoffRequest | None = None
-    was_busy: bool = False  # With UNKNOWN: the handler had returned, but the database was too busy to record that.
+    # With UNKNOWN: the handler had returned, but the database was too busy to record that.
+    busy_error: BaseException | None = None
 
 
 SUCCESS: Final = CallOutcome(Ending.SUCCEEDED)
@@ -170,7 +171,7 @@ def _call_in_transaction(
             return CallOutcome(Ending.UNKNOWN)
         # The entries are not at fault if our own statement times out, for example behind a rewind.
         if has_returned and (is_server_trouble(error) or sqlstate(error) == LOCK_NOT_AVAILABLE):
-            return CallOutcome(Ending.UNKNOWN, was_busy=is_busy(error))
+            return CallOutcome(Ending.UNKNOWN, busy_error=error if is_busy(error) else None)
         return outcome
     return SUCCESS
 

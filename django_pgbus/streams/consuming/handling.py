@@ -23,7 +23,7 @@ from typing import Final
 from django.db import connections
 
 from django_pgbus.conf import database
-from django_pgbus.execution import backoff
+from django_pgbus.execution import aborting, backoff
 from django_pgbus.postgres.retrying import is_connection_loss, is_temporary
 from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consumers import Consumer
@@ -254,7 +254,7 @@ class HandlerRun:
                 raise _Stopped(stored_outcome_of(self.held, outcome.ending))
 
     def _check_may_go_on(self) -> None:
-        if self.held.superseded:
+        if aborting.may_be_lost(self.held):
             raise _Stopped(stored_outcome_of(self.held, Ending.LOST))
         if self.held.recalled or self.control.stopping():
             raise _Stopped(outcome_of(self.held))

@@ -18,6 +18,7 @@ from operator import itemgetter
 from typing import Any, Final
 
 from django_pgbus.exceptions import ConsumeRefused
+from django_pgbus.execution import aborting
 from django_pgbus.queues.leases import LeaseDoubt, last_confirmed
 from django_pgbus.streams import claiming_sql, range_sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
@@ -110,7 +111,8 @@ class StreamLease:
         since = time.monotonic() - self.lasts
         # A lease that looks expired may still be valid: the supervisor process renews it while a C call holds the GIL
         # and blocks this process's heartbeat thread.
-        return self.superseded or (self.confirmed_at < since and last_confirmed(self.confirmed_at, self.lasts) < since)
+        is_overdue = self.confirmed_at < since and last_confirmed(self.confirmed_at, self.lasts) < since
+        return is_overdue or (self.superseded and aborting.is_gone(self))
 
 
 @dataclass(slots=True, kw_only=True, eq=False)

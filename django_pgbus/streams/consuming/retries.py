@@ -9,9 +9,10 @@ thread that ran the handler also stores the outcome.
 
 from __future__ import annotations
 
+import itertools
 import time
-from collections.abc import Callable, Sequence
-from functools import partial
+from collections.abc import Callable, Iterator, Sequence
+from functools import lru_cache, partial
 from typing import Any, Final
 
 from django.db import connections
@@ -41,6 +42,7 @@ from django_pgbus.streams.retry_entries import MAX_BACKLOG_ENTRIES, RetryEntry, 
 KEY_BUSY_DELAY_SECONDS: Final = 0.25
 # The time between attempts to store an outcome while the database is unreachable.
 RECONNECT_SECONDS: Final = 0.5
+MAX_COUNTED_ENTRIES: Final = 100_000  # for how many entries a process remembers the number of failed commits
 
 
 @traced
@@ -118,9 +120,28 @@ def _handle_one(consumer: Consumer, retry: RetryEntry, row: Row, control: RunCon
         case Ending.LOST:
             return RetryOutcome.LOST
         case Ending.UNKNOWN:
-            if outcome.was_busy and _store(retry, control, partial(retry_entries.undo, retry, RECONNECT_SECONDS)):
-                return RetryOutcome.WAITING
-            return RetryOutcome.UNKNOWN
+            if outcome.busy_error is None:
+                return RetryOutcome.UNKNOWN
+            return _excuse_or_fail(consumer, retry, control, entry, outcome.busy_error)
+
+
+def _excuse_or_fail(
+    consumer: Consumer, retry: RetryEntry, control: RunControl, entry: Entry, error: BaseException
+) -> RetryOutcome:
+    """Give back the attempt of a call that could not commit, up to a limit: its deferred triggers may be the cause."""
+    count = next(_failed_commits(consumer.name, retry.id))
+    if count > shortages.MAX_EXCUSES:
+        return _record_failure(consumer, retry, control, entry, error)
+    if count >= shortages.LASTING_EXCUSES:
+        shortages.announce(shortages.Shortage.DELAYED_WRITES, is_first=False)
+    undo = partial(retry_entries.undo, retry, RECONNECT_SECONDS)
+    return RetryOutcome.WAITING if _store(retry, control, undo) else RetryOutcome.UNKNOWN
+
+
+@lru_cache(maxsize=MAX_COUNTED_ENTRIES)
+def _failed_commits(group: str, retry_id: int) -> Iterator[int]:
+    """Return this process's counter for one entry."""
+    return itertools.count(1)
 
 
 def _record_failure(
@@ -168,7 +189,8 @@ def _store(retry: RetryEntry, control: RunControl, write: Callable[[], bool], *,
     tries again after a temporary error: for the duration of one lease, and after a timeout or conflict until the lease
     is known to be lost.
     """
-    deadline = time.monotonic() + retry.lasts
+    began = time.monotonic()
+    deadline = began + retry.lasts
     is_first = True
     while True:
         was_in_doubt = retry.in_doubt
@@ -187,6 +209,7 @@ def _store(retry: RetryEntry, control: RunControl, write: Callable[[], bool], *,
             elif not aborting.is_gone(retry):
                 retry.in_doubt = was_in_doubt  # The server has answered, so this write was rolled back.
                 deadline = time.monotonic() + retry.lasts
+            shortages.note_failed_write(error, began)
             if not is_first and (time.monotonic() > deadline or not _pause(control)):
                 raise
             is_first = False

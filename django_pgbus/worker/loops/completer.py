@@ -13,7 +13,7 @@ from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.execution import concluding, deciding
+from django_pgbus.execution import concluding, deciding, shortages
 from django_pgbus.execution import outcomes as unstorable
 from django_pgbus.execution.executor import Committed, Outcome, Requeued, Superseded
 from django_pgbus.insights.counting import Counter
@@ -23,7 +23,7 @@ from django_pgbus.jobs import constraints, end, recover
 from django_pgbus.jobs.outcomes import EXPIRED, Cancelled, DeadLettered, Rescheduled, StoredOutcome, Success
 from django_pgbus.log import logger
 from django_pgbus.log.core import log_success
-from django_pgbus.plugins.loops import ConnectedLoop
+from django_pgbus.plugins.loops import FAILURES_UNTIL_NOT_READY, ConnectedLoop
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import is_conflict, is_temporary
 from django_pgbus.progress.reporting import ProgressWriter
@@ -32,6 +32,7 @@ from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.run_state import LOCAL, RunState
 from django_pgbus.tasks import late_binding
+from django_pgbus.worker.loops.delayed_successes import DelayedSuccesses, was_delayed
 from django_pgbus.worker.loops.handover import Handover
 from django_pgbus.worker.reports import Reporter
 
@@ -72,6 +73,7 @@ class Completer(ConnectedLoop):
     ) -> None:
         super().__init__()
         self._outcomes: deque[Outcome] = deque()
+        self.delayed = DelayedSuccesses()
         self._held = held
         self._reporter = reporter
         self._on_settled = on_settled
@@ -114,7 +116,7 @@ class Completer(ConnectedLoop):
         return min(max_delay, LONG_COLLECT_SECONDS if is_busy and _can_wait(outcome) else COLLECT_SECONDS)
 
     def __len__(self) -> int:
-        return len(self._outcomes)
+        return len(self._outcomes) + len(self.delayed)
 
     def is_behind(self) -> bool:
         """Return whether so many outcomes are unwritten (for example behind a row lock) that claiming should pause."""
@@ -126,7 +128,25 @@ class Completer(ConnectedLoop):
 
     def work(self) -> float:
         """Store the outcomes of finished jobs. Also store the run statistics, progress and logs when they are due."""
-        return min(self._write_outcomes(), self._progress.write_if_due(), self._logs.write_if_due(self._held))
+        return min(
+            self._write_outcomes(),
+            self._retry_delayed(),
+            self._progress.write_if_due(),
+            self._logs.write_if_due(self._held),
+        )
+
+    def trouble(self) -> str | None:
+        """Return why this loop is not working, or None. A success that others have passed is no reason."""
+        if (failures := self.delayed.general_failures) >= FAILURES_UNTIL_NOT_READY:
+            return f"{self.part} failed {failures} times in a row"
+        return super().trouble()
+
+    def _retry_delayed(self) -> float:
+        if wait := self.delayed.due_in(is_urgent=self.prompt):
+            return wait
+        self._busy = True
+        self._settle_or_put_back([self.delayed.take()])
+        return 0.0
 
     def _write_outcomes(self) -> float:
         if not self._outcomes and self._due == float("inf"):
@@ -142,16 +162,7 @@ class Completer(ConnectedLoop):
         batch = [self._outcomes.popleft() for _ in range(min(len(self._outcomes), MAX_OUTCOMES_PER_WRITE))]
         if len(batch) == MAX_OUTCOMES_PER_WRITE:
             self._due = 0.0  # More outcomes may be left.
-        try:
-            self._settle_or_split(batch)
-        except BaseException:
-            # Put the outcomes back to be stored later. Storing one twice is safe, because the write applies only while
-            # the job's row still belongs to the same claim (has the same delivery number).
-            self._outcomes.extendleft(reversed(batch))
-            self._due = 0.0
-            raise
-        finally:
-            self._busy = False
+        self._settle_or_put_back(batch)
         self._written_at, self._tries = time.monotonic(), 0
         # At shutdown, write the remaining outcomes before the statistics, because flush() waits for only one write of the
         # statistics.
@@ -175,7 +186,7 @@ class Completer(ConnectedLoop):
     @property
     def idle(self) -> bool:
         """Return whether no outcome is queued or being written."""
-        return not self._outcomes and not self._busy
+        return not self._outcomes and not self.delayed and not self._busy
 
     @property
     def _is_flushing_counts(self) -> bool:
@@ -185,6 +196,23 @@ class Completer(ConnectedLoop):
 
     def _is_temporary(self, error: BaseException) -> bool:
         return self.is_loss(error) or is_temporary(error)
+
+    def _without_delayed(self, batch: Sequence[Outcome]) -> Sequence[Outcome]:
+        return [one for one in batch if one.delivery not in self.delayed] if self.delayed else batch
+
+    def _settle_or_put_back(self, batch: Sequence[Outcome]) -> None:
+        try:
+            self._settle_or_split(batch)
+            if any(isinstance(one, Success) for one in self._without_delayed(batch)):
+                self.delayed.note_stored()
+        except BaseException:
+            # Put the outcomes back to be stored later. Storing one twice is safe, because the write applies only while
+            # the job's row still belongs to the same claim (has the same delivery number).
+            self._outcomes.extendleft(reversed(self._without_delayed(batch)))
+            self._due = 0.0
+            raise
+        finally:
+            self._busy = False
 
     def _settle_or_split(self, batch: Sequence[Outcome]) -> None:
         """Settle the outcomes together, or each alone if that fails. Raises only an error that a later try may avoid."""
@@ -207,6 +235,8 @@ class Completer(ConnectedLoop):
         try:
             if isinstance(outcome, StoredOutcome):
                 self._report_unstored([outcome], self._one_by_one([outcome], overrides), overrides)
+                if outcome.delivery in self.delayed:
+                    return
             elif isinstance(outcome, Requeued):
                 self._requeue([outcome], overrides)
             elif isinstance(outcome, Superseded):
@@ -245,6 +275,7 @@ class Completer(ConnectedLoop):
             self._requeue(requeued, overrides)
         for outcome in by_type[Superseded]:
             self._report_superseded(outcome.delivery)
+        batch = self._without_delayed(batch)
         # Update the statistics last. If the connection is lost above, the batch is written again and would be counted
         # twice.
         self._counter.count(batch, overrides)
@@ -269,6 +300,9 @@ class Completer(ConnectedLoop):
         if len(last) < len(outcomes):
             self._write(transition, [one for one in outcomes if last[one.delivery.id] is not one], overrides)
             outcomes = list(last.values())
+        if len(outcomes) == 1 and was_delayed(outcomes[0].delivery):  # Do not wait for the same timeout twice.
+            self._report_unstored(outcomes, self._one_by_one(outcomes, overrides), overrides)
+            return
         try:
             written = transition(outcomes, time.monotonic())
         except Exception as error:
@@ -281,7 +315,7 @@ class Completer(ConnectedLoop):
         self, outcomes: Sequence[StoredOutcome], written: dict[int, bool], overrides: Overrides
     ) -> None:
         """Report the jobs that were superseded or discarded, and note in `overrides` how the statistics count them."""
-        if missing := [outcome.delivery for outcome in outcomes if outcome.delivery.id not in written]:
+        if missing := [one.delivery for one in self._without_delayed(outcomes) if one.delivery.id not in written]:
             # These outcomes were not written. Either an earlier try stored them and the reply to its COMMIT was lost, or
             # this worker has lost its lease on the job.
             before = end.settled_before(missing)
@@ -331,11 +365,17 @@ class Completer(ConnectedLoop):
     def _one_by_one(self, outcomes: Sequence[StoredOutcome], overrides: Overrides) -> dict[int, bool]:
         written: dict[int, bool] = {}
         for outcome in outcomes:
+            tried_at = time.monotonic()
             try:
-                written |= end.transition_for(outcome)([outcome], time.monotonic())
+                written |= end.transition_for(outcome)([outcome], tried_at)
             except BaseException as error:
-                if self.is_loss(error) or (isinstance(outcome, Success) and _is_blameless(outcome, error)):
+                if self.is_loss(error):
                     raise
+                if isinstance(outcome, Success) and _is_blameless(outcome, error):
+                    self.delayed.add(outcome, tried_at)
+                    shortages.note_worker_error(error)
+                    signals.report_error(self.part, error)
+                    continue
                 if is_temporary(error) and self._tries < MAX_WRITE_RETRIES:
                     self._tries += 1
                     raise

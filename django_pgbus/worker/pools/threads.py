@@ -153,8 +153,8 @@ class ThreadPool:
             try:
                 threading.Thread(target=self.health.run, args=[self._work, number], name=name, daemon=True).start()
             except Exception as error:
-                if not self._threads:  # A pool with fewer threads still runs jobs.
-                    self.health.start_failed(error)
+                # A pool with fewer threads still runs jobs.
+                self.health.start_failed(error, is_needed=not self._threads)
                 raise
             self.health.started()
             self._threads += 1  # Counted after start(), which can fail.

@@ -37,6 +37,7 @@ class Throttle:
         self._shortage: Shortage | None = None
         self._lowest = 1
         self._refused_at = 0.0
+        self._delayed_writes_until = 0.0
 
     @contextlib.contextmanager
     def listening(self) -> Iterator[None]:
@@ -51,6 +52,16 @@ class Throttle:
     def shortage(self) -> Shortage | None:
         """Return the reason for the limit, or None if there is no limit."""
         return self._shortage if self._shortage and self._steps() < STEPS_UNTIL_LIFTED else None
+
+    @property
+    def has_delayed_writes(self) -> bool:
+        """Return whether a job or stream handler has lately been unable to store its work. That sets no limit."""
+        return time.monotonic() < self._delayed_writes_until
+
+    def note_delayed_write(self, retry_in: float = 0.0) -> None:
+        """Record that finished work could not be stored, and is tried again in `retry_in` seconds."""
+        until = time.monotonic() + retry_in + shortages.SHOW_SECONDS
+        self._delayed_writes_until = max(self._delayed_writes_until, until)
 
     def admits(self, group: QueueGroup) -> bool:
         """Count a job that the group is about to start, and return whether it may. Children count their own jobs."""
@@ -75,6 +86,9 @@ class Throttle:
 
     def on_shortage(self, shortage: Shortage, lower: bool) -> None:  # noqa: FBT001
         """Keep the limit from rising, lower it if `lower` is true, and close the connections that no job is using."""
+        if shortage is Shortage.DELAYED_WRITES:
+            self.note_delayed_write()
+            return
         with self._lock:
             before = self.shortage
             load = self._load(each_async=False)
