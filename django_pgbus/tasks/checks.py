@@ -18,7 +18,7 @@ from django_pgbus.compat import AnyTask
 from django_pgbus.conf import database_alias
 from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.reprs import first_few
-from django_pgbus.tasks import key_arguments, key_decorators, unused_rules
+from django_pgbus.tasks import key_arguments, key_decorators, key_source, unused_rules
 from django_pgbus.tasks.lookup import loaded_task
 from django_pgbus.tasks.policy import checked_queue
 from django_pgbus.tasks.registry import task_modules
@@ -95,10 +95,10 @@ def check_rules() -> Iterator[CheckMessage]:
 
 def _key_functions(task: AnyTask) -> Iterator[CheckMessage]:
     for rule in rules_of(task):
-        wanted = key_arguments.signature_of(rule.key) if callable(rule.key) else None
-        if wanted is None:
+        if not callable(rule.key) or (wanted := key_arguments.signature_of(rule.key)) is None:
             continue
         offered = key_arguments.task_signature(task)
+        wanted = key_source.align_unused_defaults(rule.key, wanted, offered)
         if possible := key_decorators.possible_signatures(task):
             if not key_decorators.is_certain(wanted, offered, possible):
                 yield Warning(

@@ -136,7 +136,9 @@ def problem(wanted: Signature, offered: Signature) -> str | None:
                 _fit(wanted, offered.bind(*args, **kwargs))
             except TypeError as error:
                 return str(error)
-    return _other_default(wanted, offered) or _misspelling(wanted, offered)
+    if differing := next(other_defaults(wanted, offered), None):
+        return f"has another default for {differing!r} than the task, so passing the task's default can change the key"
+    return _misspelling(wanted, offered)
 
 
 def accepts_every_call(wanted: Signature, offered: Signature) -> bool:
@@ -145,13 +147,13 @@ def accepts_every_call(wanted: Signature, offered: Signature) -> bool:
     return all(_bound(wanted, args, kwargs) is not None for args, kwargs in calls)
 
 
-def _other_default(wanted: Signature, offered: Signature) -> str | None:
+def other_defaults(wanted: Signature, offered: Signature) -> Iterator[str]:
+    """Yield the parameters for which a key function with the signature `wanted` has another default than its task."""
     for name in _shared_names(wanted, offered):
         own = wanted.parameters[name].default
         tasks = offered.parameters[name].default
         if own is not Parameter.empty and tasks is not Parameter.empty and repr(own) != repr(tasks):
-            return f"has another default for {name!r} than the task, so passing the task's default can change the key"
-    return None
+            yield name
 
 
 def _misspelling(wanted: Signature, offered: Signature) -> str | None:

@@ -320,3 +320,22 @@ def test_the_remedy_for_a_guess_gives_the_right_key_and_no_warning(monkeypatch, 
     key = function(re.findall(r"lambda (.*?):", hint)[choice], "str(order)")
     assert key_of(key, func, *args) == "7"
     assert not check_key(monkeypatch, key, func)
+
+
+def key_without_force(order, force=None):
+    return f"force-{order}"
+
+
+@pytest.mark.parametrize("decorator", [transaction.atomic, logged])
+@pytest.mark.parametrize(
+    ("key", "is_reported"),
+    [
+        (key_without_force, False),
+        (lambda order, force=None: f"{order}", False),
+        (lambda order, force=None: f"{order}-{force}", True),
+        (lambda order, force=None: "{order}-{force}".format(**locals()), True),
+        (function("order, force=None", "str(force)"), True),  # It has no source.
+    ],
+)
+def test_another_default_is_reported_only_if_it_may_be_used(monkeypatch, decorator, key, is_reported):
+    assert bool(check_key(monkeypatch, key, decorator(function("order, force=False")))) is is_reported
