@@ -216,6 +216,18 @@ def test_a_release_frees_the_slot_of_a_job_that_fails_during_the_wait(briefly):
     assert slots("a") == {waiting: 1}
 
 
+@pytest.mark.parametrize("is_being_queued", [False, True])
+def test_a_release_waits_for_a_locked_job_that_is_delayed(briefly, is_being_queued):
+    retrying = started(one, "a")
+    waiting = enqueue(one, "a")
+    fail(retrying, delay=60)
+    briefly.do(make_due, retrying.id)
+    if is_being_queued:
+        briefly.do(recover.move_due, ["default"])
+    assert release() == 1
+    assert (slots("a"), parked()) == ({waiting: 1}, [retrying.id])
+
+
 def test_a_release_leaves_a_slot_that_is_passed_on_during_the_wait(briefly):
     running = started(one, "a")
     waiting = enqueue(one, "a")
