@@ -24,14 +24,17 @@ a field of its stored rule. Claiming and parking each add 1 to the delivery numb
 from __future__ import annotations
 
 import math
+import time
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final, NamedTuple
 
+from django_pgbus.conf import get_settings
 from django_pgbus.formats import document
 from django_pgbus.jobs import blocked_executions, constraints
+from django_pgbus.jobs.blocked_executions import Awaited
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, KeyConflict
@@ -47,8 +50,11 @@ MAX_OLDER_JOBS: Final = 100
 PAGE_SIZE: Final = 500
 # The claimed jobs wait while their duplicates are merged. After this many, the rest is left to the next job of each key.
 MAX_REPLACED_PER_CLAIM: Final = 100_000
+# Merging also stops after this share of a lease. The claiming thread renews leases while the heartbeat has no connection.
+MAX_LEASE_SHARE: Final = 0.25
 
 _READY: Final = ""  # the `waits_for` value of a job that is in its queue
+_LIMITS: Final = ("semaphore", "rate")
 _MAY_HOLD_SLOT: Final = (_READY, "rate")
 _REPLACEABLE_WAITS: Final = (*_MAY_HOLD_SLOT, "semaphore", "key")
 
@@ -65,13 +71,15 @@ class _Waiter(NamedTuple):
     deadline: float  # when the job expires
     waits_for: str
     awaited_key: str  # the uniqueness, concurrency or rate key for which the job is parked
+    limits: frozenset[Awaited]  # the job's concurrency key and rate key
 
-    def replaces(self, other: _Waiter) -> bool:
-        """Return whether this job can run in place of `other`."""
+    def replaces(self, other: _Waiter, paused: set[Awaited]) -> bool:
+        """Return whether this job can run in place of `other`, while the limits in `paused` let no job start."""
         is_older_duplicate = other.id < self.id and other.task == self.task and other.key.key == self.key.key
         runs_no_later = other.queue == self.queue and other.priority <= self.priority
         expires_no_sooner = other.deadline <= self.deadline
-        return is_older_duplicate and runs_no_later and expires_no_sooner
+        adds_no_pause = paused.isdisjoint(self.limits - other.limits)
+        return is_older_duplicate and runs_no_later and expires_no_sooner and adds_no_pause
 
 
 @dataclass(slots=True)
@@ -115,6 +123,7 @@ def _merge_backlog(holders: Iterable[Delivery]) -> None:
     """Replace the duplicates of these jobs, a page at a time. If there are none, this takes one statement."""
     searches = [_Search(job) for job in holders]
     total = 0
+    deadline = time.monotonic() + get_settings().VISIBILITY_TIMEOUT * MAX_LEASE_SHARE
     while searches and total < MAX_REPLACED_PER_CLAIM:
         pages = _next_pages(searches)
         successors: dict[_Waiter, _Waiter] = {}
@@ -125,6 +134,8 @@ def _merge_backlog(holders: Iterable[Delivery]) -> None:
             search.below = page[-1].id
         replaced = _replace(successors)
         total += len(replaced)
+        if time.monotonic() >= deadline:
+            return
         # A page without a replacement ends its search. Otherwise each job would read a whole backlog that cannot be merged.
         searches = [
             search for search, page in pages if len(page) == PAGE_SIZE and any(row.id in replaced for row in page)
@@ -168,7 +179,8 @@ def _as_waiter(row: Any) -> _Waiter | None:
     """Convert the row of a waiting job, or return None if the job may neither replace another nor be replaced."""
     if row.waits_for not in _REPLACEABLE_WAITS:
         return None  # The job waits for something that may never come, such as a newer worker.
-    key = constraints.readable(row.constraints).get(KeepLastKey)
+    stored = constraints.readable(row.constraints)
+    key = stored.get(KeepLastKey)
     if key is None or key.unstarted_delivery != row.delivery:
         return None  # The job does not use `keep_last`, or may have started before.
     if row.batch_id is not None or (row.payload and document.has_chain(row.payload)):
@@ -183,15 +195,26 @@ def _as_waiter(row: Any) -> _Waiter | None:
         deadline=document.options_in(row.payload).deadline(row.enqueued_at) or math.inf,
         waits_for=row.waits_for,
         awaited_key=row.key,
+        limits=frozenset((rule.waits_for, rule.key) for rule in stored.rules if rule.waits_for in _LIMITS),
     )
+
+
+def _paused_limits(waiters: Sequence[_Waiter]) -> set[Awaited]:
+    """Return the paused ones among the limits in which duplicates differ. They usually do not, which takes no statement."""
+    limits_by_key = {job.key.key: job.limits for job in waiters}
+    differing = {limit for job in waiters for limit in job.limits ^ limits_by_key[job.key.key]}
+    if not differing:
+        return set()
+    return set(sql.PAUSED_LIMITS.tuples(keys=sorted(key for _, key in differing)))
 
 
 def _choose_successors(waiters: Sequence[_Waiter]) -> dict[_Waiter, _Waiter]:
     """Return each job that is to be replaced, with the newest job that can replace it."""
+    paused = _paused_limits(waiters)
     successors = {}
     kept: list[_Waiter] = []
     for job in sorted(waiters, key=lambda waiter: waiter.id, reverse=True):
-        if successor := next((newer for newer in kept if newer.replaces(job)), None):
+        if successor := next((newer for newer in kept if newer.replaces(job, paused)), None):
             successors[job] = successor
         else:
             kept.append(job)

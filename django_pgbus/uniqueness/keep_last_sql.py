@@ -66,6 +66,17 @@ NEWEST_WAITERS = Statement(
     """
 )
 
+# Of these concurrency keys and rate keys, find the paused ones.
+PAUSED_LIMITS = Statement(
+    sql="""
+    SELECT pause.kind, pause.key
+    FROM pgbus_limit_overrides AS pause
+    WHERE pause.kind IN ('semaphore', 'rate')
+      AND pause.key = ANY (%(keys)s::text[])
+      AND pause.value = 0
+    """
+)
+
 # Lock those of these jobs that are still ready, and read their delivery numbers.
 LOCK_READY_DUPLICATES = Statement(
     sql="""

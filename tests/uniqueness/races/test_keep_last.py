@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
 from django_pgbus import (
@@ -13,6 +15,8 @@ from django_pgbus import (
     ensures_uniqueness,
     limits_concurrency,
     limits_rate,
+    set_concurrency_limit,
+    set_rate_limit,
     signals,
     task,
     workflows,
@@ -29,7 +33,7 @@ from tests.limits.rated import claim_waiting, let_pass, start_all
 from tests.support.constrained import claim_and_pick_up, enqueue, parked, slots
 from tests.support.guards import run_without_blocking, started
 from tests.support.mutations import fails_if, without, without_code
-from tests.support.queueing import COMMITTED, claim, complete, fail, make_due, requeue, snooze, state
+from tests.support.queueing import COMMITTED, LEASE, claim, complete, fail, make_due, requeue, snooze, state
 from tests.support.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -382,6 +386,16 @@ def test_a_backlog_keeps_the_jobs_that_may_not_be_replaced():
     assert replaced_ids() == [older]
 
 
+def test_a_slow_merge_stops_before_the_leases_end(monkeypatch):
+    clock = SimpleNamespace(monotonic=lambda: len(replaced_ids()) * LEASE / 6)
+    monkeypatch.setattr(keep_last, "time", clock)
+    monkeypatch.setattr(keep_last, "PAGE_SIZE", 4)
+    for _ in range(12):
+        enqueue(reindex, "a")
+    start_first()
+    assert 0 < clock.monotonic() < LEASE
+
+
 def test_the_next_job_merges_what_one_claim_has_left(monkeypatch):
     monkeypatch.setattr(keep_last, "PAGE_SIZE", 4)
     monkeypatch.setattr(keep_last, "MAX_REPLACED_PER_CLAIM", 3)
@@ -446,3 +460,28 @@ def undeclared(key): ...
 def test_a_combination_that_could_lose_the_last_call_is_refused(options):
     with pytest.raises(InvalidTask):
         task(**options)(undeclared)
+
+
+@keeps_last
+@limits_concurrency(to=2, key=lambda region: region)
+@task
+def limited_by_region(key, region): ...
+
+
+@keeps_last
+@limits_rate(to=1, per=3600, key=lambda region: region)
+@task
+def rated_by_region(key, region): ...
+
+
+@pytest.mark.parametrize("is_paused_first", [True, False])
+@pytest.mark.parametrize(
+    ("regional", "set_limit"), [(limited_by_region, set_concurrency_limit), (rated_by_region, set_rate_limit)]
+)
+def test_a_job_of_a_paused_limit_replaces_only_jobs_of_that_limit(regional, set_limit, is_paused_first):
+    if is_paused_first:
+        set_limit("paused", 0)
+    ids = [enqueue(regional, "a", region) for region in ("eu", "eu", "us", "paused", "paused")]
+    set_limit("paused", 0)
+    start_first()
+    assert replaced_ids() == [ids[1], ids[3]]
