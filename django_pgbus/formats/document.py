@@ -95,6 +95,7 @@ class JobOptions(NamedTuple):
     expires: the seconds from when the job is first due until it expires.
     due_in, due_at: the job's `run_after`, in seconds after the enqueue or in seconds since 1970.
     sensitive: the parameters that received a secret of the parent or the previous link. "*" stands for all of them.
+    successor_of: the job that enqueued this one for later, while it held the uniqueness key of both.
     """
 
     max_attempts: int | None = None
@@ -103,6 +104,7 @@ class JobOptions(NamedTuple):
     due_in: float | None = None
     due_at: float | None = None
     sensitive: tuple[str, ...] = ()
+    successor_of: int | None = None
 
     def deadline(self, enqueued_at: datetime) -> float | None:
         """Return when the job expires, in seconds since 1970 by the database's clock, or None if it never does."""

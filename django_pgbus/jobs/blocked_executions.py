@@ -85,6 +85,17 @@ def park(parks: Iterable[ParkRequest]) -> dict[int, ParkResult]:
     }
 
 
+def give_way_after_commit(parked: Iterable[Delivery]) -> None:
+    """After the commit, postpone the newly parked jobs that must let younger ones go first; see `sql.GIVES_WAY_FROM`."""
+    # Parking has added 1 to each delivery number.
+    collect(_give_way, [job.id for job in parked if job.delivery + 1 >= sql.GIVES_WAY_FROM])
+
+
+def _give_way(candidates: Collection[int]) -> None:
+    for waits_for, ids in sql.FIND_GIVING_WAY.tuples(ids=list(candidates)):
+        set_due(waits_for, ids, sql.GIVE_WAY_SECONDS)
+
+
 def make_due(queues: Sequence[str], limit: int = MAX_ROWS) -> set[Awaited]:
     """
     Mark the parked jobs of these queues as due if their scheduled time has passed, and return what they now wait for.

@@ -215,21 +215,71 @@ _EARLIER_JOB_WAITS = f"""EXISTS (
     WHERE ahead.parked_at < candidate.parked_at AND NOT {queue_paused("ahead.queue")}
 )"""
 
+# Slots, uniqueness keys and rate tokens go to the oldest job, so jobs that keep snoozing or failing could take them all.
+# A job therefore *gives way* for a part of each cycle of its delivery number: it is not due while younger jobs wait that
+# were parked before it. For the rest of the cycle it keeps its place, which it needs to get a key and a limit at once.
+GIVES_WAY_FROM = 13  # A rate-limited job stays below this number for its first five attempts.
+_DELIVERY_CYCLE = 17  # a prime, so that a loop cannot always step over the numbers at which it gives way
+GIVE_WAY_SECONDS = 0.25  # until the first check of whether the other jobs still wait
+
+# Whether the parked job `candidate` gives way now. It does so for at most the age that it had when it was parked, because
+# the other job may never start. For example, a rate-limited job stays parked if its queue has no worker, so one in another
+# queue counts only while the key's tokens are in use. An ordered job never gives way for its slot.
+_GIVES_WAY = f"""CASE
+    WHEN mod(candidate.delivery, {_DELIVERY_CYCLE}) >= {GIVES_WAY_FROM}
+     AND candidate.waits_for IN ('semaphore', 'key', 'rate')
+     AND (candidate.waits_for = 'rate' OR NOT {is_ordered("candidate.constraints")})
+     AND statement_timestamp() - candidate.parked_at < candidate.parked_at - candidate.enqueued_at
+    THEN EXISTS (
+        SELECT
+        FROM (
+            SELECT other.queue, other.parked_at
+            FROM pgbus_blocked_executions AS other
+            WHERE other.waits_for = candidate.waits_for AND other.key = candidate.key AND other.due_at IS NULL
+              AND other.priority = candidate.priority AND other.id > candidate.id
+            ORDER BY other.due_at, other.priority DESC, other.id
+            LIMIT 100
+        ) AS younger
+        WHERE younger.parked_at < candidate.parked_at
+          AND NOT {queue_paused("younger.queue")}
+          AND (candidate.waits_for <> 'rate' OR younger.queue = candidate.queue OR (
+              SELECT next_at > statement_timestamp() - interval '1 second' FROM pgbus_rate_limits WHERE key = candidate.key
+          ))
+    )
+END"""
+
+# The checks become rarer as the job `blocked` waits, because each one rewrites its row.
+_GIVE_WAY_RECHECK = f"""least(
+    greatest((statement_timestamp() - blocked.parked_at) / 8, interval '{GIVE_WAY_SECONDS} seconds'), interval '30 seconds'
+)"""
+
+# Of these parked jobs, find those that give way now.
+FIND_GIVING_WAY = Statement(
+    sql=f"""
+    SELECT candidate.waits_for, array_agg(candidate.id) AS ids
+    FROM pgbus_blocked_executions AS candidate
+    WHERE candidate.id = ANY (%(ids)s::bigint[])
+      AND {_GIVES_WAY}
+    GROUP BY candidate.waits_for
+    """
+)
+
 # Mark parked jobs as due once their scheduled time has passed, so that they can get a slot or a uniqueness key. `due_at`
 # becomes NULL, which means due. Its old value goes to `parked_at`, from which the waiting time is measured. Only the
 # returned rows are locked.
 #
 # The exception is a job whose slot an operator has taken away (`released`). It must not get the slot back ahead of the jobs
 # that were parked before it. While any of those still waits, the released job is postponed by RELEASED_RECHECK
-# instead of becoming due.
+# instead of becoming due. A job that gives way is postponed too.
 MAKE_DUE = Statement(
     sql=f"""
     WITH due AS MATERIALIZED (
         SELECT candidate.id,
-               CASE WHEN candidate.released THEN {_EARLIER_JOB_WAITS} END AS is_postponed
+               CASE WHEN candidate.released THEN {_EARLIER_JOB_WAITS} ELSE {_GIVES_WAY} END AS is_postponed
         FROM unnest(%(queues)s::text[]) AS wanted (queue)
         CROSS JOIN LATERAL (
-            SELECT waiting.id, waiting.key, waiting.released, waiting.parked_at
+            SELECT waiting.id, waiting.key, waiting.released, waiting.parked_at, waiting.waits_for, waiting.queue,
+                   waiting.priority, waiting.delivery, waiting.enqueued_at, waiting.constraints
             FROM pgbus_blocked_executions AS waiting
             WHERE waiting.queue = wanted.queue
               AND waiting.due_at <= statement_timestamp()
@@ -241,9 +291,12 @@ MAKE_DUE = Statement(
     )
     UPDATE pgbus_blocked_executions AS blocked
     SET (due_at, parked_at) = (
-        SELECT CASE WHEN is_postponed THEN statement_timestamp() + {RELEASED_RECHECK} END,
+        SELECT CASE WHEN is_postponed THEN statement_timestamp() + recheck END,
                CASE WHEN is_postponed THEN blocked.parked_at ELSE blocked.due_at END
-        FROM (SELECT blocked.id = ANY (ARRAY(SELECT id FROM due WHERE is_postponed)) AS is_postponed) AS job
+        FROM (
+            SELECT blocked.id = ANY (ARRAY(SELECT id FROM due WHERE is_postponed)) AS is_postponed,
+                   CASE WHEN blocked.released THEN {RELEASED_RECHECK} ELSE {_GIVE_WAY_RECHECK} END AS recheck
+        ) AS job
     )
     WHERE blocked.id = ANY (ARRAY(SELECT id FROM due))
     RETURNING blocked.waits_for, blocked.key

@@ -101,6 +101,7 @@ def create(jobs: Sequence[NewJob], source: Source, allocation: Allocation | None
     """
     if not jobs:
         return []
+    shared_keys.mark_successors(jobs)
     created = None
     if source.joins_batch and open_batch.get() is not None:
         [created] = hooks.join_batch(jobs)

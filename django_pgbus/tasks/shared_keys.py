@@ -7,7 +7,10 @@ enqueued it for later, a loop has ended.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from django_pgbus import signals
+from django_pgbus.formats import document
 from django_pgbus.jobs import constraints
 from django_pgbus.jobs.outcomes import KeyConflict, NewJob, Refusal
 from django_pgbus.queues.message import Delivery, current_job
@@ -37,16 +40,37 @@ def report_if_successor(job: NewJob, refusal: Refusal) -> None:
         signals.successor_dropped.send_robust(sender=None, task=job.task, holder=running.id)
 
 
+def mark_successors(jobs: Iterable[NewJob]) -> None:
+    """
+    Store the running job's id in the delayed jobs that share its uniqueness key.
+
+    With "while_executing", such a job is accepted. It can still be dropped by the worker that claims it.
+    """
+    running = current_job.get()
+    if running is None or running.constraints is None:
+        return
+    if own_key := _key_of(constraints.readable(running.constraints), "unique"):
+        for job in jobs:
+            if job.due is not None and _key_of(job.constraints, "unique") == own_key:
+                job.payload = document.with_job_options(job.payload, successor_of=running.id)
+
+
+def report_if_claimed_successor(dropped: Delivery, holder: int) -> None:
+    """Report a job that was dropped at its claim, if `holder`, which has its key, has enqueued it for later."""
+    if document.options_in(dropped.payload).successor_of == holder:
+        signals.successor_dropped.send_robust(sender=None, task=dropped.task, holder=holder)
+
+
 def _is_refused_for(running: Delivery, job: NewJob, refusal: Refusal) -> bool:
     """Return whether `running` holds the job's uniqueness key, or has the job's task and concurrency key."""
     if isinstance(refusal, KeyConflict):
         return refusal.holder == running.id
-    has_same_key = _concurrency_key(constraints.readable(running.constraints)) == _concurrency_key(job.constraints)
+    has_same_key = _key_of(constraints.readable(running.constraints), "limit") == _key_of(job.constraints, "limit")
     return has_same_key and _current_path(running.task) == _current_path(job.task)
 
 
-def _concurrency_key(stored: constraints.Constraints) -> str | None:
-    return next((rule.key for rule in stored.rules if rule.option == "limit"), None)
+def _key_of(stored: constraints.Constraints, option: str) -> str | None:
+    return next((rule.key for rule in stored.rules if rule.option == option), None)
 
 
 def _current_path(path: str) -> str:

@@ -17,11 +17,12 @@ from functools import cache
 import pytest
 from django.db import connection
 
+from django_pgbus.jobs.sql import FIND_GIVING_WAY, GIVES_WAY_FROM
 from django_pgbus.postgres import Statement
 from tests.architecture.backlog import BACKLOG, TARGETS, Shape, copy_tables, fill, parameters
 from tests.support.plans import explained
 from tests.support.queueing import COMMITTED
-from tests.support.sessions import sessions
+from tests.support.sessions import execute, sessions
 from tests.support.statements import all_statements
 
 pytestmark = COMMITTED
@@ -164,6 +165,22 @@ def test_the_estimated_cost_of_a_promotion_does_not_grow_with_the_backlog(caller
         return caller.do(explained, sql, {"keys": ["second"], "limits": [2], "max_per_key": 10})[0]["Total Cost"]
 
     assert 2 * cost(THREE_KEYS) > cost(ONE_KEY)
+
+
+@pytest.mark.parametrize("waits_for", ["semaphore", "rate"])
+def test_a_job_that_gives_way_does_not_read_the_backlog(caller, waits_for):
+    def plan():
+        with connection.connection.transaction(force_rollback=True):
+            [(id,)] = execute(
+                f"UPDATE pgbus_blocked_executions SET delivery = {GIVES_WAY_FROM}, constraints = '{{}}',"
+                " enqueued_at = '1900-01-01', parked_at = '2000-01-01'"  # No other job was parked earlier.
+                " WHERE id = (SELECT min(id) FROM pgbus_blocked_executions WHERE due_at IS NULL) RETURNING id"
+            )
+            return explained(FIND_GIVING_WAY.sql, {"ids": [id]}, analyze=True)
+
+    caller.do(fill, "pgbus_blocked_executions", Shape(waits_for, (2, 2, 2)))
+    (scan,) = (node for node in caller.do(plan) if node.get("Alias") == "other")
+    assert 0 < scan["Actual Rows"] + scan.get("Rows Removed by Filter", 0) <= MAX_ROWS
 
 
 def test_every_exemption_names_a_statement():

@@ -12,7 +12,9 @@ from django_pgbus import Batch, current_job, ensures_uniqueness, limits_concurre
 from django_pgbus.compat import InvalidTask
 from django_pgbus.exceptions import JobNotUnique, TaskTimeout
 from django_pgbus.jobs import operations
-from django_pgbus.models import Archived, Message
+from django_pgbus.models import Archived, Delayed, Message
+from django_pgbus.queues.message import Level
+from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks import redriving
 from tests.celery import run_tasks as tasks
 from tests.celery.app import app
@@ -20,6 +22,7 @@ from tests.celery.converted import invert
 from tests.celery.running import ended, job_of, run_all, seen  # noqa: F401
 from tests.celery.tasks import add
 from tests.processes.harness import execute
+from tests.support.constrained import claim_and_pick_up
 
 pytestmark = pytest.mark.django_db
 
@@ -134,6 +137,28 @@ def test_a_duplicate_is_refused_or_dropped():
     results = [signature(droppable).delay() for _ in range(2)]
     run_all()
     assert (tasks.seen, [result.state for result in results]) == (["ran", "ran"], ["SUCCESS", "REVOKED"])
+
+
+@ensures_uniqueness(on_conflict="discard")
+@task
+def polls():
+    signature(polls).apply_async(countdown=60)
+
+
+@ensures_uniqueness(strategy="while_executing", on_conflict="discard")
+@task
+def polls_slowly():
+    signature(polls_slowly).apply_async(countdown=60)
+    successor = Delayed.objects.get()
+    operations.run_now([successor.id])
+    claim_and_pick_up(levels=[Level(successor.queue, successor.priority)], worker=UNREGISTERED_WORKER)
+
+
+@pytest.mark.parametrize("poll", [polls, polls_slowly], ids=lambda poll: poll.name)
+def test_a_dropped_successor_is_logged(caplog, poll):
+    signature(poll).delay()
+    run_all()
+    assert sum("Snooze" in line and poll.module_path in line for line in caplog.messages) == 1
 
 
 def test_a_duplicate_in_a_canvas_waits():

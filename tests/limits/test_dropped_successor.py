@@ -7,6 +7,8 @@ from datetime import timedelta
 import pytest
 
 from django_pgbus import ensures_uniqueness, limits_concurrency, task
+from django_pgbus.jobs import operations
+from tests.support.constrained import alone_or_none, claim_and_pick_up, enqueue, run
 from tests.support.queueing import COMMITTED
 from tests.support.running import run_burst
 
@@ -45,3 +47,11 @@ def test_only_the_drop_of_a_delayed_successor_is_logged(caplog, poll, following,
     job.refresh()
     assert job.status == "SUCCESSFUL"
     assert sum("Snooze" in line and poll.module_path in line for line in caplog.messages) == warnings
+
+
+def test_a_delayed_duplicate_from_another_caller_is_dropped_quietly(caplog):
+    caplog.set_level("WARNING")
+    enqueue(alone_or_none, "a")
+    run()
+    operations.run_now([enqueue(alone_or_none, "a", after=60)])
+    assert (len(claim_and_pick_up().dropped), caplog.messages) == (1, [])

@@ -32,6 +32,7 @@ from django_pgbus.breakers import hooks as breaker_hooks
 from django_pgbus.compat import InvalidTask
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
+from django_pgbus.jobs.sql import GIVES_WAY_FROM
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, Delayed, Message
 from django_pgbus.queues.message import Level
@@ -124,6 +125,7 @@ class SlowQueue:
         self.queued_at = {}  # by position
         self.ends_at = {}  # by run
         self.setbacks = [self.random.choice([snooze, fail]), self.fail_in_outage]
+        self.loops = {}  # how each run ends, for the ids of the jobs that never finish
         self.succeeded = set()
 
     def fail_in_outage(self, job):
@@ -139,7 +141,9 @@ class SlowQueue:
         let_pass(STEP)
         for job in [job for job, end in self.ends_at.items() if end <= self.now]:
             del self.ends_at[job]
-            if self.setbacks:
+            if job.id in self.loops:
+                self.loops[job.id](job, delay=1)
+            elif self.setbacks:
                 self.setbacks.pop()(job)
             else:
                 self.succeeded |= complete(job)
@@ -170,6 +174,64 @@ def offer(*tasks):
 def test_every_job_gets_its_turn(name, seed):
     offer(*[TASKS[name]] * 3)
     SlowQueue(f"{name} {seed}").finish(unfinished(), arriving=[TASKS[name]])
+
+
+def can_be_passed(name, ending):
+    """Return whether a task's other jobs can wait, and may run before a job whose runs all end like this."""
+    rules = set(name.split("_and_"))
+    keeps_its_slot = ending is fail and rules & {"one", "three"}
+    return rules <= {"while_executing", "dropping", "one", "three", "releasing", "rate"} and not keeps_its_slot
+
+
+@pytest.mark.parametrize("seed", range(examples(full=5, quick=1)))
+@pytest.mark.parametrize(
+    ("name", "ending"), [(name, ending) for name in TASKS for ending in (snooze, fail) if can_be_passed(name, ending)]
+)
+def test_every_job_gets_its_turn_behind_older_jobs_that_never_finish(name, ending, seed):
+    queue = SlowQueue(f"{name} {seed}")
+    queue.wait = seed % 2  # The sooner the older jobs are back, the fewer gaps they leave.
+    queue.setbacks.clear()
+    queue.loops = {enqueue(TASKS[name]): ending for _ in range(4)}
+    others = {enqueue(TASKS[name]) for _ in range(2)}
+    while waiting := unfinished():
+        assert queue.now < MAX_STEPS * 3, f"Still waiting: {waiting}"
+        if not waiting & others:
+            queue.loops.clear()  # The jobs that gave way must run again too.
+        queue.step()
+
+
+@pytest.mark.parametrize("ending", [snooze, fail])
+@pytest.mark.parametrize("name", ["ordered", "ordered_and_rate"])
+def test_an_ordered_job_that_never_finishes_is_not_passed(name, ending):
+    queue = SlowQueue(name)
+    queue.wait = 0
+    queue.loops = {enqueue(TASKS[name]): ending}
+    later = enqueue(TASKS[name])
+    for _ in range(40):
+        queue.step()
+    assert BlockedExecution.objects.get(id=later).delivery == 0
+
+
+@pytest.mark.parametrize(
+    ("other", "seconds", "gives_way"),
+    [
+        ({}, 100, True),
+        ({}, 2000, False),  # longer than the job's age
+        ({"priority": -1}, 0, False),
+        ({"queue_name": "slow"}, 1, True),
+        ({"queue_name": "slow"}, 100, False),  # No worker has taken the token.
+    ],
+)
+def test_a_job_gives_way_only_while_that_can_help(other, seconds, gives_way):
+    looping = enqueue(TASKS["rate"])
+    enqueue(TASKS["rate"].using(**other))
+    let_pass(1000)
+    snooze(*pick_up(claim_waiting()).taken, delay=1)
+    Delayed.objects.update(delivery=GIVES_WAY_FROM)
+    let_pass(2)
+    claim_and_pick_up()
+    let_pass(seconds)
+    assert (BlockedExecution.objects.get(id=looping).due_at is not None) is gives_way
 
 
 SHARED_KEY = ensures_uniqueness(key="progress", strategy="while_executing")
@@ -209,6 +271,13 @@ def test_jobs_whose_reservations_have_ended_need_no_second_pass_through_the_queu
     let_pass(STEP)
     for id in ids:
         assert complete(run(limit=1)) == {id}
+
+
+def test_the_end_of_a_reservation_is_not_reported_as_a_lost_lease(caplog):
+    caplog.set_level("WARNING")
+    _, second = waiting_behind_a_run(alone, alone)
+    let_pass(STEP)
+    assert (keys(), caplog.messages) == ({"a": second}, [])
 
 
 @pytest.mark.parametrize("delivery", [2, 2000])
