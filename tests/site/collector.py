@@ -1,4 +1,4 @@
-"""Loopback servers that stand in for Sentry, an OTLP collector, Elastic's APM Server and New Relic."""
+"""Loopback servers that stand in for Sentry, an OTLP collector, Elastic's APM Server, Datadog's agent and New Relic."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import gzip
 import io
 import ipaddress
 import json
+import socket
 import ssl
 import threading
 import time
@@ -29,6 +30,7 @@ REPLIES = {  # by a part of the path
     "method=preconnect": {"return_value": {"redirect_host": HOST}},
     "method=connect": {"return_value": {"agent_run_id": "1"}},
     "/agent_listener/": {"return_value": None},
+    "/v0.": {"rate_by_service": {}},
     "/config/": {},
     "/": {"version": "8.15.0"},
 }
@@ -50,6 +52,9 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         self.do_POST()
 
+    def do_PUT(self) -> None:
+        self.do_POST()
+
     def log_message(self, *arguments: Any) -> None:
         pass
 
@@ -63,6 +68,8 @@ class Collector:
         write_certificate(self.certificate)
         self.http, self.https = (ThreadingHTTPServer((HOST, 0), Handler) for _ in range(2))
         self.http.requests = self.https.requests = self.requests
+        self.statsd = socket.socket(type=socket.SOCK_DGRAM)
+        self.statsd.bind((HOST, 0))
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(self.certificate)
         self.https.socket = context.wrap_socket(self.https.socket, server_side=True)
@@ -95,6 +102,7 @@ class Collector:
 def collecting(folder: Path) -> Iterator[Collector]:
     collector = Collector(folder)
     with contextlib.ExitStack() as stack:
+        stack.enter_context(collector.statsd)
         for server in (collector.http, collector.https):
             stack.enter_context(server)
             threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()

@@ -25,11 +25,12 @@ from tests.site.expected import EFFECTS
 from tests.support.waiting import until
 
 ROOT = Path(__file__).resolve().parents[2]
-NEIGHBOURS = ("sentry", "opentelemetry", "newrelic", "elastic", "structlog", "replica", "comments")
+NEIGHBOURS = ("sentry", "opentelemetry", "newrelic", "elastic", "datadog", "structlog", "replica", "comments")
 PATIENCE = float(os.environ.get("PGBUS_SITE_PATIENCE", 60))  # seconds without progress
 # Any other variable could point an agent at a real account or a proxy.
 INHERITED = ("PATH", "HOME", "LANG", "LC_ALL", "TMPDIR", "LD_LIBRARY_PATH")
 CLOUDS = ("aws", "azure", "azurefunction", "azureappservice", "docker", "gcp", "kubernetes", "pcf")
+DATADOG_OFF = ("INSTRUMENTATION_TELEMETRY", "REMOTE_CONFIGURATION", "CRASHTRACKING", "SYMBOL_DATABASE_UPLOAD")
 JOBS = """
     SELECT outcome, task, attempts FROM pgbus_archive
     UNION ALL SELECT 'dead', task, attempts FROM pgbus_dead_letters
@@ -87,6 +88,7 @@ class Site:
         self.folder = folder
         self.prefix = []
         address, secure_port = f"{HOST}:{collector.http.server_port}", collector.https.server_port
+        statsd_port = collector.statsd.getsockname()[1]
         login = {key: connection.settings_dict[key] for key in ("ENGINE", "HOST", "PORT", "USER", "PASSWORD")}
         self.environment = {name: os.environ[name] for name in INHERITED if name in os.environ} | {
             "DJANGO_SETTINGS_MODULE": "tests.site.project.settings",
@@ -96,7 +98,7 @@ class Site:
             "SITE_DATABASE": json.dumps({**login, "NAME": database}),
             "SITE_DATABASE_HOST": login["HOST"],
             "SITE_NEIGHBOURS": " ".join(neighbours),
-            "SITE_PORTS": f"{collector.http.server_port} {secure_port}",
+            "SITE_PORTS": f"{collector.http.server_port} {secure_port} {statsd_port}",
         }
         if "opentelemetry" in neighbours:
             # This is `opentelemetry-instrument`, whose script may be outside PATH.
@@ -109,6 +111,14 @@ class Site:
                 "OTEL_SERVICE_NAME": "site",
                 "OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{address}",
                 "OTEL_EXPORTER_OTLP_PROTOCOL": "http/protobuf",
+            }
+        if "datadog" in neighbours:
+            self.environment |= {
+                "DD_TRACE_AGENT_URL": f"http://{address}",
+                # Beside `opentelemetry-instrument`, the tracer would otherwise send its spans to the OTLP collector.
+                "DD_TRACE_AGENT_PROTOCOL_VERSION": "v0.4",
+                "DD_DOGSTATSD_URL": f"udp://{HOST}:{statsd_port}",
+                **{f"DD_{name}_ENABLED": "false" for name in DATADOG_OFF},
             }
         if "newrelic" in neighbours:
             options = {

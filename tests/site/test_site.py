@@ -13,7 +13,9 @@ import pytest
 from tests.site import harness
 from tests.site.expected import EFFECTS, FAILURES, FAILURES_OF_CRASHES, JOBS_OF_CRASHES
 
-INSTALLED = all(map(find_spec, ["django_structlog", "elasticapm", "newrelic", "opentelemetry.instrumentation"]))
+INSTALLED = all(
+    map(find_spec, ["ddtrace", "django_structlog", "elasticapm", "newrelic", "opentelemetry.instrumentation"])
+)
 
 pytestmark = [
     pytest.mark.processes,
@@ -29,6 +31,7 @@ pytestmark = [
 REPORTS = {
     "opentelemetry": ("/v1/traces", [b"start/<name>/", b"shop_effect", b"run/tests.site", b"process tests.site"]),
     "newrelic": ("method=metric_data", [b"urls:start"]),
+    "datadog": ("/v0.", [b"django.request", b"shop_effect", b"celery.run"]),
     "elastic": ("/intake/v2/events", [b"celery_record", b"/broken/"]),
 }
 

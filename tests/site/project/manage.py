@@ -24,6 +24,9 @@ def stay_on_loopback(event, arguments):
 
 sys.addaudithook(stay_on_loopback)
 
+if "datadog" in NEIGHBOURS:
+    import ddtrace.auto  # noqa: F401
+
 if "newrelic" in NEIGHBOURS:
     import newrelic.agent
     from newrelic.common import system_info
