@@ -517,6 +517,8 @@ class WorkerProcess:
         """Exit without waiting for the threads that are running jobs. The supervisor requeues those jobs."""
         if stuck is not None:
             self._reporter.timed_out(stuck)
+        if suspects := [job.id for group in self._groups for job in group.coroutines.suspects()]:
+            self._reporter.suspects(suspects)
         self._on_heartbeat(self._heartbeat.alive)  # The exit code of a burst depends on the reported failures.
         self._reporter.leaving(code)
         self._heartbeat.stop()

@@ -13,6 +13,8 @@ The reports list the jobs that the process holds, so that the supervisor can req
     ("declared", True)                the event subscriptions are written
     ("process_task", path)            the process has no process pool, and has loaded a task that needs one
     ("recycling", True)               the process has stopped claiming, and its replacement may start
+    ("failing", cause)                the process cannot run jobs, and will exit (exit code 67)
+    ("suspects", [id, ...])           the jobs that were running on an event loop when it died
     ("leaving", code)                 the process is about to exit deliberately
 
 A suspect is a job that was running during an earlier crash.
@@ -225,6 +227,10 @@ class Reporter(Loop):
     def failing(self, cause: str) -> None:
         """Report the error because of which this process cannot run jobs."""
         self._send("failing", cause)
+
+    def suspects(self, ids: list[int]) -> None:
+        """Report the jobs that were running on an event loop when it died."""
+        self._send("suspects", ids)
 
     def leaving(self, code: int) -> None:
         """Report that this process is about to exit deliberately with this code."""

@@ -140,6 +140,13 @@ async def awaits(name: str, seconds: float, cleans: float = 0.0) -> None:
     await arecord(name, "ended")
 
 
+@task(max_attempts=2)
+async def breaks_the_event_loop(name: str) -> None:
+    await arecord(name, "began")
+    asyncio.get_running_loop()._selector.close()
+    await asyncio.sleep(3600)
+
+
 @task
 def names_its_process(name: str, seconds: float) -> int:
     record(name, "began")

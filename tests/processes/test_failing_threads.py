@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus import Stream
 from tests.processes import pool_tasks, tasks
-from tests.processes.harness import archived, execute, finished, row, runs, until
+from tests.processes.harness import archived, dead, execute, finished, is_dead, row, runs, until
 from tests.processes.stream_state import _nothing_is_remembered as _nothing_is_remembered
 from tests.settings import WORKER_APPS
 
@@ -94,6 +94,15 @@ def test_a_new_process_takes_over_from_a_dead_event_loop(start, tmp_path, holdin
     assert row(stranded.id)["attempts"] == 1
     assert execute("SELECT reclaims FROM pgbus_stream_leases") == [(0,)]
     assert not execute("SELECT FROM pgbus_stream_exceptions")
+
+
+def test_a_job_that_always_breaks_the_event_loop_becomes_a_dead_letter(runworker):
+    job = tasks.breaks_the_event_loop.enqueue("breaks")
+    runworker()
+    until(lambda: is_dead(job.id) or runs("breaks") > 3)
+    assert runs("breaks") == 3  # The first run only makes it a suspect.
+    assert dead(job.id)["attempts"] == 2
+    assert archived(finished(tasks.anothing.enqueue()).id)["attempts"] == 1
 
 
 @pytest.mark.parametrize(

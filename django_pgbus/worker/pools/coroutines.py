@@ -83,6 +83,10 @@ class CoroutinePool:
         with self._lock:
             return set(self._jobs) if self.event_loop.health.is_dead else set()
 
+    def suspects(self) -> set[Delivery]:
+        """Return the stranded jobs that the event loop had begun, and that may therefore have broken it. Thread-safe."""
+        return {job for job in self.stranded() if job in self._tasks}
+
     def cancel(self, delivery: Delivery) -> None:
         """Cancel a job unless it has already ended. Thread-safe."""
         self._call_in_loop(self._cancel, delivery)

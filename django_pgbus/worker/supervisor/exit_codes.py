@@ -38,7 +38,8 @@ class ExitReason(StrEnum):
     # A job did not stop after its timeout, so the process was ended. That job fails. The other jobs are requeued without
     # counting an attempt.
     TIMED_OUT = "timed out"
-    # A thread that the process needs died or could not start. Its jobs are requeued without counting an attempt.
+    # A thread that the process needs died or could not start. Its jobs are requeued without counting an attempt,
+    # except for a suspect that was running on a dead event loop.
     FAILED = "failed"
     # The process crashed. Each job that had started uses up an attempt, and the process's jobs are marked as possible
     # causes of the crash.

@@ -12,7 +12,7 @@ import threading
 import time
 import uuid
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, field
 from typing import ClassVar, Final, Protocol
 
@@ -48,6 +48,9 @@ class Repairer(Protocol):
     def hand_back(self, held: Sequence[HeldJob]) -> None:
         """Requeue jobs without counting an attempt."""
 
+    def requeue_suspects(self, held: Sequence[HeldJob]) -> None:
+        """Requeue the jobs of a dead event loop as suspects. Count an attempt for each that already was one."""
+
     def fail_timed_out(self, held: HeldJob, timed_out: TimedOut, worker: uuid.UUID) -> None:
         """Record a failed attempt for the job whose hard timeout ended the process."""
 
@@ -72,6 +75,7 @@ class Repair:
     worker: uuid.UUID
     held: list[HeldJob]
     timed_out: TimedOut | None = None
+    suspects: Container[int] = ()  # the ids of the jobs that were running on an event loop when it died
     last_claimed_at: float = float("inf")
     since: float = field(default_factory=time.monotonic)
     tries: int = 0
@@ -88,8 +92,10 @@ class Repair:
                 for held in [held for held in self.held if self.timed_out.is_of(held)]:
                     repairer.fail_timed_out(held, self.timed_out, self.worker)
                     self.held.remove(held)
-            if self.held:
-                repairer.hand_back(self.held)
+            if suspects := [job for job in self.held if job.id in self.suspects]:
+                repairer.requeue_suspects(suspects)
+            if others := [job for job in self.held if job.id not in self.suspects]:
+                repairer.hand_back(others)
         repairer.hand_back_unreported(self.worker, self.last_claimed_at)
         handler_timed_out = self.timed_out is not None and self.timed_out.id == STREAM_HANDLER_ID
         repairer.release_ranges(self.worker, stopped=self.ending is not ExitReason.DIED and not handler_timed_out)
@@ -199,6 +205,16 @@ class DatabaseRepairs:
                 for job in held
             ),
             undo_start_marks={job.id for job in held if job.unstarted},
+        )
+
+    def requeue_suspects(self, held: Sequence[HeldJob]) -> None:
+        """Requeue the jobs of a dead event loop as suspects. Count an attempt for each that already was one."""
+        self._connect()
+        recover.requeue_runs(
+            [
+                recover.RequeueRequest(job.id, job.delivery, job.claimed_at, counted=job.suspect, suspect=True)
+                for job in held
+            ]
         )
 
     def fail_timed_out(self, held: HeldJob, timed_out: TimedOut, worker: uuid.UUID) -> None:

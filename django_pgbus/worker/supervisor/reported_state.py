@@ -61,6 +61,7 @@ class ReportedState:
         self.is_recycling = False  # the process only finishes its running jobs, and has asked to be replaced
         self.start_error: tuple[str, bool] | None = None  # the exception that ended the process; see exit_codes.py
         self.failure: str | None = None  # why the process cannot run jobs
+        self.suspects: set[int] = set()  # the ids of the jobs that were running on an event loop when it died
         self.declared = False  # the process has written its event subscriptions
         self.process_tasks: set[str] = set()  # the tasks for which the process lacked a process pool
         self.ran: frozenset[int] | None = None  # the running job ids, as last read from shared memory
@@ -78,6 +79,7 @@ class ReportedState:
             "state": self._on_state,
             "recycling": self._on_recycling,
             "failing": self._on_failing,
+            "suspects": self.suspects.update,
             "leaving": self._on_leaving,
             "declared": self._on_declared,
             "process_task": self.process_tasks.add,

@@ -307,6 +307,7 @@ class Supervisor:
                 worker=supervised.id,
                 held=held,
                 timed_out=state.timed_out,
+                suspects=state.suspects,
                 last_claimed_at=state.last_claimed_at,
             )
             self._repairs.submit(slot.repair)
