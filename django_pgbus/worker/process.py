@@ -643,8 +643,15 @@ class WorkerProcess:
             troubles=[trouble for loop in list(self._threads) if (trouble := loop.trouble())]
             + self._broken_modules.troubles()
             + self._thread_troubles
-            + (["a child of the process pool could not start"] if self._lacks_children() else []),
+            + self._pool_troubles(),
         )
+
+    def _pool_troubles(self) -> list[str]:
+        if self._lacks_children():
+            return ["a child of the process pool could not start"]
+        if any(group.children.is_stalled for group in self._child_groups):
+            return ["the children of the process pool are still starting"]
+        return []
 
     def _lacks_children(self) -> bool:
         return any(group.cannot_start for group in self._child_groups)

@@ -28,6 +28,22 @@ def start(runworker, tmp_path):
     return start
 
 
+@pytest.fixture
+def port():
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        return free.getsockname()[1]
+
+
+@pytest.fixture
+def status(port):
+    def status(path):
+        with closing(HTTPConnection("127.0.0.1", port, timeout=30)) as probe:
+            probe.request("GET", path)
+            return probe.getresponse().status
+
+    return status
+
+
 def append(**payload):
     stream = Stream("steps")
     stream.ensure()
@@ -108,14 +124,7 @@ def test_a_job_that_always_breaks_the_event_loop_becomes_a_dead_letter(runworker
 @pytest.mark.parametrize(
     ("fault", "task"), [("no thread", tasks.nothing), ("no loop", tasks.anothing), ("no thread", None)]
 )
-def test_a_process_is_not_ready_until_its_thread_starts(start, tmp_path, fault, task):
-    def status(path):
-        with closing(HTTPConnection("127.0.0.1", port, timeout=30)) as probe:
-            probe.request("GET", path)
-            return probe.getresponse().status
-
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+def test_a_process_is_not_ready_until_its_thread_starts(start, tmp_path, port, status, fault, task):
     worker = start(f"--health-port=127.0.0.1:{port}")
     processes = worker.ready()
     until(lambda: status("/ready") == 200)
@@ -130,6 +139,19 @@ def test_a_process_is_not_ready_until_its_thread_starts(start, tmp_path, fault, 
     else:
         until(lambda: runs("step 1", "ended"))
     assert worker.children() == processes
+
+
+@pytest.mark.parametrize("has_job", [False, True])
+def test_a_process_is_not_ready_until_a_child_starts(start, tmp_path, port, status, has_job):
+    job = pool_tasks.anywhere.enqueue() if has_job else None
+    worker = start(f"--health-port=127.0.0.1:{port}", "--pool=process", faults=["child hangs"])
+    worker.ready()
+    finished(tasks.anothing.enqueue())  # The process itself has started.
+    assert (status("/ready"), status("/live")) == (503, 200)
+    (tmp_path / "child hangs").unlink()
+    until(lambda: status("/ready") == 200)
+    if job:
+        assert archived(finished(job).id)["attempts"] == 1
 
 
 def test_a_burst_fails_if_it_leaves_a_job_for_lack_of_an_event_loop(start):

@@ -36,6 +36,7 @@ from django_pgbus.worker.supervisor import process_group
 
 QUIET_SECONDS: Final = 1.0  # between two checks that have no news, and only show that the child is alive
 START_SECONDS: Final = 300.0  # how long a child's start may take. Its hooks may load a large model.
+STALLED_SECONDS: Final = 10.0  # how long a pool may have only starting children before the worker is not ready
 EXIT_SECONDS: Final = 10.0  # how long a child gets for its shutdown hooks and its remaining threads
 ABORT_MARGIN_SECONDS: Final = 1.0  # replaces `HARD_MARGIN_SECONDS` for a job that cannot catch its timeout
 EXIT_CODE_SECONDS: Final = 1.0
@@ -59,6 +60,7 @@ class Child:
         self.pid = self._process.pid or 0
         self._arrival = select.poll()
         self._arrival.register(self._jobs, select.POLLIN)
+        self.created_at = time.monotonic()
         self._is_ready = False
         self._is_checking = False  # a check is unanswered. Sending more could fill the pipe.
         self._last_check: protocol.Check | None = None
@@ -66,6 +68,15 @@ class Child:
         self._memory = 0
         self.has_worked = False
         self.is_leaving = False
+
+    @property
+    def is_starting(self) -> bool:
+        """Return whether the child has neither finished starting nor ended. Any thread may ask."""
+        try:
+            # Nothing reads a child's "ready" message before its first job.
+            return not (self._jobs.poll() or self._is_ready)
+        except (OSError, ValueError):  # Another thread has closed the channel.
+            return False
 
     def wait_until_ready(self, job: Delivery) -> bool:
         """Return True once the child has started, or False if the job should no longer wait. Raises NotStarted."""
@@ -223,11 +234,19 @@ class ProcessPool:
         self._leaving: set[Child] = set()
         self._is_draining = False
         self._indexes: dict[int, object] = {}  # those of the idle and the busy children
+        self._children: set[Child] = set()  # the idle and the busy ones
 
     @property
     def ready(self) -> int:
         """Return how many idle children have certainly finished starting. They get the next jobs."""
         return sum(child.has_worked for child in self._idle.copy())
+
+    @property
+    def is_stalled(self) -> bool:
+        """Return whether no job can run because every child is still starting, one of them for `STALLED_SECONDS`."""
+        children = self._children.copy()
+        is_overdue = any(time.monotonic() - child.created_at >= STALLED_SECONDS for child in children)
+        return is_overdue and all(child.is_starting for child in children)
 
     def add_children(self, count: int) -> None:
         """Start children ahead of their jobs. If that fails, the next job tries again and reports the error."""
@@ -243,10 +262,12 @@ class ProcessPool:
         index = next(number for number in itertools.count() if self._indexes.setdefault(number, mine) is mine)
         predecessor = next((child.pid for child in self._leaving.copy() if child.index == index), None)
         try:
-            return Child(self._starter, index, predecessor)
+            child = Child(self._starter, index, predecessor)
         except BaseException:
             del self._indexes[index]
             raise
+        self._children.add(child)
+        return child
 
     def run(
         self, job: Delivery, policy: Policy, on_start: Callable[[], None]
@@ -296,6 +317,7 @@ class ProcessPool:
                 self._leaving.discard(child)
 
         self._leaving.add(child)
+        self._children.discard(child)
         del self._indexes[child.index]
         try:
             threading.Thread(target=stop, name="pgbus-stop-child", daemon=True).start()
