@@ -84,7 +84,8 @@ def exit_now(code: int) -> NoReturn:
 def flush_before_exit() -> None:
     """Send the buffered logs, reports and traces. A stuck job may hold a lock, so wait at most FLUSH_SECONDS."""
     # Flush each output in a separate thread, so that a blocked one does not delay the others.
-    flushes = (_flush_logging, _flush_stdout, _flush_stderr, _flush_telemetry, partial(reporting.flush, FLUSH_SECONDS))
+    flush_reports = partial(reporting.flush, FLUSH_SECONDS)
+    flushes = (_flush_logging, _flush_stdout, _flush_stderr, _flush_telemetry, flush_datadog, flush_reports)
     deadline = time.monotonic() + FLUSH_SECONDS
     for thread in [thread for flush in flushes if (thread := _in_background(flush))]:
         thread.join(max(0.0, deadline - time.monotonic()))
@@ -120,6 +121,12 @@ def _flush_telemetry() -> None:
     ):
         if module := sys.modules.get(name):
             getattr(getattr(module, getter)(), "force_flush", lambda: None)()  # Only the SDK's providers have it.
+
+
+def flush_datadog() -> None:
+    """Send the traces that Datadog's tracer holds, if the project uses it."""
+    if ddtrace := sys.modules.get("ddtrace"):
+        ddtrace.tracer.flush()
 
 
 def wait_for_queued_records() -> None:

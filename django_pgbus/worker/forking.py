@@ -30,7 +30,7 @@ from django.core.cache import caches
 from django.db import connections
 
 from django_pgbus.signals import call_safely
-from django_pgbus.worker.console import wait_for_queued_records, write_whole_lines
+from django_pgbus.worker.console import flush_datadog, wait_for_queued_records, write_whole_lines
 
 # A fork does not need the worker's threads. Sentry and `multiprocessing` restart theirs on first use.
 DISPENSABLE_THREADS: Final = re.compile(r"^pgbus-|sentry|^QueueFeederThread$")
@@ -101,7 +101,21 @@ def prepare() -> Inherited:
 def fork() -> int:
     """Do as `os.fork()`, without Python's warning about other threads. `Inherited.lost_threads()` is more exact."""
     with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
-        return os.fork()
+        pid = os.fork()
+    if not pid:
+        renew_datadog_exporter()
+    return pid
+
+
+def renew_datadog_exporter() -> None:
+    """
+    In a new fork, make Datadog's tracer replace the exporter that it has inherited.
+
+    ddtrace 4.16 puts that off until the first span or flush, and a template has neither. A process that inherits the
+    exporter through a second fork then hangs forever in its first span.
+    """
+    with contextlib.suppress(Exception):  # The fork cannot log yet, because it shares its parent's connections.
+        flush_datadog()
 
 
 def _instances(*kinds: type) -> list[Any]:

@@ -243,6 +243,7 @@ def _serve(requests: socket.socket, target: Callable[..., None], inherited: fork
 def _run_forked(
     target: Callable[..., None], inherited: forking.Inherited, *channels: Connection, orphans: bool
 ) -> None:
+    forking.renew_datadog_exporter()
     if orphans and forking.fork():
         os._exit(0)
     inherited.repair()
