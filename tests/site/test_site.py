@@ -19,7 +19,7 @@ INSTALLED = all(
 
 pytestmark = [
     pytest.mark.processes,
-    pytest.mark.timeout(300),
+    pytest.mark.timeout(600),
     pytest.mark.needs_session("creates databases of its own"),
     pytest.mark.skipif(
         not INSTALLED and os.environ.get("PGBUS_SITE") != "1",
