@@ -218,6 +218,11 @@ def stream_of(broker: str) -> str:
     return STREAM if broker == "default" else f"{STREAM}.{broker}"
 
 
+def is_outbox(stream: str) -> bool:
+    """Return whether this is the name of a broker's internal stream, even if the broker is no longer configured."""
+    return stream == STREAM or stream.startswith(f"{STREAM}.")
+
+
 def declare() -> None:
     """Declare the internal stream and the relay of each broker that `REMOTES` uses. Runs no SQL."""
     for broker in {config.broker for config in get_config().remotes.values()}:

@@ -90,6 +90,11 @@ def timestamp(at: datetime | None) -> str:
     return f"{_non_breaking(date_format(local, str(TABLE_DATE_FORMAT)))} {local:%H:%M:%S}"
 
 
+def exact_timestamp(at: datetime) -> str:
+    """Format a timestamp in the current time zone with its offset and any microseconds, so that it is unambiguous."""
+    return _local(aware(at)).isoformat(" ")
+
+
 def clock(at: datetime | None) -> str:
     """Format a timestamp including seconds, and omit the date if it is today."""
     if at is None:

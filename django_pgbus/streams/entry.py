@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from django_pgbus.postgres.values import from_microseconds
+
+if TYPE_CHECKING:
+    from django_pgbus.streams.stream import Stream
 
 
 class Entry:
     """
     One entry of a stream. To call a handler directly in a test, create one yourself: `Entry(payload={"order": 7})`.
 
-    stream: the stream's name.
+    stream: the stream's name. You can also pass the `Stream`.
     position: the entry's position in the stream. Positions increase, and can have gaps.
     payload: the value that was appended.
     attempt: the number of this attempt, starting at 1.
@@ -22,8 +25,10 @@ class Entry:
     # read (see postgres/values.py).
     __slots__ = ("_at", "_text", "attempt", "payload", "position", "stream")
 
-    def __init__(self, stream: str = "", position: int = 0, payload: Any = None, at: int = 0, attempt: int = 1) -> None:
-        self.stream = stream
+    def __init__(
+        self, stream: Stream | str = "", position: int = 0, payload: Any = None, at: int = 0, attempt: int = 1
+    ) -> None:
+        self.stream = stream if isinstance(stream, str) else stream.name
         self.position = position
         self.payload = payload
         self.attempt = attempt

@@ -71,7 +71,7 @@ ADD_CURSOR = Statement(
 )
 # Finds the start for a group with `start=<datetime>`: the last visible position before the first entry appended at or
 # after `since`. Starting there includes any missing positions between those two entries, which a running transaction may
-# still commit. The scan is not bounded, but it runs only once, when the group is created.
+# still commit. The scan is not bounded, but it runs only when a group is created or rewound to a time.
 LAST_BEFORE = LogStatement(
     sql="""
     SELECT max(position)

@@ -13,10 +13,12 @@ from django.db import connections, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import StreamDoesNotExist
+from django_pgbus.log import logger
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.schema_changes import run_with_retries
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams import (
+    browsing,
     claiming_sql,
     declarations,
     group_sql,
@@ -32,7 +34,7 @@ from django_pgbus.streams.consuming import backing_off
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
 from django_pgbus.streams.consuming.leases import GroupId
 from django_pgbus.streams.logs_sql import log_table
-from django_pgbus.streams.stream import ensure
+from django_pgbus.streams.stream import Stream, ensure
 
 # The most consumer groups for which one call of roll_forward() records how far they have finished (`committed`).
 MAX_ROLL_FORWARD_GROUPS: Final = 1000
@@ -165,7 +167,12 @@ def halt_reason(name: str, row: Any) -> str | None:
     return None
 
 
-def pause(stream: str, group: str, *, by: str = "") -> bool:
+def _name_of(stream: Stream | str) -> str:
+    """Return a stream's name. It is not validated, because callers expect StreamDoesNotExist for any unknown name."""
+    return stream.name if isinstance(stream, Stream) else stream
+
+
+def pause(stream: Stream | str, group: str, *, by: str = "") -> bool:
     """
     Stop workers from calling a group's handler. Return False if the group was already paused.
 
@@ -173,15 +180,16 @@ def pause(stream: str, group: str, *, by: str = "") -> bool:
 
     Raises StreamDoesNotExist. Locks: stream_groups.
     """
-    return _set_paused(stream, group, paused=True, by=by)
+    return _set_paused(_name_of(stream), group, paused=True, by=by)
 
 
-def resume(stream: str, group: str, *, by: str = "") -> bool:
+def resume(stream: Stream | str, group: str, *, by: str = "") -> bool:
     """
     Let workers claim entries again for a group that is paused or backing off. Return False if it was neither.
 
     Raises StreamDoesNotExist. Locks: stream_groups.
     """
+    stream = _name_of(stream)
     was_backing_off = backing_off.end(stream, group, find(stream, group).id, force=True)
     return _set_paused(stream, group, paused=False, by=by) or was_backing_off
 
@@ -212,9 +220,30 @@ def earliest_safe_rewind(group: GroupId, position: int, claimed: int) -> int:
     return position if is_safe(position) else bisect_left(range(claimed), True, lo=position, key=is_safe)
 
 
-def rewind(stream: str, group: str, position: int, *, by: str = "", force: bool = False) -> int:
+def position_before(group: GroupId, time: datetime) -> int:
+    """Return the position after which a group would begin with `start=time`. This reads all entries before that time."""
+    return _start(group.stream, group.partition_size, time)
+
+
+def expired_before(stream: int, position: int, *, by_time: bool) -> int | None:
+    """
+    Return the first stored position if a rewind to `position` asks for earlier entries, or else None.
+
+    `by_time` means that `position_before()` chose the position. If no entry is stored at or before it, the time may be
+    earlier than any number of deleted entries.
+    """
+    oldest = browsing.positions_after(stream, 0, limit=1)
+    first = oldest[0] if oldest else int(logs_sql.HEAD.of(stream).row().head) + 1
+    wanted = 1 if by_time and position < first else position + 1
+    return first if wanted < first else None
+
+
+def rewind(stream: Stream | str, group: str, position: int | datetime, *, by: str = "", force: bool = False) -> int:
     """
     Make a group handle the entries after `position` again, and return how many positions the cursor moved back.
+
+    `position` can also be an aware datetime. As with `start=`, the group then restarts at the first entry that was
+    appended at or after that time. A warning is logged if the rewind reaches back to entries that are no longer stored.
 
     If the result is 0, nothing was changed. Otherwise:
 
@@ -231,41 +260,58 @@ def rewind(stream: str, group: str, position: int, *, by: str = "", force: bool 
 
     Locks: stream_cursors, stream_leases, stream_keys, stream_exceptions, stream_routed.
     """
-    if isinstance(position, bool) or not isinstance(position, int) or position < 0:
-        raise ValueError(f"position must be an integer of 0 or more, got {short_repr(position)}.")
+    _check_target(position)
+    stream = _name_of(stream)
     found = find(stream, group)
+    by_time = isinstance(position, datetime)
+    after = position_before(found, position) if isinstance(position, datetime) else position
+    target = f"{position} (position {after:,})" if by_time else f"{after:,}"
 
     def transition() -> int:
         with transaction.atomic(using=database()):
             partitions.keep_entries(found.stream)
             claimed = group_sql.LOCK_CURSOR.row(group=found.id).claimed
-            if position > claimed:
+            if after > claimed:
                 raise ValueError(
                     f"The group {group!r} of {stream!r} has claimed up to {claimed:,}, so it cannot be rewound to "
-                    f"{position:,}. Choose a position that it has already claimed."
+                    f"{target}. Choose a position that it has already claimed."
                 )
-            if position == claimed:
+            if after == claimed:
                 return 0
-            if not force and (safe := earliest_safe_rewind(found, position, claimed)) > position:
+            if not force and (safe := earliest_safe_rewind(found, after, claimed)) > after:
                 raise ValueError(
-                    f"Rewinding the relay {group!r} of {stream!r} to {position:,} could run jobs twice: the entries up to "
+                    f"Rewinding the relay {group!r} of {stream!r} to {target} could run jobs twice: the entries up to "
                     f"position {safe:,} are so old that receivers may have forgotten their ids (INBOX_RETENTION). Rewind "
                     f"to {safe:,} or later, or pass force=True."
                 )
-            group_sql.DROP_LEASES.count(group=found.id, position=position)
+            group_sql.DROP_LEASES.count(group=found.id, position=after)
             group_sql.DROP_KEYS.count(group=found.id)
-            group_sql.DROP_RETRY_ENTRIES.of(found.stream).count(group=found.id, position=position)
-            routing_sql.DROP_ROUTED.count(group=found.id, position=position)
-            group_sql.REWIND.count(group=found.id, position=position)
-            return int(claimed - position)
+            group_sql.DROP_RETRY_ENTRIES.of(found.stream).count(group=found.id, position=after)
+            routing_sql.DROP_ROUTED.count(group=found.id, position=after)
+            group_sql.REWIND.count(group=found.id, position=after)
+            return int(claimed - after)
 
     positions = retrying(transition)
     if positions:
         backing_off.end(stream, group, found.id, force=True)
         signals.group_rewound.send_robust(
-            sender=None, stream=stream, group=group, position=position, positions=positions, by=by
+            sender=None, stream=stream, group=group, position=after, positions=positions, by=by
+        )
+    if first := expired_before(found.stream, after, by_time=by_time):
+        logger.warning(
+            "Rewind of %s/%s to %s may be incomplete: no entry before position %s is stored. Entries that have "
+            "expired will not be handled again.",
+            *(stream, group, target, f"{first:,}"),
         )
     return positions
+
+
+def _check_target(position: object) -> None:
+    if isinstance(position, datetime):
+        if position.utcoffset() is None:
+            raise ValueError(f"position must be a datetime with a time zone, got {position!r}. Use make_aware().")
+    elif isinstance(position, bool) or not isinstance(position, int) or position < 0:
+        raise ValueError(f"position must be an integer of 0 or more, or a datetime, got {short_repr(position)}.")
 
 
 def roll_forward(groups: Iterable[int] | None = None) -> int:
@@ -288,7 +334,7 @@ def roll_forward(groups: Iterable[int] | None = None) -> int:
     )
 
 
-def repair(stream: str, group: str) -> tuple[int, int]:
+def repair(stream: Stream | str, group: str) -> tuple[int, int]:
     """
     Let a halted group run again by binding its cursor to the current PostgreSQL cluster and stream sequence.
 
@@ -297,6 +343,7 @@ def repair(stream: str, group: str) -> tuple[int, int]:
     Use this when a group has halted because its cursor does not match the stream. Stop the group's workers first. A
     group that has not halted is not changed. Raises StreamDoesNotExist. Locks: stream_cursors.
     """
+    stream = _name_of(stream)
     found = find(stream, group)
     rows = probe([found.id], str(sql.SESSION.row().system))
     if rows and halt_reason(f"{stream}/{group}", rows[0]) is None:

@@ -49,6 +49,7 @@ class StreamLog(models.Model):
             ("redrive_entry", _("Can redrive failed entries")),
             ("discard_entry", _("Can discard failed entries")),
             ("override_retention", _("Can allow retention to drop unhandled entries")),
+            ("view_stream_entries", _("Can view the entries of streams")),
         ]
 
     def __str__(self) -> str:

@@ -12,6 +12,7 @@ The other statements of streams are grouped by subject:
 - `backoff_sql`: make a group wait after TryLater.
 - `routing_sql`: route entries into queues.
 - `resuming_sql`: check whether a stream is intact after it has moved.
+- `browsing_sql`: page through entries, and find them by time.
 - `stats_sql`: read statistics.
 
 Claims and rewinds of one group wait for each other on the group's cursor row. A claim holds that lock for one statement,

@@ -66,6 +66,7 @@ class Kind(StrEnum):
     JOBS = "jobs"  # the list of all jobs, which knows what it is asked with
     TABLE = "table"  # the list of one job table, which redirects to the list of all jobs
     DETAIL = "change"
+    ENTRIES = "entries"  # takes a second permission to view
     FORM = "form"  # the page of a row, by Django's view of a form
     MOVED = "moved"  # an address without its end
     LEADING = "leading"  # a page that stands elsewhere
@@ -107,6 +108,8 @@ def expected(page: Page, who: Who, method: str) -> int:
             return 200 if sees else 404
         case Kind.NOBODYS:
             return 403
+        case Kind.ENTRIES:
+            return 200 if who is Who.SUPERUSER else 403
         case Kind.FORM:
             return 200 if sees and method != "post" else 403  # nothing is edited here
         case Kind.DECISION | Kind.EDITOR:
@@ -133,6 +136,8 @@ KINDS: Final = {
     "changelist": Kind.LIST,
     "change": Kind.FORM,
     "entry": Kind.DETAIL,
+    "entries": Kind.ENTRIES,
+    "position": Kind.ENTRIES,
     "history": Kind.HISTORY,
     "upcoming": Kind.LIST,
     "edit": Kind.EDITOR,

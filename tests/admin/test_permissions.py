@@ -84,7 +84,8 @@ NOBODY = "nobody"  # reads, writes, adds or deletes here, whoever it is
 
 LOCKS = ("semaphore", "changelist")  # seen with either of two permissions
 CHANGES = DECISIONS | EDITORS
-ALL = sorted({*VIEWS.values(), *CHANGES.values(), "view_uniquenesskey", "view_slot", "view_processedevent"})
+OTHER_VIEWS = {"view_uniquenesskey", "view_slot", "view_processedevent", "view_stream_entries"}
+ALL = sorted({*VIEWS.values(), *CHANGES.values(), *OTHER_VIEWS})
 
 
 def urls() -> list[tuple[str, str]]:
@@ -115,6 +116,8 @@ def address(model: str, view: str, places: Places) -> str:
         return reverse(f"admin:pgbus_{model}_{view}", query=about)
     if view == "entry":
         return reverse(f"admin:pgbus_{model}_{view}", args=[places.stream.pk, places.failed.pk])
+    if view == "position":
+        return reverse(f"admin:pgbus_{model}_{view}", args=[places.stream.pk, places.failed.position])
     keys = {
         "message": (places.running if view in {"hand_back", "force_cancel"} else places.ready).pk,
         "delayed": places.delayed.pk,
@@ -134,6 +137,8 @@ def needed(model: str, view: str) -> set[str]:
         return {NOBODY}
     if view == "discard_lock":
         return {"view_uniquenesskey", "discard_lock"}
+    if view in {"entries", "position"}:
+        return {"view_streamlog", "view_stream_entries"}
     return {VIEWS[model], *({CHANGES[model, view]} if (model, view) in CHANGES else ())}
 
 
@@ -162,6 +167,8 @@ def test_every_action_has_its_own_url() -> None:
         "delete",
         "history",
         "entry",
+        "entries",
+        "position",
         "upcoming",
         *(page for _, page in CHANGES),
     }

@@ -192,7 +192,9 @@ def every_page_about_it() -> Iterator[str]:
                 yield reverse("admin:pgbus_subscription_changelist", query={"q": job.event_id})
     stream = StreamLog.objects.get(name="secretive")
     yield reverse("admin:pgbus_streamlog_change", args=[stream.pk])
+    yield reverse("admin:pgbus_streamlog_entries", args=[stream.pk])
     for entry in EntryException.objects.filter(group__stream=stream):
+        yield reverse("admin:pgbus_streamlog_position", args=[stream.pk, entry.position])
         yield reverse("admin:pgbus_streamlog_entry", args=[stream.pk, entry.pk])
     yield from decisions()
 

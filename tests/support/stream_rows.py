@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from django.db import connection
@@ -16,6 +16,7 @@ from django_pgbus.streams.stream import streams
 
 HANDLER = "tests.admin.consumers.totals"
 GONE_CONSUMER = "shop.consumers.renamed_last_week"
+BEGAN = datetime(2025, 10, 26, tzinfo=UTC)  # Europe's clocks went back an hour later.
 
 
 def a_stream(name: str = "ledger", entries: int = 0, **options: Any) -> StreamLog:
@@ -60,6 +61,23 @@ def age(stream: StreamLog, by: timedelta, up_to: int = 1 << 40) -> None:
             f"UPDATE pgbus_stream_{stream.pk} SET appended_at = statement_timestamp() - %s WHERE position <= %s",
             [by, up_to],
         )
+
+
+def minute(number: float) -> datetime:
+    return BEGAN + timedelta(minutes=number)
+
+
+def a_timed_stream(entries: int, **options: Any) -> StreamLog:
+    """Create the stream "ledger", whose entry at each position n was appended at `minute(n)`."""
+    stream = a_stream(entries=entries, **options)
+    on_log(stream, "UPDATE {log} SET appended_at = %s + position * interval '1 minute'", BEGAN)
+    return stream
+
+
+def on_log(stream: StreamLog, sql: str, *params: Any) -> None:
+    """Run a statement in which `{log}` stands for the stream's table."""
+    with connection.cursor() as cursor:
+        cursor.execute(sql.format(log=f"pgbus_stream_{stream.pk}"), params)
 
 
 def epoch(stream: StreamLog) -> str:

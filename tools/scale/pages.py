@@ -151,7 +151,9 @@ class Examples:
                 "to the beginning": {**of_group, "to": "beginning"},
                 "to the end": {**of_group, "to": "end"},
                 "to a position": {**of_group, "to": "position", "position": 5},
+                "to a time": {**of_group, "to": "time", "time": "18h"},
             },
+            "pgbus_streamlog_entries": {"from a position": {"from": 100}, "from a time": {"from": "12h"}},
             "pgbus_streamlog_override": {"": {"stream": self.stream.pk}},
             "pgbus_streamlog_redrive": {"": {**of_group, "entry": dead.pk}},
             "pgbus_streamlog_discard": {"": {**of_group, "entry": waiting.pk}},
@@ -266,7 +268,11 @@ def _of_pattern(route: str, pattern: URLPattern, examples: Examples) -> Iterator
         if name in {"pgbus_message_hand_back", "pgbus_message_force_cancel"}:
             rows = {"running": every["running"]}
         for label, pk in rows.items():
-            yield Page(f"{name} of the {label}", f"/{_filled(route, pk, examples)}", status, scans=name in SEARCHING)
+            address = f"/{_filled(route, pk, examples)}"
+            yield Page(f"{name} of the {label}", address, status, scans=name in SEARCHING)
+            if name == "pgbus_streamlog_entries":
+                for start, query in examples.of_pages()[name].items():
+                    yield Page(f"{name} of the {label}, {start}", f"{address}?{urlencode(query)}", status)
         return
     if status != 200:
         asked: dict[str, dict[str, Any]] | None = {"": {}}
@@ -294,6 +300,7 @@ def _model(route: str) -> Any:
 
 def _filled(route: str, pk: Any, examples: Examples) -> str:
     filled = route.replace("<path:object_id>", str(pk)).replace("<int:entry>", str(examples.entry()))
+    filled = filled.replace("<int:position>", "100")
     if "<" in filled:
         raise NoExample(f"{route}: what is to stand in {filled[filled.index('<') :]}?")
     return filled

@@ -1,5 +1,5 @@
 """
-The admin pages for streams: the list of streams, a page for each stream, and a page for each failed entry.
+The admin pages for streams: the list of streams, a page for each stream, and pages for its entries and failed entries.
 
 A stream's page shows its consumer groups, failed entries, leases, retention and partitions.
 """
@@ -11,6 +11,7 @@ from typing import Any, Final
 from urllib.parse import urlencode
 
 from django.contrib.admin.utils import unquote
+from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
 from django.urls import URLPattern
 from django.utils.translation import gettext, ngettext, pgettext
@@ -21,15 +22,18 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import viewing
 from django_pgbus.admin.common.objects import ObjectActionAdmin
 from django_pgbus.admin.common.params import clean_parameter
+from django_pgbus.admin.streams import entries
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.admin.streams.entry_actions import DISCARD, DISCARD_DEAD, REDRIVE, REDRIVE_DEAD
-from django_pgbus.admin.streams.group_actions import OVERRIDE, PAUSE, RESUME, REWIND, find_stream
+from django_pgbus.admin.streams.group_actions import OVERRIDE, PAUSE, RESUME, find_stream
+from django_pgbus.admin.streams.rewinding import REWIND
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.formatting import MAX_CHARACTERS, error_summary, path_html, pretty
 from django_pgbus.reporting.job_status import StatusKind, SystemSnapshot, Text
 from django_pgbus.reporting.streams import masked_entry
 from django_pgbus.streams import stats
+from django_pgbus.streams.browsing import MAX_POSITION
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.stats import (
     EntryContent,
@@ -63,6 +67,8 @@ class StreamsAdmin(ObjectActionAdmin):
         return [
             *super().get_urls(),
             self.route("entry", "<path:object_id>/entry/<int:entry>/", self.entry_view),
+            self.route("entries", "<path:object_id>/entries/", self.entries_view),
+            self.route("position", "<path:object_id>/entries/<int:position>/", self.entries_view),
             self.route("history", "<path:object_id>/history/", self.history_view),
             self.route("change", "<path:object_id>/change/", self.change_view),
         ]
@@ -122,6 +128,7 @@ class StreamsAdmin(ObjectActionAdmin):
             "title": gettext("Stream %(name)s") % {"name": formatting.printable(stream.name)},
             "crumb": formatting.printable(stream.name),
             "object_url": self.url("change", stream.id),
+            "entries_url": self.url("entries", stream.id) if self._may_read(request, stream) else "",
             "history_url": self.url("history", stream.id),
             "warnings": list(stream_labels.stream_warnings(stream, situation.workers)),
             "cards": _cards(stream),
@@ -144,6 +151,7 @@ class StreamsAdmin(ObjectActionAdmin):
         """Return the template row for a consumer group: its status, lag, counts and action buttons."""
         group_url = f"{self.url('change', stream.id)}?{urlencode({'group': group.name})}"
         failed = group.ready + group.running
+        shows_next = group.lag and self._may_read(request, stream)
         return {
             "name": formatting.printable(group.name),
             "url": group_url,
@@ -161,6 +169,7 @@ class StreamsAdmin(ObjectActionAdmin):
             "committed": formatting.number(group.committed),
             "claimed": formatting.number(group.claimed) if group.claimed != group.committed else "",
             "lag": formatting.number(group.lag),
+            "next_url": self.url("position", stream.id, group.committed + 1) if shows_next else "",
             "age": formatting.age(group.lag_seconds) if group.lag_seconds is not None else "",
             "leases": formatting.count(group.leases) if group.leases else "",
             "failed": formatting.count(failed) if failed else "",
@@ -237,6 +246,8 @@ class StreamsAdmin(ObjectActionAdmin):
             rule = gettext("Entries are dropped after %(age)s, even if some groups have not handled them.")
         else:
             rule = gettext("Entries are kept for at least %(age)s, and until every group has handled them.")
+        # Without retention nothing expires, but an earlier override can still be withdrawn.
+        offers_override = (stream.retention is not None or stream.drops_unhandled) and self.may(request, OVERRIDE)
         return {
             "rule": rule % {"age": age} if age else rule,
             "pins": [
@@ -248,11 +259,34 @@ class StreamsAdmin(ObjectActionAdmin):
                 }
                 for pin in stats.pins(stream, parts)
             ],
-            "override_url": self.action_url(OVERRIDE, stream=stream.id) if self.may(request, OVERRIDE) else "",
+            "override_url": self.action_url(OVERRIDE, stream=stream.id) if offers_override else "",
             "override": _("Keep unhandled entries")
             if stream.drops_unhandled
             else _("Drop unhandled entries on expiry"),
         }
+
+    # --- the entries --------------------------------------------------------------------------------------
+
+    def _may_read(self, request: HttpRequest, stream: StreamState) -> bool:
+        return stream.has_log and self.has_all(request, entries.READ)
+
+    @viewing
+    def entries_view(self, request: HttpRequest, object_id: str, position: int | None = None) -> HttpResponse:
+        """List a stream's entries, or show the one at `position`."""
+        if not self.has_all(request, entries.READ):
+            raise PermissionDenied
+        stream = find_stream(unquote(object_id))
+        if stream is None or not stream.has_log:
+            return self.not_found(request, object_id)
+        crumbs = {
+            "stream_name": formatting.printable(stream.name),
+            "object_url": self.url("change", stream.id),
+            "entries_url": self.url("entries", stream.id),
+        }
+        if position is None:
+            return self.page(request, "streams/entries.html", crumbs | entries.list_context(self, request, stream))
+        context = entries.entry_context(self, request, stream, min(position, MAX_POSITION))
+        return self.page(request, "streams/position.html", crumbs | context)
 
     # --- a failed entry -----------------------------------------------------------------------------------
 

@@ -1,0 +1,147 @@
+"""The contents of the pages that list a stream's entries and show one of them, with their payloads masked."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, Final
+
+from django.http import HttpRequest
+from django.utils.timezone import get_current_timezone_name
+from django.utils.translation import gettext
+
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.objects import ObjectActionAdmin
+from django_pgbus.admin.common.params import clean_parameter, parse_position
+from django_pgbus.admin.streams.rewinding import REWIND
+from django_pgbus.brokers.remote import is_outbox
+from django_pgbus.reporting.inputs import parse_time
+from django_pgbus.reporting.masking import MAX_PREVIEW_CHARACTERS, MAX_PREVIEWED_BYTES, UNREADABLE, as_json
+from django_pgbus.streams import browsing
+from django_pgbus.streams.browsing import StoredEntry
+from django_pgbus.streams.consumers import consumer_of, consumers
+from django_pgbus.streams.stats import StreamState
+from django_pgbus.tasks.masking import MASK, masked_by_key
+
+READ: Final = "pgbus.view_stream_entries"
+PAGE_ENTRIES: Final = 50
+MAX_LOADED_BYTES: Final = 4 * 1024 * 1024  # A payload must be loaded whole to be masked, and SQL can append any size.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Masking:
+    """The payload keys to mask in a stream, or the reason to hide its payloads entirely."""
+
+    sensitive: tuple[str, ...] = ()
+    hidden_because: str = ""
+
+    @classmethod
+    def of(cls, stream: StreamState) -> Masking:
+        """Import the handlers of the stream's groups, and combine what they declare sensitive."""
+        if is_outbox(stream.name):
+            return cls(
+                hidden_because=gettext("Payloads are hidden because this stream holds jobs for other databases.")
+            )
+        if stream.more_groups:
+            return cls(hidden_because=gettext("Payloads are hidden because this stream has too many groups to check."))
+        for group in stream.groups:
+            if consumer_of(stream.name, group.name, group.handler) is None:
+                reason = gettext(
+                    "Payloads are hidden because the handler of group %(group)s cannot be imported here, so its "
+                    "sensitive keys are unknown."
+                )
+                return cls(hidden_because=reason % {"group": formatting.printable(group.name)})
+        # This includes the groups that are declared but not yet stored.
+        declared = [consumer for consumer in list(consumers.values()) if consumer.stream == stream.name]
+        return cls(sensitive=tuple(key for consumer in declared for key in consumer.sensitive))
+
+    def shown(self, entry: StoredEntry, render: Callable[[Any], str]) -> dict[str, str]:
+        """Return the masked `payload` as `render` formats it, or the `problem` that prevents showing it."""
+        if self.hidden_because:
+            return {"payload": MASK}
+        if entry.payload is None:
+            return {"problem": gettext("The payload is too large to show here.")}
+        try:
+            document = masked_by_key(json.loads(entry.payload), self.sensitive)
+        except UNREADABLE:
+            return {"problem": gettext("The payload is hidden because it cannot be decoded.")}
+        return {"payload": render(document)}
+
+
+def list_context(admin: ObjectActionAdmin, request: HttpRequest, stream: StreamState) -> dict[str, Any]:
+    """Return the context for one page of entries, newest first, from the position or time in the parameter `from`."""
+    given = clean_parameter(request.GET, "from")
+    context = {
+        "title": gettext("Entries of stream %(name)s") % {"name": formatting.printable(stream.name)},
+        "given": formatting.printable(given),
+        "zone": get_current_timezone_name(),
+    }
+    try:
+        start = _start(stream, given)
+    except ValueError as error:
+        return {**context, "error": str(error)}
+    masking = Masking.of(stream)
+    found = browsing.entries_up_to(stream.id, start, limit=PAGE_ENTRIES + 1, max_bytes=MAX_PREVIEWED_BYTES)
+    newer = browsing.positions_after(stream.id, start, limit=PAGE_ENTRIES)
+    url = admin.url("entries", stream.id)
+    return {
+        **context,
+        "hidden_because": masking.hidden_because,
+        "rows": [
+            {
+                "position": formatting.number(entry.position),
+                "url": admin.url("position", stream.id, entry.position),
+                "appended": formatting.timestamp(entry.appended_at),
+                **masking.shown(entry, _preview),
+            }
+            for entry in found[:PAGE_ENTRIES]
+        ],
+        "newer_url": f"{url}?from={newer[-1]}" if newer else "",
+        "older_url": f"{url}?from={found[-1].position}" if len(found) > PAGE_ENTRIES else "",
+    }
+
+
+def entry_context(admin: ObjectActionAdmin, request: HttpRequest, stream: StreamState, position: int) -> dict[str, Any]:
+    """Return the context for the page of one position, which may have no entry."""
+    found = browsing.entries_up_to(stream.id, position, limit=2, max_bytes=MAX_LOADED_BYTES)
+    older = [entry.position for entry in found if entry.position < position]
+    newer = browsing.positions_after(stream.id, position, limit=1)
+    context = {
+        "title": gettext("Entry %(position)s") % {"position": formatting.number(position)},
+        "newer_url": admin.url("position", stream.id, newer[0]) if newer else "",
+        "older_url": admin.url("position", stream.id, older[0]) if older else "",
+    }
+    if not found or found[0].position != position:
+        return context
+    entry, masking = found[0], Masking.of(stream)
+    time = formatting.exact_timestamp(entry.appended_at)
+    return {
+        **context,
+        "hidden_because": masking.hidden_because,
+        "entry": {
+            "position": formatting.number(position),
+            "appended": formatting.timestamp(entry.appended_at),
+            **masking.shown(entry, formatting.pretty),
+        },
+        "rewinds": [
+            {
+                "group": formatting.printable(group.name),
+                "url": admin.action_url(REWIND, stream=stream.id, group=group.name, time=time),
+            }
+            for group in stream.groups
+            if group.claimed >= position and admin.may(request, REWIND)
+        ],
+    }
+
+
+def _start(stream: StreamState, given: str) -> int:
+    """Return the highest position to list. Raises ValueError if the text is neither a position nor a time."""
+    if not given:
+        return browsing.MAX_POSITION
+    position = parse_position(given)
+    return browsing.position_at(stream.id, parse_time(given)) if position is None else position
+
+
+def _preview(document: Any) -> str:
+    return formatting.shortened(as_json(document), MAX_PREVIEW_CHARACTERS)

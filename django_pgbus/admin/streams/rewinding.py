@@ -1,0 +1,205 @@
+"""The admin action that rewinds a consumer group. The user picks a position or time, then confirms the count."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from datetime import datetime
+from functools import partial
+from typing import Final
+
+from django.utils.timezone import get_current_timezone_name
+from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus.actions.base import Confirmation, Data, Operator, RefusedError, Result
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.params import parse_position
+from django_pgbus.admin.streams import labels as stream_labels
+from django_pgbus.admin.streams.group_actions import VIEW, GroupAction, SelectedGroup, find_group, logged_as
+from django_pgbus.exceptions import StreamDoesNotExist
+from django_pgbus.reporting.filters import aware
+from django_pgbus.reporting.inputs import parse_time
+from django_pgbus.streams import groups, stats
+from django_pgbus.streams.stats import StreamState
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RewindRequest:
+    """A group and the raw input of the form. `to` is the chosen option, and is empty until the form is sent."""
+
+    group: SelectedGroup
+    to: str
+    position: str
+    time: str
+    force: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """The position after which a group restarts, and the time that selected it, if any."""
+
+    position: int
+    time: datetime | None = None
+
+
+class Rewind(GroupAction):
+    """Move a consumer group's saved position in the stream back, so that the group handles entries again."""
+
+    name = "rewind"
+    permissions = (VIEW, "pgbus.rewind_group")
+    label = _("Rewind")
+
+    def find(self, query: Data) -> RewindRequest | None:
+        """Return the group and the input so far, or None if the group does not exist or has not started."""
+        group = find_group(query)
+        if group is None or not group.state.begun:
+            return None
+        to, position, time = (query.get(name, "").strip() for name in ("to", "position", "time"))
+        if to == "position" and time and not position:  # The user typed a time, but left the first option selected.
+            to = "time"
+        return RewindRequest(group=group, to=to, position=position, time=time, force=query.get("force") == "yes")
+
+    def confirmed(self, data: Data) -> bool:
+        """Require the form to carry the position that the user confirmed."""
+        return parse_position(data.get("after", "")) is not None
+
+    def ask(self, found: RewindRequest) -> Confirmation:
+        """Return the form until its input is valid, then the confirmation."""
+        if found.to not in {"beginning", "position", "time"} or not found.group.state.claimed:
+            return _form(found)
+        try:
+            target = _time_target(found) if found.to == "time" else _position_target(found)
+        except ValueError as error:
+            return _form(found, str(error))
+        safe = _earliest_safe(found.group, target.position)
+        needs_force = safe > target.position
+        if needs_force and not found.force:
+            text = gettext(
+                "The entries up to position %(safe)s are so old that the receivers may have forgotten them, so their "
+                "jobs could run twice. Restart after that position, or force the rewind."
+            )
+            filled_in = replace(found, to="position", position=str(target.position))
+            return _form(filled_in, text % {"safe": formatting.number(safe)}, needs_force=True)
+        return _confirmation(found.group, target, needs_force=needs_force)
+
+    def carry_out(self, found: RewindRequest, data: Data, log: Operator) -> Result:
+        """Rewind the group to the confirmed position, and write the admin log entry in the same transaction."""
+        group, position = found.group, parse_position(data.get("after", ""))
+        # A time is not looked up again: by now, "1h" would select other entries than those that were counted.
+        is_requested = found.to == "time" or position == _typed_position(found)
+        if position is None or not is_requested or position >= group.state.claimed:
+            # The confirmed position is no longer valid, for example because another user has rewound the group further.
+            raise RefusedError(_("Nothing was changed: the group has not reached that position."))
+        params = {**group.names, "position": formatting.number(position)}
+        force = found.force and _earliest_safe(group, position) > position
+        if force:
+            change = gettext("Group %(group)s was rewound by force to position %(position)s.")
+        else:
+            change = gettext("Group %(group)s was rewound to position %(position)s.")
+        rewind = partial(groups.rewind, group.stream.name, group.state.name, position, by=log.by, force=force)
+        try:
+            done = log.change(logged_as(group.stream), rewind, change % params)
+        except (StreamDoesNotExist, ValueError) as error:
+            raise RefusedError(formatting.printable(str(error)), invalid=True) from error
+        if not done:
+            raise RefusedError(
+                gettext("Nothing was changed: group %(group)s has not read any entries after that position.") % params
+            )
+        text = ngettext(
+            "Group %(group)s was rewound to position %(position)s: %(number)s position will be handled again.",
+            "Group %(group)s was rewound to position %(position)s: %(number)s positions will be handled again.",
+            done,
+        )
+        return Result(text % {**params, "number": formatting.number(done)})
+
+
+REWIND: Final = Rewind()
+
+
+def _typed_position(found: RewindRequest) -> int | None:
+    return 0 if found.to == "beginning" else parse_position(found.position)
+
+
+def _position_target(found: RewindRequest) -> Target:
+    """Return the target for a position or the beginning. Raises ValueError with a message for the form."""
+    position, claimed = _typed_position(found), found.group.state.claimed
+    if position is None or position >= claimed:
+        raise ValueError(gettext("Enter a whole number from 0 to %(most)s.") % {"most": formatting.number(claimed - 1)})
+    return Target(position)
+
+
+def _time_target(found: RewindRequest) -> Target:
+    """Return the target for a time. Raises ValueError with a message for the form."""
+    stream, state = found.group.stream, found.group.state
+    time = parse_time(found.time)
+    params = {"time": formatting.exact_timestamp(time)}
+    if time > aware(stream.now):
+        raise ValueError(gettext("%(time)s is in the future. Enter an earlier time.") % params)
+    position = groups.position_before(groups.find(stream.name, state.name), time)
+    if position >= state.claimed:
+        raise ValueError(
+            gettext("This group has not read any entry that was appended since %(time)s. Enter an earlier time.")
+            % params
+        )
+    return Target(position, time)
+
+
+def _earliest_safe(group: SelectedGroup, position: int) -> int:
+    return groups.earliest_safe_rewind(groups.find(group.stream.name, group.state.name), position, group.state.claimed)
+
+
+def _form(found: RewindRequest, error: str = "", *, needs_force: bool = False) -> Confirmation:
+    group = found.group
+    return Confirmation(
+        title=gettext("Rewind group %(group)s of stream %(stream)s") % group.names,
+        template="streams/rewind.html",
+        context={
+            "stream": group.stream.id,
+            "group": group.names["group"],
+            "given": formatting.printable(found.position),
+            "time": formatting.printable(found.time),
+            "by_time": found.to == "time" if found.to else bool(found.time),
+            "zone": get_current_timezone_name(),
+            "error": error,
+            "needs_force": needs_force,
+            "claimed": formatting.number(group.state.claimed),
+            "most": group.state.claimed - 1,
+            "first": formatting.number(group.stream.oldest) if group.stream.oldest else "",
+            "can_rewind": group.state.claimed > 0,
+        },
+    )
+
+
+def _confirmation(group: SelectedGroup, target: Target, *, needs_force: bool) -> Confirmation:
+    position = target.position
+    again = stats.handled_again(group.stream, group.state, position)
+    number = stream_labels.estimate(again.number) if again.more else formatting.number(again.number)
+    entries = ngettext("%(number)s entry", "%(number)s entries", again.number) % {"number": number}
+    params = {**group.names, "entries": entries, "position": formatting.number(position)}
+    warning = gettext(
+        "Group %(group)s will handle every entry after position %(position)s again (%(entries)s). The handler's"
+        " earlier effects are not undone, so they are repeated unless the handler is idempotent. Entries that "
+        "workers are handling now will not be recorded as handled. Failure records and dead letters after that "
+        "position are deleted, because their entries will be delivered again."
+    )
+    forced = gettext("This rewind is forced. The receivers may run old jobs a second time.")
+    return Confirmation(
+        aside=forced if needs_force else "",
+        title=gettext("Handle %(entries)s of stream %(stream)s again with group %(group)s?") % params,
+        warning=warning % params,
+        stern=True,
+        stands=_expiry_notice(group.stream, target),
+        button=gettext("Rewind, and handle %(entries)s again") % params,
+        destroys=True,
+        context={"criteria": [(_("Appended since"), formatting.exact_timestamp(target.time))] if target.time else []},
+        hidden=[("after", position)],
+    )
+
+
+def _expiry_notice(stream: StreamState, target: Target) -> str:
+    """Return a notice if the target is before the oldest stored entry, otherwise an empty string."""
+    first = groups.expired_before(stream.id, target.position, by_time=target.time is not None)
+    if first is None:
+        return ""
+    text = gettext("Entries before position %(first)s are no longer stored and will not be handled again.")
+    return text % {"first": formatting.number(first)}

@@ -1,0 +1,55 @@
+"""The statements that page through a stream's entries. They use only the index of positions, and lock no rows."""
+
+from django_pgbus.streams.logs_sql import LogStatement
+
+# pg_column_size() does not fetch the value, so a payload that is too large even when compressed is never read.
+ENTRIES_UP_TO = LogStatement(
+    sql="""
+    SELECT entry.position, entry.appended_at,
+           CASE
+               WHEN pg_column_size(entry.payload) > %(max_bytes)s::int THEN NULL
+               WHEN octet_length(entry.payload::text) <= %(max_bytes)s::int THEN entry.payload::text
+           END AS payload
+    FROM (
+        SELECT position, appended_at, payload
+        FROM pgbus_stream_0
+        WHERE position <= %(position)s::bigint
+        ORDER BY position DESC
+        LIMIT %(limit)s::int
+    ) AS entry
+    ORDER BY entry.position DESC
+    """
+)
+POSITIONS_AFTER = LogStatement(
+    sql="""
+    SELECT position
+    FROM pgbus_stream_0
+    WHERE position > %(position)s::bigint
+    ORDER BY position
+    LIMIT %(limit)s::int
+    """
+)
+# Bisects the positions, because an index on `appended_at` would slow down every append. The entry at `low` is not later
+# than `at`, and those above `high` are. Each step reads the first entry of the upper half, which skips any gap, so there
+# are at most 63 steps.
+POSITION_AT = LogStatement(
+    sql="""
+    WITH RECURSIVE bounds (low, high) AS (
+        SELECT 0::bigint, max(position) FROM pgbus_stream_0
+        UNION ALL
+        SELECT CASE WHEN entry.is_reached THEN entry.position ELSE bounds.low END,
+               CASE WHEN entry.is_reached THEN bounds.high ELSE half.middle END
+        FROM bounds
+        CROSS JOIN LATERAL (SELECT bounds.low + (bounds.high - bounds.low) / 2 AS middle) AS half
+        LEFT JOIN LATERAL (
+            SELECT position, date_trunc('second', appended_at) <= %(at)s::timestamptz AS is_reached
+            FROM pgbus_stream_0
+            WHERE position > half.middle
+            ORDER BY position
+            LIMIT 1
+        ) AS entry ON true
+        WHERE bounds.low < bounds.high
+    )
+    SELECT max(low) AS position FROM bounds
+    """
+)
