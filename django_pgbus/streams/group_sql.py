@@ -69,6 +69,15 @@ ADD_CURSOR = Statement(
     ON CONFLICT (group_id) DO NOTHING
     """
 )
+# Count up to `limit` entries after a position. `first` is the position of the first one.
+BACKLOG = LogStatement(
+    sql="""
+    SELECT count(*) AS entries, min(position) AS first
+    FROM (
+        SELECT position FROM pgbus_stream_0 WHERE position > %(after)s::bigint ORDER BY position LIMIT %(limit)s::int
+    ) AS waiting
+    """
+)
 # Finds the start for a group with `start=<datetime>`: the last visible position before the first entry appended at or
 # after `since`. Starting there includes any missing positions between those two entries, which a running transaction may
 # still commit. The scan is not bounded, but it runs only when a group is created or rewound to a time.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from datetime import datetime
@@ -38,6 +39,8 @@ from django_pgbus.streams.stream import Stream, ensure
 
 # The most consumer groups for which one call of roll_forward() records how far they have finished (`committed`).
 MAX_ROLL_FORWARD_GROUPS: Final = 1000
+# A new group's backlog is counted up to this size. A larger one is estimated from its positions.
+MAX_COUNTED_BACKLOG: Final = 100_000
 # The name of every relay's handler. It is stored with the group, so a process that has not imported a relay can tell.
 RELAY_HANDLER: Final = "relay()"
 # A relay may resend entries up to this share of INBOX_RETENTION in age. The rest is the time that they have to arrive.
@@ -79,6 +82,29 @@ def _declare(consumer: Consumer, *, migrates: bool = False) -> None:
             group_sql.ADD_CURSOR.count(group=group, stream=stream, start=start, fence=FENCE_VERSION)
             resuming_sql.ANCHOR.of(stream).count(group=group)
             signals.group_created.send_robust(sender=None, stream=consumer.stream, group=consumer.group, position=start)
+            if migrates and (backlog := _backlog(stream, start)):
+                transaction.on_commit(partial(_announce_backlog, consumer, backlog), using=database())
+
+
+def _backlog(stream: int, start: int) -> str:
+    """Return the number of entries after `start` as a text such as "3 entries", or "" if there are none."""
+    found = group_sql.BACKLOG.of(stream).row(after=start, limit=MAX_COUNTED_BACKLOG)
+    if not found.entries:
+        return ""
+    if found.entries == MAX_COUNTED_BACKLOG:
+        return f"about {logs_sql.HEAD.of(stream).row().head - found.first + 1:,} entries"
+    return "1 entry" if found.entries == 1 else f"{found.entries:,} entries"
+
+
+def _announce_backlog(consumer: Consumer, backlog: str) -> None:
+    """Tell whoever runs `migrate` what a new group will handle. LOGGING might send a log record elsewhere."""
+    sys.stderr.write(
+        f"The new consumer group {consumer.name} starts with a backlog of {backlog}.\n"
+        '  If it should not handle the backlog, give it start="end", or its old name if you renamed it. Before its '
+        "workers start, delete the new group in `manage.py shell`, and run migrate again:\n"
+        "    from django_pgbus.models import ConsumerGroup\n"
+        f"    ConsumerGroup.objects.get(stream__name={consumer.stream!r}, name={consumer.group!r}).delete()\n"
+    )
 
 
 def _start(stream: int, size: int, start: Start) -> int:

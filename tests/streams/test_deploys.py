@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from textwrap import dedent
 from unittest import mock
 
 import pytest
@@ -14,12 +15,14 @@ from django_pgbus import consume
 from django_pgbus.models import ConsumerGroup, Cursor, Release, StreamLog, Worker
 from django_pgbus.plugins.findings import Grade
 from django_pgbus.reporting.health import health_report
-from django_pgbus.streams import apps, declarations, doctor, groups, sweeps
+from django_pgbus.streams import apps, declarations, doctor, group_sql, groups, sweeps
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.tasks import lookup
 from django_pgbus.testing import consume_stream, deliver_published
 from tests.streams.logs import age, declared, made, payloads  # noqa: F401
 from tests.support import stored
+from tests.support.plans import explained
+from tests.support.sessions import execute
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
 
@@ -163,3 +166,44 @@ def test_routed_job_of_a_renamed_function_runs_the_current_one(monkeypatch):
     consume(log, group="routed", route_to="entries")(renamed)
     deliver_published()
     assert seen == [("renamed", 1)]
+
+
+@pytest.mark.parametrize(("start", "size"), [("beginning", "about 7 entries"), (5, "of 3 entries"), (7, "of 1 entry")])
+def test_migrate_names_a_new_group_with_its_backlog_once(capsys, monkeypatch, start, size):
+    monkeypatch.setattr(groups, "MAX_COUNTED_BACKLOG", 5)
+    made().append_many(range(7))
+    consume("ledger", group="new", start=start)(handle)
+    migrate()
+    said = capsys.readouterr().err
+    assert "ledger/new" in said
+    assert size in said
+    migrate()
+    assert capsys.readouterr().err == ""
+
+
+@pytest.mark.parametrize("remedy", [{"group": "old"}, {"group": "it's new", "start": "end"}])
+def test_the_remedies_that_migrate_gives_avoid_the_replay(capsys, remedy):
+    def deploy(**options):
+        consumers.clear()
+        consume(log, **options)(handle)
+        migrate()
+        return capsys.readouterr().err
+
+    log = made()
+    assert deploy(group="old") == ""
+    log.append("before")
+    consume_stream(log)
+    code = deploy(group="it's new").partition(":\n")[2]
+    call_command("shell", command=dedent(code), no_imports=True)
+    assert deploy(**remedy) == ""
+    log.append("after")
+    consume_stream(log)
+    assert seen == ["before", "after"]
+
+
+def test_counting_a_backlog_stops_at_the_limit():
+    log = made()
+    log.append_many(range(5000))
+    execute(f"ANALYZE pgbus_stream_{log.id()}")
+    plan = explained(group_sql.BACKLOG.of(log.id()).sql, {"after": 1000, "limit": 10}, analyze=True)
+    assert sum(node["Actual Rows"] for node in plan if "Relation Name" in node) == 10
