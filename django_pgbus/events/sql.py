@@ -284,6 +284,7 @@ SUBSCRIPTIONS = Statement(
 # - `remaining`: the seconds for which the claim is certain to stay valid.
 # - `silent`: the claim has expired. It is pending, and neither it nor its holder has a valid lease.
 # - `has_message`: the job that took the claim is ready, running or delayed, and not cancelled.
+# - `topic`: the topic of that job, or NULL if the job is no longer stored.
 #
 # For one lease period after PostgreSQL starts, no lease counts as expired, which gives workers time to reconnect.
 # OFFSET 0 forces a lookup by key, even in a cached plan that was made while the table was empty.
@@ -313,7 +314,12 @@ FIND = Statement(
            )
                OR EXISTS (
                    SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = claim.message_id OFFSET 0
-               ) AS has_message
+               ) AS has_message,
+           coalesce(
+               (SELECT job.topic FROM pgbus_archive AS job WHERE job.id = claim.message_id),
+               (SELECT job.topic FROM pgbus_messages AS job WHERE job.id = claim.message_id),
+               (SELECT job.topic FROM pgbus_delayed AS job WHERE job.id = claim.message_id)
+           ) AS topic
     FROM unnest(%(events)s::uuid[], %(handlers)s::text[]) AS wanted (event_id, handler)
     CROSS JOIN LATERAL (
         SELECT one.*

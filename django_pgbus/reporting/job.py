@@ -20,6 +20,7 @@ from django.utils.translation import gettext
 
 from django_pgbus.batches import stats as batch_stats
 from django_pgbus.batches.stats import BatchStats
+from django_pgbus.events import processed_events
 from django_pgbus.events.stats import Copy
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.formats.document import external_id_in, options_in
@@ -176,6 +177,13 @@ class JobView(Contents):
         names = [] if has_injected_arguments(self.code.found, args, kwargs) else self.code.parameters
         rest = args[len(names) :]
         return [*zip(names, args, strict=False), *([("*args", rest)] if rest else []), *kwargs.items()]
+
+    @property
+    def handled_by(self) -> int | None:
+        """Return the id of the job that has handled, or is handling, the event of this skipped job, if it is known."""
+        if self.job.state != "skipped" or self.job.event_id is None:
+            return None
+        return processed_events.holder_of(self.job.event_id, self.job.task, self.job.payload)
 
     @property
     def parent(self) -> int | None:

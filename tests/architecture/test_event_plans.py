@@ -32,6 +32,7 @@ TABLES = (
     "pgbus_delayed",
     "pgbus_blocked_executions",
     "pgbus_dead_letters",
+    "pgbus_archive",
 )
 SUBSCRIPTIONS = 10_000
 CLAIMS = 20_000
@@ -304,3 +305,4 @@ def test_a_plan_cached_on_an_empty_table_still_finds_claims_by_key(planner):
     planner.sql(f"ANALYZE {', '.join(TABLES)}")
     found = planner.do(explained_pinned, claims_sql.FIND.sql, PINNED["FIND"])
     assert [way for way in wrong_ways(found) if "processed_events" in way] == []
+    assert planner.do(scans, found, "pgbus_archive") == [("Index Scan", "id")]
