@@ -5,7 +5,8 @@ from __future__ import annotations
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from django_pgbus.postgres.values import from_microseconds
+from django_pgbus.postgres.values import from_microseconds, microseconds
+from django_pgbus.reprs import short_repr
 
 if TYPE_CHECKING:
     from django_pgbus.streams.stream import Stream
@@ -19,6 +20,7 @@ class Entry:
     position: the entry's position in the stream. Positions increase, and can have gaps.
     payload: the value that was appended.
     attempt: the number of this attempt, starting at 1.
+    appended_at: when the entry was appended, as a datetime with a time zone.
     """
 
     # Workers create tens of thousands of entries per second, so the timestamp stays an integer until `appended_at` is
@@ -26,13 +28,19 @@ class Entry:
     __slots__ = ("_at", "_text", "attempt", "payload", "position", "stream")
 
     def __init__(
-        self, stream: Stream | str = "", position: int = 0, payload: Any = None, at: int = 0, attempt: int = 1
+        self,
+        stream: Stream | str = "",
+        position: int = 0,
+        payload: Any = None,
+        at: int = 0,
+        attempt: int = 1,
+        appended_at: datetime | None = None,
     ) -> None:
         self.stream = stream if isinstance(stream, str) else stream.name
         self.position = position
         self.payload = payload
         self.attempt = attempt
-        self._at = at
+        self._at = at if appended_at is None else _checked_microseconds(appended_at)
         self._text = ""  # In a handler, the payload as it is stored. Relays send it without encoding it again.
 
     @property
@@ -42,3 +50,9 @@ class Entry:
 
     def __repr__(self) -> str:
         return f"<Entry {self.stream}/{self.position}, attempt {self.attempt}>"
+
+
+def _checked_microseconds(appended_at: object) -> int:
+    if not isinstance(appended_at, datetime) or appended_at.utcoffset() is None:
+        raise ValueError(f"appended_at must be a datetime with a time zone, got {short_repr(appended_at)}.")
+    return microseconds(appended_at)

@@ -12,9 +12,10 @@ from __future__ import annotations
 import inspect
 import time
 import uuid
-from collections.abc import Callable
+import warnings
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final, cast
@@ -22,9 +23,11 @@ from typing import Any, Final, cast
 from asgiref.sync import async_to_sync, sync_to_async
 from django.db import connections, transaction
 
+from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.execution.awaiting import store_outcome
+from django_pgbus.log import error_label
 from django_pgbus.streams import groups, retry_entries
 from django_pgbus.streams import sql as streams_sql
 from django_pgbus.streams.consumers import Consumer, consumers
@@ -68,6 +71,7 @@ def consume_stream(
       are handled, and then the handler's exception is raised. With False, failures are only stored.
 
     If a handler raises TryLater, its group backs off as in a worker and is not run again in this call. Nothing is raised.
+    If a key function fails, the entry is handled without a key as in a worker, and a RuntimeWarning is shown.
     """
     name = stream if isinstance(stream, str) else stream.name
     chosen = _select_consumers(name, group)
@@ -95,9 +99,38 @@ aconsume_stream = sync_to_async(consume_stream, thread_sensitive=True)
 
 
 def _run_groups(runners: list[_InlineGroup]) -> int:
-    while sum(one.run() for one in runners):
-        pass
+    with _warning_of_broken_keys():
+        while sum(one.run() for one in runners):
+            pass
     return sum(one.handled for one in runners)
+
+
+@contextmanager
+def _warning_of_broken_keys() -> Iterator[None]:
+    """Warn once of each handler whose key function fails in the block. Test runners hide the log of a passing test."""
+    warned: set[str] = set()
+
+    def warn(*, handler: str, position: int, exception: BaseException, **kwargs: Any) -> None:
+        if handler not in warned:
+            warned.add(handler)
+            _warn_without_raising(
+                f"The key function of {handler} failed for entry {position} ({error_label(exception)}). Workers handle "
+                "such entries in any order. Correct the function, or return None for an entry that needs no order."
+            )
+
+    signals.key_broken.connect(warn)
+    try:
+        yield
+    finally:
+        signals.key_broken.disconnect(warn)
+
+
+def _warn_without_raising(text: str) -> None:
+    """Show a warning, but let the test go on as a worker would, even if its suite turns warnings into errors."""
+    try:
+        warnings.warn(text, RuntimeWarning, stacklevel=2)
+    except RuntimeWarning as warning:
+        warnings.showwarning(warning, RuntimeWarning, __file__, 0)
 
 
 def _has_async_handler(consumer: Consumer) -> bool:
