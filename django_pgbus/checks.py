@@ -69,6 +69,8 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W039  a key function does not fit its task
     W040  CELERY_BEAT is set while django-celery-beat is installed
     W041  celery-singleton keeps its locks at the broker's URL
+    W042  two functions in a module have a handler's name
+    W043  a number of seconds was probably meant as days
     I001  pgbus overrides the `runworker` command of Channels
     I020  Celery's result backend shares the broker's server
     I021  Flower is installed
@@ -127,7 +129,7 @@ def check_project(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
             *_middleware(),
         ]
     # The other checks have imported the project's tasks by now.
-    return [*_tasks_api(), *found, *_task_modules(), *_rules()]
+    return [*_tasks_api(), *found, *_task_modules(), *_imported()]
 
 
 @register(Tags.database)
@@ -227,15 +229,15 @@ def _task_modules() -> Iterator[CheckMessage]:
         )
 
 
-def _rules() -> Iterator[CheckMessage]:
-    """Check the rules of what is imported. A worker logs these warnings later, once it has imported all its tasks."""
+def _imported() -> Iterator[CheckMessage]:
+    """Check what is imported. A worker logs these warnings later, once it has imported all its tasks."""
     if _lacks_tasks_api():
         return
-    from django_pgbus.tasks.checks import check_rules
+    from django_pgbus.tasks.checks import check_imported
     from django_pgbus.tasks.lookup import is_worker
 
     if not is_worker():
-        yield from check_rules()
+        yield from check_imported()
 
 
 def _uses_backend() -> bool:

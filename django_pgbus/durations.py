@@ -15,3 +15,8 @@ def as_seconds(value: object) -> float | None:
     if isinstance(value, timedelta):
         return value.total_seconds()
     return value if isinstance(value, (int, float)) and not isinstance(value, bool) else None
+
+
+def looks_like_days(value: object) -> bool:
+    """Return whether a time to keep something is a bare number so small that days were probably meant."""
+    return isinstance(value, (int, float)) and 1 <= value <= 366

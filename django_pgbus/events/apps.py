@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from typing import Any
 
 from django.db import connections
@@ -17,12 +18,14 @@ def ready() -> None:
 
 def after_migrate(using: str, *, is_flush: bool) -> None:
     """Store the declared subscriptions, so that publishing works before any worker has started."""
-    from django_pgbus.events import subscriptions
+    from django_pgbus.events import moves, subscriptions
     from django_pgbus.postgres.schema_changes import run_with_retries
 
     if is_flush:  # The `flush` command also sends `post_migrate`, but stores no release. Use the loaded handlers.
         subscriptions.declare()
     else:
+        for warning in moves.warnings():
+            sys.stderr.write(f"{warning}\n")
         run_with_retries(connections[using], "Storing the subscriptions", subscriptions.declare_for_migrate)
 
 

@@ -45,6 +45,7 @@ from django_pgbus.tasks.policy import (
     checked_timeout,
     checked_transactional,
 )
+from django_pgbus.tasks.redefinitions import Definitions
 from django_pgbus.tasks.task import transactional_paths
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -79,6 +80,7 @@ class Handler:
 
 # The handlers declared in this process, by dotted path.
 handlers: dict[str, Handler] = {}
+definitions: Final = Definitions()
 
 
 def subscribe(
@@ -144,6 +146,7 @@ def subscribe(
             name=_checked_name(name),
         )
         _check_not_declared(handler)
+        definitions.add(path, target, is_first=path not in handlers)
         handlers[path] = handler
         if policy.transactional:
             transactional_paths.add(path)

@@ -39,6 +39,7 @@ from django_pgbus.tasks.policy import (
     checked_timeout,
     checked_transactional,
 )
+from django_pgbus.tasks.redefinitions import Definitions
 from django_pgbus.tasks.rules import KEY_TEMPLATE
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -110,6 +111,7 @@ class Consumer:
 
 # The consumers declared in this process, by (stream name, group name).
 consumers: dict[tuple[str, str], Consumer] = {}
+definitions: Final = Definitions()
 
 
 def consume(
@@ -181,6 +183,7 @@ def consume(
                 "different group name."
             )
         register_name(stream_name)
+        definitions.add(path, func, is_first=all(one.path != path for one in list(consumers.values())))
         consumers[stream_name, name] = consumer
         return func
 

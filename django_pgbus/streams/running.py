@@ -10,7 +10,7 @@ from django_pgbus.execution.runnable import Call, Runnable
 from django_pgbus.formats import payload
 from django_pgbus.queues.message import Delivery
 from django_pgbus.releases.needs import Need
-from django_pgbus.streams.consumers import Consumer, consumers
+from django_pgbus.streams.consumers import Consumer, consumers, definitions
 from django_pgbus.streams.entry import Entry
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.masking import secrets_in, without
@@ -30,6 +30,8 @@ class RunnableEntry(Runnable):
         if not found or not callable(self.func):
             raise ImportError(f"{path} is not a stream handler. Was its @consume(...) decorator removed?")
         consumer = next((one for one in found if one.name == topic), None) or _fallback_consumer(found)
+        if definitions.is_redefined(path):  # The function at the path may be that of another group.
+            self.func = consumer.decorated().func
         self.is_async = inspect.iscoroutinefunction(self.func)
         self.policy = Policy(
             max_attempts=consumer.attempts,

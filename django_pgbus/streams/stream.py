@@ -21,7 +21,7 @@ from typing import Any, Final
 from asgiref.sync import sync_to_async
 from django.db import DatabaseError
 
-from django_pgbus.durations import as_seconds
+from django_pgbus.durations import as_seconds, looks_like_days
 from django_pgbus.exceptions import InvalidPayloadType, InvalidStream, StreamDoesNotExist
 from django_pgbus.formats.payload import decode_value, encode_value
 from django_pgbus.postgres.retrying import sqlstate
@@ -55,6 +55,7 @@ class Declared:
     # False if the name only appears in `@consume`, and no Stream() declares it.
     by_hand: bool = field(default=True, compare=False)
     module: str = field(default="", compare=False)  # the module that specifies the retention
+    may_mean_days: bool = field(default=False, compare=False)  # whether the retention is a small bare number
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,6 +99,7 @@ class Stream:
         streams[name] = replace(
             declared,
             module=known.module or ("" if retention is UNSET else _calling_module()),
+            may_mean_days=known.may_mean_days or looks_like_days(retention),
             retention=_merge_option(name, "retention", known.retention, declared.retention),
             partition_size=_merge_option(name, "partition_size", known.partition_size, declared.partition_size),
         )

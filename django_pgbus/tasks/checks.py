@@ -14,6 +14,7 @@ from django.apps import apps
 from django.core.checks import CheckMessage, Error, Warning
 from django.db import router
 
+from django_pgbus import features
 from django_pgbus.compat import AnyTask
 from django_pgbus.conf import database_alias
 from django_pgbus.exceptions import InvalidQueue
@@ -77,6 +78,12 @@ def check_transactional() -> Iterator[CheckMessage]:
             hint="Make sure that these tasks do not write to those models, then silence this check.",
             id="pgbus.W003",
         )
+
+
+def check_imported() -> Iterator[CheckMessage]:
+    """Yield the warnings about what any module may declare. Call this after importing the project's tasks."""
+    for check in (check_rules, *features.collect("checks", "CHECKS_AFTER_IMPORTS")):
+        yield from check()
 
 
 def check_rules() -> Iterator[CheckMessage]:

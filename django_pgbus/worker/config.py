@@ -129,6 +129,7 @@ class ProcessPlan:
     log_level: int | None = None
     given_log_level: int | None = None  # `-l`, which is also the level of the loggers that Celery sets up
     streams: tuple[str, ...] = ()  # patterns of STREAM/GROUP
+    known_groups: tuple[tuple[str, str], ...] = ()  # (STREAM/GROUP, module) of those that the supervisor has imported
     inboxes: tuple[str, ...] = ()  # keys of the INBOXES setting
     declares: bool = True  # whether the process restores the subscriptions that an operator has removed
     project: Project | None = None  # how to set up Django; None uses only the settings module

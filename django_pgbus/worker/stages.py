@@ -20,7 +20,8 @@ from django_pgbus import features
 from django_pgbus.events import handlers
 from django_pgbus.log import logger
 from django_pgbus.schedules import registry as schedules
-from django_pgbus.tasks.checks import check_rules
+from django_pgbus.streams.consumers import consumers
+from django_pgbus.tasks.checks import check_imported
 from django_pgbus.tasks.lookup import MODULES, autodiscover, become_worker
 from django_pgbus.worker import tickets
 from django_pgbus.worker.config import ProcessPlan, WorkerPlan
@@ -36,6 +37,7 @@ class Current:
     child_index = 0  # a child's place in its pool, from 0. A replacement takes that of its predecessor.
     predecessor: int | None = None  # the pid of that child, if it may still be exiting
     import_errors: ClassVar[dict[str, Exception]] = {}  # of the apps' `tasks` and `schedules`, by module
+    missing_groups: ClassVar[dict[str, str]] = {}  # the module of each group that it should run, but has not imported
     entered: ClassVar[set[str]] = set()
 
 
@@ -47,6 +49,7 @@ def load_project(name: str, plan: ProcessPlan | None = None) -> None:
     schedules.registry.failed_modules = list(Current.import_errors)
     schedules.registry.in_use_by_worker = True
     enter("starting", name)
+    Current.missing_groups = _missing_groups(plan) if plan else {}
 
 
 def preload_project(name: str, plan: ProcessPlan) -> None:
@@ -69,18 +72,39 @@ def enter(stage: str, name: str) -> None:
     """Call the features' `process.on_stage`, in the main thread."""
     Current.entered.add(stage)
     if stage == READY:
-        _log_rule_warnings()
+        _log_check_warnings()
+        _log_missing_groups()
     for on_stage in features.attributes("process", "on_stage"):
         on_stage(stage, name)
     if (once := ONCE.get(stage)) and _may_enter(once):
         enter(once, name)
 
 
-def _log_rule_warnings() -> None:
-    """Log the warnings of `check_rules()` in a worker, whose system checks ran before it imported the tasks."""
-    for message in check_rules():
+def _log_check_warnings() -> None:
+    """Log the warnings of `check_imported()` in a worker, whose system checks ran before it imported the tasks."""
+    for message in check_imported():
         if not message.is_silenced():
             logger.warning("%s %s (%s)", message.msg, message.hint, message.id)
+
+
+def _imported_groups() -> dict[str, str]:
+    """Return the module of each consumer group that this process has imported."""
+    return {one.name: one.func.__module__ for one in list(consumers.values())}
+
+
+def _missing_groups(plan: ProcessPlan) -> dict[str, str]:
+    """Return the groups to run that only the supervisor has, because its system checks have imported the views."""
+    imported = _imported_groups()
+    return {group: module for group, module in plan.known_groups if plan.follows(group) and group not in imported}
+
+
+def _log_missing_groups() -> None:
+    for group, module in sorted(Current.missing_groups.items()):
+        logger.warning(
+            "Consumer group %(group)s does not run, because workers do not import %(module)s at their start. Add "
+            "`import %(module)s` to the streams.py or handlers.py of an installed app.",
+            {"group": group, "module": module},
+        )
 
 
 def is_first_process() -> bool:
@@ -96,13 +120,15 @@ def _may_enter(stage: str) -> bool:
 
 @contextlib.contextmanager
 def once_per_worker(plan: WorkerPlan) -> Iterator[WorkerPlan]:
-    """Yield the plan with a ticket for each stage in `ONCE`, and for the warnings about forks."""
+    """Yield the plan with a ticket for each stage in `ONCE` and for the warnings about forks, and with `known_groups`."""
     features.modules("process")
     with contextlib.ExitStack() as stack:
         names = (*ONCE.values(), tickets.CONNECTION_WARNINGS, tickets.THREAD_WARNINGS)
         issued = {name: stack.enter_context(tickets.issue()) for name in names}
         given = {name: ticket for name, ticket in issued.items() if name != STOPPED or plan.processes == 1}
-        yield replace(plan, process=replace(plan.process, tickets=given))
+        yield replace(
+            plan, process=replace(plan.process, tickets=given, known_groups=tuple(_imported_groups().items()))
+        )
         left = [stage for stage in ONCE.values() if tickets.use(issued[stage])]
     for stage in () if READY in left else left:
         enter(stage, plan.name)

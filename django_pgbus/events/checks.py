@@ -1,0 +1,38 @@
+"""The system checks for event handlers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from django.conf import settings
+from django.core.checks import CheckMessage, Warning
+
+from django_pgbus.durations import looks_like_days
+from django_pgbus.events.handlers import definitions, handlers
+
+
+def check_names() -> Iterator[CheckMessage]:
+    """Yield a warning for each handler that a later definition has replaced."""
+    for path in sorted(handlers):
+        if definitions.is_redefined(path):
+            yield Warning(
+                f"The event handler {path} is defined more than once in its module. Only the last definition runs.",
+                hint="Rename the earlier functions or classes. A different name= is not enough.",
+                id="pgbus.W042",
+            )
+
+
+def check_idempotency_ttl() -> Iterator[CheckMessage]:
+    """Yield a warning if IDEMPOTENCY_TTL seems to be given in days."""
+    number = (getattr(settings, "PGBUS", None) or {}).get("IDEMPOTENCY_TTL")
+    if looks_like_days(number):
+        yield Warning(
+            f"PGBUS['IDEMPOTENCY_TTL'] is {number} seconds, after which an idempotent handler can handle an event again.",
+            hint=f"Use timedelta(days={number}) if you meant days, or else timedelta(seconds={number}).",
+            id="pgbus.W043",
+        )
+
+
+CHECKS: Final = (check_idempotency_ttl,)
+CHECKS_AFTER_IMPORTS: Final = (check_names,)

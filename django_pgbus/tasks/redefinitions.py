@@ -1,0 +1,58 @@
+"""Find the handlers whose name a later function of their module has taken. Workers look a handler up by that name."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+
+@dataclass(slots=True)
+class _Definition:
+    """The first handler that one execution of a module has declared at a path."""
+
+    function: Callable[..., Any]  # without its decorators
+    module: str
+    spec: object
+    has_namesake: bool = False  # whether another handler was declared at that path
+
+
+class Definitions:
+    """Remembers the first handler at each dotted path, which a registry loses if a later one replaces it."""
+
+    def __init__(self) -> None:
+        self._first: dict[str, _Definition] = {}
+
+    def add(self, path: str, handler: Callable[..., Any], *, is_first: bool) -> None:
+        """Record a declaration. `is_first` says that the registry has none at this path, as after a test's cleanup."""
+        function = inspect.unwrap(handler)
+        first = None if is_first else self._current(path)
+        if first is None:
+            self._first[path] = _Definition(function, handler.__module__, _spec_of(handler.__module__))
+        elif function is not first.function:
+            first.has_namesake = True
+
+    def is_redefined(self, path: str) -> bool:
+        """Return whether the path leads to a later definition instead of its first handler. This imports nothing."""
+        if (first := self._current(path)) is None:
+            return False
+        qualname = path.removeprefix(f"{first.module}.")
+        found: Any = sys.modules.get(first.module)
+        for name in qualname.split("."):
+            found = getattr(found, name, None)
+        if found is None or inspect.unwrap(found) is first.function:
+            return False
+        # Anything else at the path is a decorator's result: a wrapper with its own name, or a rebuilt class.
+        return first.has_namesake or (inspect.isfunction(found) and found.__qualname__ == qualname)
+
+    def _current(self, path: str) -> _Definition | None:
+        """Return the first definition at this path, unless its module has been reloaded since."""
+        first = self._first.get(path)
+        return first if first and first.spec is _spec_of(first.module) else None
+
+
+def _spec_of(module: str) -> object:
+    """Return the module's spec, which every import or reload replaces."""
+    return getattr(sys.modules.get(module), "__spec__", None)

@@ -1,0 +1,1 @@
+import tests.processes.ledger_urls  # noqa: F401
