@@ -21,6 +21,7 @@ from django_pgbus.reporting.job_status import StatusKind, SystemSnapshot, Text
 from django_pgbus.reporting.masking import Code, Contents
 from django_pgbus.reprs import escaped
 from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.stalls import Stall, StallCause
 from django_pgbus.streams.stats import (
     FailedEntrySummary,
     GroupState,
@@ -48,6 +49,7 @@ class GroupStatus(Enum):
     NO_WORKER = auto()  # Entries are waiting, and no worker consumes the group.
     CAUGHT_UP_NO_WORKER = auto()
     BACKING_OFF = auto()  # The handler raised TryLater and has not succeeded since.
+    STALLED = auto()  # See `streams/stalls.py`.
     WORKER_UNRESPONSIVE = auto()  # The lease of the worker that claimed the oldest entries has expired.
     WORKING = auto()
     BLOCKED_BY_ENTRY = auto()
@@ -116,12 +118,22 @@ STATUS_LABELS: Final[dict[GroupStatus, tuple[StatusKind, Text, Text]]] = {
         _("No running worker consumes this group. New entries will wait."),
     ),
     GroupStatus.BACKING_OFF: (StatusKind.WAITING, _("backing off"), ""),
+    GroupStatus.STALLED: (StatusKind.LOST, _("stalled"), ""),
     GroupStatus.WORKER_UNRESPONSIVE: (StatusKind.WAITING, _("worker unresponsive"), ""),
     GroupStatus.WORKING: (StatusKind.RUNNING, _("working"), ""),
     GroupStatus.BLOCKED_BY_ENTRY: (StatusKind.WAITING, _("blocked by an entry"), ""),
     GroupStatus.WAITING_FOR_TRANSACTION: (StatusKind.WAITING, _("waiting for a transaction"), ""),
     GroupStatus.BEHIND: (StatusKind.RUNNING, _("behind"), ""),
     GroupStatus.CAUGHT_UP: (StatusKind.READY, _("caught up"), ""),
+}
+
+STALL_TEXTS: Final[dict[StallCause, Text]] = {
+    StallCause.HANGING_CALL: _("A call of its handler hangs. Restart the worker, and give the handler a timeout."),
+    StallCause.NO_WORKER: _("No worker runs it. A worker that is started with --queues also needs --streams."),
+    StallCause.CRASHES: _("Its workers exit or lose their leases before a call ends. See their logs."),
+    StallCause.OPEN_TRANSACTION: _("It waits for the open transaction of database process %(name)s."),
+    StallCause.PREPARED_TRANSACTION: _("It waits for the prepared transaction %(name)s."),
+    StallCause.UNKNOWN: _("It has a worker, and the cause is unknown. See the worker's log, and run pgbus_doctor."),
 }
 
 BLOCKER_TEXTS: Final[dict[Blocker, Text]] = {
@@ -168,9 +180,11 @@ def status_of(group: GroupState, *, followed: bool) -> GroupStatus:
         return GroupStatus.PAUSED
     has_active_lease = bool(group.leases) and not group.has_expired_lease
     if not followed and not has_active_lease:
-        return GroupStatus.NO_WORKER if group.lag else GroupStatus.CAUGHT_UP_NO_WORKER
+        return GroupStatus.NO_WORKER if group.lag or group.stall else GroupStatus.CAUGHT_UP_NO_WORKER
     if group.backoff is not None:
         return GroupStatus.BACKING_OFF
+    if group.stall is not None:
+        return GroupStatus.STALLED
     match group.holds:
         case (HeldByLease(handed_back=True), *_rest):
             return GroupStatus.BEHIND
@@ -183,6 +197,14 @@ def status_of(group: GroupState, *, followed: bool) -> GroupStatus:
         case (HeldByGap(proven=False), *_rest):
             return GroupStatus.WAITING_FOR_TRANSACTION
     return GroupStatus.BEHIND if group.lag else GroupStatus.CAUGHT_UP
+
+
+def explain_stall(stall: Stall, age: Callable[[float], str]) -> str:
+    """Say which group is stalled, for how long and why. `age` formats the duration."""
+    text = gettext("Consumer group %(name)s has been stalled for %(age)s.")
+    text %= {"name": escaped(stall.name), "age": age(stall.seconds)}
+    cause = str(STALL_TEXTS[stall.cause]) % {"name": escaped(stall.transaction)}
+    return f"{text} {cause}"
 
 
 def blockers(group: GroupState) -> list[tuple[Blocker, Hold]]:
@@ -198,7 +220,9 @@ def blockers(group: GroupState) -> list[tuple[Blocker, Hold]]:
 def explain_blockers(
     group: GroupState, situation: SystemSnapshot, clock: Callable[[datetime], str], age: Callable[[float], str]
 ) -> Iterator[str]:
-    """Yield a sentence for each blocker. `clock` and `age` format its timestamps and durations."""
+    """Explain the group's stall, if any, and then each blocker. `clock` and `age` format timestamps and durations."""
+    if group.stall is not None:
+        yield explain_stall(group.stall, age)
     number = partial(number_format, use_l10n=True, force_grouping=True)
     for blocker, hold in blockers(group):
         if isinstance(hold, HeldByLease):

@@ -48,7 +48,8 @@ END_BACKOFF = Statement(
     SET backoff_since = NULL,
         backoff_until = NULL,
         backoff_tries = 0,
-        backoff_reason = ''
+        backoff_reason = '',
+        resumed_at = statement_timestamp()
     FROM ended
     WHERE groups.id = ended.id
     RETURNING extract(epoch FROM statement_timestamp() - ended.backoff_since)::float8 AS seconds

@@ -9,7 +9,7 @@ from typing import Final
 from django_pgbus.releases import known, own
 from django_pgbus.releases.kinds import Declaration, Kind, Terms
 from django_pgbus.streams import group_sql
-from django_pgbus.streams.consumers import Consumer, consumers
+from django_pgbus.streams.consumers import Consumer, consumer_of, consumers
 from django_pgbus.streams.stream import UNSET, streams
 from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.tasks.lookup import is_worker
@@ -83,6 +83,11 @@ def _first_in_use(view: known.View, kind: Kind, name: str) -> known.Found | None
 
 def _seconds_kept(stream: Declaration) -> float:
     return math.inf if (seconds := stream.terms["retention"]) is None else float(seconds)
+
+
+def is_declared(stream: str, group: str, handler: str) -> bool:
+    """Return whether this process or a release in force declares a stored group."""
+    return bool(consumer_of(stream, group, handler) or known.view().in_force(GROUPS.name, f"{stream}/{group}"))
 
 
 def abandoned_groups() -> list[int]:

@@ -178,6 +178,7 @@ REWIND = Statement(
     UPDATE pgbus_stream_cursors
     SET claimed = %(position)s::bigint,
         committed = least(committed, %(position)s::bigint),
+        advanced_at = statement_timestamp(),
         rewinds = rewinds + 1
     WHERE group_id = %(group)s::bigint
     """,
@@ -186,7 +187,8 @@ REWIND = Statement(
 SET_PAUSED = Statement(
     sql="""
     UPDATE pgbus_stream_groups AS groups
-    SET paused_at = CASE WHEN %(paused)s::boolean THEN statement_timestamp() END
+    SET paused_at = CASE WHEN %(paused)s::boolean THEN statement_timestamp() END,
+        resumed_at = CASE WHEN NOT %(paused)s::boolean THEN statement_timestamp() END
     FROM pgbus_streams AS streams
     WHERE streams.id = groups.stream_id
       AND streams.name = %(stream)s::text
@@ -261,6 +263,7 @@ REPAIR = Statement(
     SET fence = %(fence)s::smallint,
         epoch = (SELECT system_identifier::text FROM pg_control_system()) || '/'
                 || pg_relation_filenode(to_regclass('pgbus_stream_' || groups.stream_id || '_position')),
+        advanced_at = statement_timestamp(),
         settled_head = 0,
         pending_head = 0,
         pending_xid = NULL

@@ -130,6 +130,7 @@ GATHER_BACKLOG = Statement(
     )
     UPDATE pgbus_stream_exceptions AS exception
     SET status = 'running',
+        advanced_at = statement_timestamp(),
         token = %(token)s::uuid,
         until = (SELECT until FROM head),
         suspect = true

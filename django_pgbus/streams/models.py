@@ -75,6 +75,7 @@ class ConsumerGroup(models.Model):
     backoff_until = models.DateTimeField(null=True, editable=False)
     backoff_tries = models.IntegerField(db_default=0, editable=False)
     backoff_reason = models.TextField(db_default="", editable=False)
+    resumed_at = models.DateTimeField(null=True, editable=False)  # when the last pause or backoff ended
 
     class Meta:
         db_table = "pgbus_stream_groups"
@@ -99,6 +100,7 @@ class Cursor(models.Model):
     - `epoch`: identifies the cluster and the sequence for which these values are valid.
     - `anchor`, `anchored_at`: the position of the last claimed entry (0 if there is none), and when it was claimed. They
       show whether the stream is intact after the epoch has changed (`resuming.py`).
+    - `advanced_at`: when the group last ended a call, routed entries, or was rewound or repaired (`stalls.py`).
     """
 
     group = models.OneToOneField(ConsumerGroup, models.CASCADE, primary_key=True, related_name="cursor")
@@ -112,6 +114,7 @@ class Cursor(models.Model):
     anchor = models.BigIntegerField(null=True)
     anchored_at = models.DateTimeField(null=True)
     rewinds = models.IntegerField(_("rewinds"), db_default=0)
+    advanced_at = models.DateTimeField(null=True)
 
     class Meta:
         db_table = "pgbus_stream_cursors"
@@ -134,6 +137,8 @@ class RangeLease(models.Model):
     until = models.DateTimeField(_("leased until"))
     reclaims = models.IntegerField(_("times reclaimed"), db_default=0)
     claimed_at = models.DateTimeField(_("claimed at"), db_default=ClockTimestamp())
+    # The last heartbeat before which the worker had ended a call of this group.
+    advanced_at = models.DateTimeField(null=True)
 
     class Meta:
         db_table = "pgbus_stream_leases"
@@ -194,6 +199,8 @@ class EntryException(models.Model):
     # redriven entry, it stores the group's `claimed` position here. Workers that leased entries below that position may
     # be handling the same key without having seen this row, so the entry waits for those workers.
     redriven_behind = models.BigIntegerField(null=True)
+    # While the entry is running: its claim, or the last heartbeat before which its worker had ended a call of this group.
+    advanced_at = models.DateTimeField(null=True)
 
     class Meta:
         db_table = "pgbus_stream_exceptions"

@@ -50,6 +50,7 @@ CLAIM_RETRY_ENTRIES = Statement(
     )
     UPDATE pgbus_stream_exceptions AS exception
     SET status = 'running',
+        advanced_at = statement_timestamp(),
         token = %(token)s::uuid,
         until = statement_timestamp() + %(lease)s::interval
     WHERE exception.id = ANY (ARRAY(SELECT id FROM due))
@@ -115,6 +116,7 @@ CLAIM_NEXT_OF_KEYS = Statement(
     )
     UPDATE pgbus_stream_exceptions AS exception
     SET status = 'running',
+        advanced_at = statement_timestamp(),
         token = %(token)s::uuid,
         until = statement_timestamp() + %(lease)s::interval
     WHERE exception.id = ANY (ARRAY(SELECT id FROM due))
@@ -146,6 +148,7 @@ GATHER_SNOOZED = Statement(
     )
     UPDATE pgbus_stream_exceptions AS exception
     SET status = 'running',
+        advanced_at = statement_timestamp(),
         token = %(token)s::uuid,
         until = statement_timestamp() + %(lease)s::interval,
         suspect = true

@@ -83,6 +83,7 @@ ADVANCE_CURSOR = Statement(
     SET claimed = %(mark)s::bigint,
         anchor = greatest(anchor, %(anchor)s::bigint),
         anchored_at = (SELECT clock_timestamp()),
+        advanced_at = statement_timestamp(),
         committed = CASE
                         WHEN EXISTS (SELECT FROM pgbus_stream_leases AS lease WHERE lease.group_id = %(group)s::bigint)
                             OR EXISTS (

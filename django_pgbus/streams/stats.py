@@ -3,7 +3,7 @@ Read-only statistics about streams, used by the admin, the metrics and the MCP t
 
 A group's progress is read in one snapshot. Its `committed` position is computed from the current leases and retry
 entries, so it can be ahead of the stored value. Counts stop at `MAX_COUNT` and are then marked as incomplete. The number of
-entries in a stream is an estimate. Each function runs a fixed number of queries, however much data there is.
+entries in a stream is an estimate. Each function runs a bounded number of queries, however much data there is.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.streams import declarations, stats_sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
 from django_pgbus.streams.logs_sql import log_table
+from django_pgbus.streams.stalls import STALLED_AFTER, Stall, find_stalls
 
 MAX_STREAMS: Final = 50
 MAX_GROUPS: Final = 200
@@ -158,6 +159,7 @@ class GroupState:
     refusal: HaltReason | None
     holds: tuple[Hold, ...]
     backoff: GroupBackoff | None = None
+    stall: Stall | None = None
 
     @property
     def lag(self) -> int:
@@ -301,6 +303,16 @@ class EntryContent:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class DeadEntries:
+    """The number of dead letters in one group."""
+
+    stream_id: int
+    stream: str
+    group: str
+    count: Count
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Alarms:
     """The stream problems that need attention: groups, as "stream/group", and the dead letter count."""
 
@@ -309,6 +321,7 @@ class Alarms:
     dead: Count
     backing_off: tuple[str, ...] = ()
     holding_expired: tuple[str, ...] = ()  # groups without a worker, such as removed ones, that hold back retention
+    stalled: tuple[Stall, ...] = ()
 
 
 def alarms(dead_within: timedelta | None = None) -> Alarms:
@@ -316,13 +329,30 @@ def alarms(dead_within: timedelta | None = None) -> Alarms:
     rows = stats_sql.ALARMS.rows(
         dead_within=dead_within, fence=FENCE_VERSION, most=MAX_GROUPS, limit=OVERVIEW_COUNT_LIMIT
     )
+    stalls = find_stalls([row.id for row in rows if row.age >= STALLED_AFTER and not row.refuses])
     return Alarms(
         refusing=tuple(f"{row.stream}/{row.group}" for row in rows if row.refuses),
         paused=tuple(f"{row.stream}/{row.group}" for row in rows if row.is_paused),
         dead=sum((Count.capped(row.dead, OVERVIEW_COUNT_LIMIT) for row in rows), Count(0)),
         backing_off=tuple(f"{row.stream}/{row.group}" for row in rows if row.backs_off),
         holding_expired=_holding_expired([row for row in rows if row.may_hold_entries]),
+        stalled=tuple(stalls.values()),
     )
+
+
+def dead_by_group() -> list[DeadEntries]:
+    """Return the groups that have dead letters, the one with the most first."""
+    rows = stats_sql.ALARMS.rows(dead_within=None, fence=FENCE_VERSION, most=MAX_GROUPS, limit=OVERVIEW_COUNT_LIMIT)
+    return [
+        DeadEntries(
+            stream_id=row.stream_id,
+            stream=row.stream,
+            group=row.group,
+            count=Count.capped(row.dead, OVERVIEW_COUNT_LIMIT),
+        )
+        for row in sorted(rows, key=lambda row: -row.dead)
+        if row.dead
+    ]
 
 
 def _holding_expired(groups: Sequence[Any]) -> tuple[str, ...]:
@@ -459,9 +489,17 @@ def _streams(rows: Sequence[Any], each: int, limit: int, name: str | None = None
     for group in found:
         by_stream[group.stream_id].append(group)
     next_entries = _next_entries({row.id: by_stream[row.id][:each] for row in rows if row.has_log})
+    stalls = find_stalls([group.id for group in found if _may_be_stalled(group)])
     return [
-        _stream(row, by_stream[row.id], each, limit, writers.get(row.id), next_entries.get(row.id, {})) for row in rows
+        _stream(row, by_stream[row.id], each, limit, writers.get(row.id), next_entries.get(row.id, {}), stalls)
+        for row in rows
     ]
+
+
+def _may_be_stalled(row: Any) -> bool:
+    """Return whether a row of `GROUPS` is worth the queries of `find_stalls()`."""
+    has_work = row.committed < row.head or row.leases or row.ready or row.running
+    return bool(has_work and row.age >= STALLED_AFTER and _refusal(row) is None)
 
 
 def _next_entries(groups: dict[int, list[Any]]) -> dict[int, dict[int, Any]]:
@@ -486,7 +524,13 @@ def _next_entries(groups: dict[int, list[Any]]) -> dict[int, dict[int, Any]]:
 
 
 def _stream(
-    row: Any, found: Sequence[Any], each: int, limit: int, writer: Writer | None, next_entries: dict[int, Any]
+    row: Any,
+    found: Sequence[Any],
+    each: int,
+    limit: int,
+    writer: Writer | None,
+    next_entries: dict[int, Any],
+    stalls: dict[int, Stall],
 ) -> StreamState:
     """Build a `StreamState` from the stream's row and the rows of its groups (`found`), keeping at most `each` groups."""
     shown = found[:each]
@@ -506,12 +550,14 @@ def _stream(
         bytes=row.bytes,
         oldest=oldest.position if oldest else None,
         oldest_seconds=oldest.seconds if oldest else None,
-        groups=tuple(_group(group, next_entries, limit, writer) for group in shown),
+        groups=tuple(_group(group, next_entries, limit, writer, stalls.get(group.id)) for group in shown),
         more_groups=len(found) > each,
     )
 
 
-def _group(row: Any, next_entries: dict[int, Any], limit: int, writer: Writer | None) -> GroupState:
+def _group(
+    row: Any, next_entries: dict[int, Any], limit: int, writer: Writer | None, stall: Stall | None
+) -> GroupState:
     """Build a `GroupState` from the group's row. `next_entries` maps a position to the first entry after it."""
     oldest, waiting = next_entries.get(row.committed), next_entries.get(row.claimed)
     return GroupState(
@@ -535,6 +581,7 @@ def _group(row: Any, next_entries: dict[int, Any], limit: int, writer: Writer | 
         refusal=_refusal(row),
         holds=tuple(_holds(row, waiting, writer)),
         backoff=_backoff(row),
+        stall=stall,
     )
 
 

@@ -146,6 +146,7 @@ GROUPS = Statement(
     SELECT groups.id, groups.stream_id, groups.name, groups.handler, groups.keyed, groups.routes, groups.paused_at,
            groups.declared_at, groups.backoff_since, groups.backoff_until, groups.backoff_tries, groups.backoff_reason,
            extract(epoch FROM statement_timestamp() - groups.backoff_since)::float8 AS backoff_seconds,
+           statement_timestamp() - groups.created_at AS age,
            cursors.group_id IS NOT NULL AS has_cursor,
            coalesce(cursors.claimed, 0) AS claimed,
            greatest(
@@ -169,7 +170,8 @@ GROUPS = Statement(
     FROM unnest(%(streams)s::bigint[]) AS asked (stream_id)
     CROSS JOIN LATERAL (
         SELECT known.id, known.stream_id, known.name, known.handler, known.keyed, known.routes, known.paused_at,
-               known.declared_at, known.backoff_since, known.backoff_until, known.backoff_tries, known.backoff_reason
+               known.declared_at, known.backoff_since, known.backoff_until, known.backoff_tries, known.backoff_reason,
+               known.created_at
         FROM pgbus_stream_groups AS known
         WHERE known.stream_id = asked.stream_id
           AND (%(name)s::text IS NULL OR known.name = %(name)s::text)
@@ -250,6 +252,7 @@ ALARMS = Statement(
     sql="""
     SELECT stream.name AS stream, groups.name AS "group", groups.paused_at IS NOT NULL AS is_paused,
            groups.backoff_since IS NOT NULL AND groups.paused_at IS NULL AS backs_off,
+           statement_timestamp() - groups.created_at AS age,
            cursors.group_id IS NOT NULL AND (
                cursors.fence <> %(fence)s::smallint
                OR NOT coalesce(
@@ -271,7 +274,7 @@ ALARMS = Statement(
                ) AS may_hold_entries,
            dead.number AS dead
     FROM (
-        SELECT known.id, known.stream_id, known.name, known.paused_at, known.backoff_since
+        SELECT known.id, known.stream_id, known.name, known.paused_at, known.backoff_since, known.created_at
         FROM pgbus_stream_groups AS known
         ORDER BY known.id
         LIMIT %(most)s::int

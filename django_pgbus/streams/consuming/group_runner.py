@@ -137,6 +137,7 @@ class GroupRunner:
         self._recalling = False  # some of the held leases are being handed back because of a pause or a backoff
         self._waiting = 0
         self._busy = False
+        self._has_ended_call = False
         self._stopping = threading.Event()
         self._thread: threading.Thread | None = None
         self._running: WorkItem | None = None
@@ -159,6 +160,13 @@ class GroupRunner:
         """Return the leases on stream entries that this process holds for the consumer group. Thread-safe."""
         with self._lock:
             return list(self._held)
+
+    def take_progress(self) -> bool:
+        """Return whether a call of the handler has ended since the heartbeat last asked."""
+        if not self._has_ended_call:
+            return False
+        self._has_ended_call = False
+        return True
 
     def start(self) -> None:
         """Start the threads that the handler needs, or raise. Call this before a claim, so that a failure costs nothing."""
@@ -471,6 +479,7 @@ class GroupRunner:
                 self._watch.disarm()  # The interrupt may have cut the first call short.
                 raise
             finally:
+                self._has_ended_call = True
                 if not self.consumer.transactional:  # Commit hooks still need the tenant. `clean_up()` follows them.
                     reset_between_calls()
 
@@ -481,6 +490,7 @@ class GroupRunner:
             with self._watch.awaiting(held, timeout, self._on_deadline_set):
                 yield
         finally:
+            self._has_ended_call = True
             reset_between_calls()
 
     def call_attached(self, function: Callable[[], None]) -> None:

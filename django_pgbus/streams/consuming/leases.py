@@ -20,7 +20,7 @@ from typing import Any, Final
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.execution import aborting
 from django_pgbus.queues.leases import LeaseDoubt, last_confirmed
-from django_pgbus.streams import claiming_sql, range_sql
+from django_pgbus.streams import claiming_sql, range_sql, stalls_sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
 from django_pgbus.streams.consuming.progress import Checkpoint, Progress
 from django_pgbus.streams.partitions import in_autocommit
@@ -381,6 +381,19 @@ def renew(held: Collection[LeaseId], lease: float) -> set[LeaseId]:
     if ids:
         range_sql.RENEW_RETRY_ENTRIES.count(ids=ids, tokens=tokens, lease=f"{lease} seconds")
     return lost(held)
+
+
+def record_progress(held: Collection[StreamLease]) -> None:
+    """
+    Record that the threads which work through these leases have recently ended a call. See `streams/stalls.py`.
+
+    Locks: stream_cursors, stream_leases, stream_exceptions (skipping).
+    """
+    stalls_sql.RECORD_PROGRESS.count(
+        groups=list({lease.group.id for lease in held}),
+        tokens=list({lease.token for lease in held}),
+        ids=[id for lease in held for id, _ in lease.holds if id is not None],
+    )
 
 
 def lost(held: Collection[LeaseId]) -> set[LeaseId]:

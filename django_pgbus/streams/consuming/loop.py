@@ -157,6 +157,8 @@ class StreamLoop(ConnectedLoop):
                 lease.confirmed_at = sent
         if lost:
             self._on_lease_lost()
+        if advancing := [lease for runner in self._runners if runner.take_progress() for lease in runner.held()]:
+            leases.record_progress(advancing)
 
     def expire_unconfirmed(self) -> None:
         """Mark each lease on stream entries as lost if no heartbeat has renewed it in time."""

@@ -1,0 +1,311 @@
+"""A consumer group that does not advance is reported with its cause, and one that does raises no alarm."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+import uuid
+from datetime import timedelta
+
+import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+from django.utils.html import escape
+
+from django_pgbus import __version__
+from django_pgbus.brokers.config import MEMORY_TRANSPORT
+from django_pgbus.brokers.relays import relay
+from django_pgbus.models import ConsumerGroup, Cursor, EntryException, RangeLease, Release, RoutedEntry
+from django_pgbus.observability.mcp.tools import streams as mcp_streams
+from django_pgbus.reporting.health import health_report
+from django_pgbus.reporting.job_status import read_snapshot
+from django_pgbus.reporting.streams import STALL_TEXTS, GroupStatus, status_of
+from django_pgbus.streams import groups, resuming, retry_entries, stats
+from django_pgbus.streams.consumers import consumers
+from django_pgbus.streams.consuming import leases
+from django_pgbus.streams.stalls import StallCause
+from tests.support import rows
+from tests.support.consumer_groups import FOLLOW, _only_these, follow, top  # noqa: F401
+from tests.support.factories import EntryExceptionFactory, FailedEntryFactory, RangeLeaseFactory, WorkerFactory
+from tests.support.following import a_group
+from tests.support.running import a_worker
+from tests.support.sessions import execute, sessions
+from tests.support.stream_rows import a_stream, age, append, skip
+from tests.support.waiting import TIMEOUT_SECONDS, until
+
+pytestmark = pytest.mark.django_db(transaction=True)
+
+HOUR = timedelta(hours=1)
+TIMESTAMPS = {
+    "groups": ("created_at", "resumed_at"),
+    "cursors": ("anchored_at", "advanced_at"),
+    "leases": ("claimed_at", "advanced_at"),
+    "exceptions": ("due_at", "advanced_at"),
+}
+
+
+def declared(handler=None, *, stream="ledger", entries=10, claimed=0, **options):
+    log = a_stream(stream, entries=entries)
+    a_group(handler, stream=stream, **options)
+    Cursor.objects.filter(group__stream=log).update(claimed=claimed, anchor=claimed)
+    return log.groups.get()
+
+
+def let_pass(time=HOUR):
+    for table, columns in TIMESTAMPS.items():
+        for column in columns:
+            execute(f"UPDATE pgbus_stream_{table} SET {column} = {column} - %s", [time])
+    for group in ConsumerGroup.objects.all():
+        age(group.stream, time)
+
+
+def follower(version=__version__, **fields):
+    return WorkerFactory(streams="ledger/other, ledger/totals", version=version, **fields)
+
+
+def cause():
+    return next((stall.cause for stall in stats.alarms().stalled), None)
+
+
+def test_every_cause_has_a_text():
+    assert set(STALL_TEXTS) == set(StallCause)
+
+
+def test_a_group_without_a_worker_is_reported_after_five_minutes():
+    declared()
+    WorkerFactory(streams="")
+    follower(beat_at=rows.now() - HOUR)
+    let_pass(timedelta(minutes=4))
+    assert cause() is None
+    let_pass(timedelta(minutes=5))
+    assert cause() is StallCause.NO_WORKER
+    follow()
+    let_pass()
+    assert cause() is None
+
+
+def test_status_the_admin_and_mcp_agree(admin_client):
+    declared()
+    follower()
+    let_pass()
+    text = str(STALL_TEXTS[StallCause.UNKNOWN])
+    (problem,) = [one for one in health_report().problems if one.code == "stalled_group"]
+    assert "ledger/totals" in problem.text
+    assert text in problem.text
+    (state,) = stats.named("ledger").groups
+    assert status_of(state, followed=True) is GroupStatus.STALLED
+    assert text in mcp_streams.holds(state, read_snapshot())[0]
+    (alarm,) = [one for one in admin_client.get("/admin/pgbus/").context["warnings"] if one["code"] == problem.code]
+    assert alarm["url"].endswith("?group=totals#groups")
+    assert escape(text) in admin_client.get(alarm["url"]).content.decode()
+
+
+def test_a_relay_is_reported_once(settings):
+    settings.PGBUS = {"ORIGIN": "east", "BROKERS": {"default": {"TRANSPORT": MEMORY_TRANSPORT}}}
+    a_stream(entries=1)
+    relay("ledger", to="west", group="totals", start="beginning")
+    groups.declare([consumers["ledger", "totals"]])
+    let_pass()
+    assert [one.code for one in health_report().problems if "ledger/totals" in one.text] == ["unserved_relays"]
+    follower()
+    assert [one.code for one in health_report().problems if "ledger/totals" in one.text] == ["stalled_group"]
+
+
+def test_a_removed_group_needs_no_worker():
+    declared()
+    consumers.clear()
+    Release.objects.all().delete()
+    let_pass()
+    assert cause() is None
+
+
+def test_a_new_group_has_time_for_old_entries():
+    age(declared().stream, HOUR)
+    assert cause() is None
+
+
+@pytest.mark.parametrize("reason", ["paused", "backing off", "halted"])
+def test_a_stopped_group_is_not_reported_twice_nor_when_it_goes_on(reason):
+    declared()
+    if reason == "paused":
+        groups.pause("ledger", "totals")
+    elif reason == "halted":
+        Cursor.objects.update(epoch="another")
+    else:
+        ConsumerGroup.objects.update(backoff_since=rows.now(), backoff_until=rows.now())
+    let_pass()
+    assert cause() is None
+    assert stats.named("ledger").groups[0].stall is None
+    (groups.repair if reason == "halted" else groups.resume)("ledger", "totals")
+    assert cause() is None
+    let_pass()
+    assert cause() is StallCause.NO_WORKER
+
+
+def test_a_rewind_starts_the_time_again():
+    declared(claimed=10)
+    let_pass()
+    groups.rewind("ledger", "totals", 0)
+    assert cause() is None
+    let_pass()
+    assert cause() is StallCause.NO_WORKER
+
+
+def test_rolled_back_positions_and_a_fresh_entry_raise_no_alarm():
+    group = declared(claimed=10)
+    skip(group.stream, 3)
+    let_pass()
+    assert cause() is None
+    append(group.stream, "fresh")
+    assert cause() is None
+
+
+def test_the_sweep_of_anchors_is_no_progress():
+    group = declared(claimed=10)
+    skip(group.stream)
+    append(group.stream, "waits")
+    Cursor.objects.update(claimed=11)
+    let_pass()
+    assert resuming.anchor_all()
+    assert cause() is StallCause.NO_WORKER
+
+
+@pytest.mark.parametrize("attempts", [0, 1], ids=["snoozed", "failed"])
+def test_a_retry_and_the_entries_behind_it_count_once_it_is_due(attempts):
+    group = declared(entries=300, claimed=300)
+    EntryExceptionFactory(group=group, position=1, key="a", attempts=attempts, due_at=rows.now() + 1.5 * HOUR)
+    EntryException.objects.bulk_create(
+        EntryExceptionFactory.build(group=group, position=n, key="a") for n in range(2, 301)
+    )
+    let_pass()
+    assert cause() is None
+    let_pass()
+    assert cause() is StallCause.NO_WORKER
+
+
+def test_an_entry_whose_key_has_just_become_free_raises_no_alarm():
+    EntryExceptionFactory(group=declared(claimed=10), position=2, key="a")
+    follower()
+    let_pass()
+    assert cause() is None
+
+
+@pytest.mark.parametrize("kind", ["sync", "transactional", "async", "retries"])
+def test_a_hanging_call_is_reported_until_a_call_ends(kind):
+    started, permits = threading.Event(), threading.Semaphore(0)
+
+    def wait(entry):
+        started.set()
+        permits.acquire(timeout=TIMEOUT_SECONDS)
+
+    async def wait_async(entry):
+        await asyncio.to_thread(wait, entry)
+
+    handler = top(wait_async if kind == "async" else wait)
+    group = declared(handler, claimed=5 if kind == "retries" else 0, transactional=kind == "transactional")
+    for position in range(1, group.cursor.claimed + 1):
+        FailedEntryFactory(group=group, position=position, due_at=rows.now())
+    with a_worker(**FOLLOW, beat=0.05):
+        try:
+            until(started.is_set)
+            let_pass()
+            assert cause() is StallCause.HANGING_CALL
+            permits.release()
+            until(lambda: cause() is None)
+        finally:
+            permits.release(10)
+
+
+def test_a_hanging_call_is_reported_while_another_process_advances():
+    group = declared(claimed=10)
+    hanging = RangeLeaseFactory(group=group, low=0, high=5, worker=follower().id)
+    advancing = RangeLeaseFactory(group=group, low=5, high=10, worker=follower().id)
+    let_pass()
+    leases.record_progress([leases.find(groups.find("ledger", "totals"), advancing.token)])
+    assert cause() is StallCause.HANGING_CALL
+    hanging.delete()
+    assert cause() is None
+
+
+def test_claims_do_not_hide_a_crash_loop():
+    RangeLeaseFactory(group=declared(claimed=10), low=0, high=10, until=rows.now() - HOUR)
+    let_pass()
+    group = groups.find("ledger", "totals")
+    held = leases.reclaim(group, worker=follower().id, lease=30, token=uuid.uuid4())
+    Cursor.objects.update(anchored_at=rows.now())
+    assert cause() is StallCause.CRASHES
+    leases.split(held, {}, "")
+    let_pass()
+    (retry,) = retry_entries.claim(group, limit=1, token=uuid.uuid4(), lease=30)
+    retry_entries.begin(retry)
+    assert cause() is StallCause.CRASHES
+    leases.record_progress([retry])
+    assert cause() is None
+
+
+def test_an_open_transaction_is_named_unless_the_entries_behind_it_are_routed():
+    group = declared(claimed=10)
+    follower()
+    with sessions() as other:
+        other.open()
+        [(pid,)] = other.sql(
+            f"INSERT INTO pgbus_stream_{group.stream_id} (payload) VALUES ('1') RETURNING pg_backend_pid()"
+        )
+        append(group.stream, "behind")
+        let_pass()
+        (stall,) = stats.alarms().stalled
+        assert (stall.cause, stall.transaction) == (StallCause.OPEN_TRANSACTION, str(pid))
+        RoutedEntry.objects.create(group=group, position=12)
+        assert cause() is None
+
+
+def test_a_prepared_transaction_is_named():
+    if execute("SHOW max_prepared_transactions") == [("0",)]:
+        pytest.skip("The server allows no prepared transactions.")
+    group = declared(claimed=10)
+    follower()
+    execute("BEGIN")
+    execute(f"INSERT INTO pgbus_stream_{group.stream_id} (payload) VALUES ('1')")
+    execute("PREPARE TRANSACTION 'stalling'")
+    try:
+        append(group.stream, "behind")
+        let_pass()
+        (stall,) = stats.alarms().stalled
+    finally:
+        execute("ROLLBACK PREPARED 'stalling'")
+    assert (stall.cause, stall.transaction) == (StallCause.PREPARED_TRANSACTION, "stalling")
+
+
+@pytest.mark.parametrize("fields", [{"version": "0.6.0"}, {"lease": 6 * HOUR}], ids=["old release", "rare heartbeats"])
+def test_a_worker_that_cannot_have_recorded_its_calls_raises_no_alarm(fields):
+    RangeLeaseFactory(group=declared(claimed=5), low=0, high=5, worker=follower(**fields).id)
+    let_pass()
+    assert cause() is None
+
+
+def test_a_recent_claim_is_progress():
+    declared(claimed=5)
+    let_pass()
+    Cursor.objects.update(anchored_at=rows.now())
+    assert cause() is None
+
+
+def test_recording_progress_skips_locked_rows_and_changes_no_index():
+    lease = RangeLeaseFactory(group=declared(claimed=5), low=0, high=5)
+    with sessions() as other:
+        other.open()
+        other.sql("SELECT 1 FROM pgbus_stream_cursors, pgbus_stream_leases FOR UPDATE")
+        leases.record_progress([leases.find(groups.find("ledger", "totals"), lease.token)])
+    assert RangeLease.objects.get().advanced_at is None
+    assert not execute("SELECT 1 FROM pg_indexes WHERE tablename ~ '^pgbus_stream' AND indexdef ~ 'advanced_at'")
+
+
+def test_the_query_count_does_not_grow_with_the_stalled_groups():
+    counts = set()
+    for number in range(1, 4):
+        declared(stream=f"stream{number}")
+        let_pass()
+        with CaptureQueriesContext(connection) as queries:
+            assert len(stats.alarms().stalled) == number
+        counts.add(len(queries))
+    assert len(counts) == 1
