@@ -291,6 +291,25 @@ def test_on_call_see_that_all_is_well(admin_client: Client, monkeypatch: pytest.
     assert "Nothing needs attention." in shown(admin_client).content.decode()
 
 
+@pytest.mark.parametrize("table", ["queues", "workers", "streams", "database"])
+def test_without_an_alarm_the_headline_leads_to_marked_rows(
+    admin_client: Client, monkeypatch: pytest.MonkeyPatch, table: str
+) -> None:
+    monkeypatch.setattr(health, "find_problems", lambda found, name_workers: [])
+    monkeypatch.setattr(health, "has_many_dead_rows", lambda stats: table == "database")
+    StreamLog.objects.all().delete()
+    if table == "queues":
+        DelayedFactory(queue="unserved")
+    elif table == "workers":
+        WorkerFactory(state="draining")
+    elif table == "streams":
+        ConsumerGroupFactory(stream=a_stream(entries=1))
+    response = shown(admin_client)
+    assert [link["url"] for link in response.context["marked"]] == [f"#pgbus-{table}-title"]
+    assert f'id="pgbus-{table}-title"' in response.content.decode()
+    assert "Nothing needs attention." not in response.content.decode()
+
+
 def test_without_a_worker_the_page_shows_when_the_last_was_seen(admin_client: Client) -> None:
     assert alerts(admin_client, "no_workers")
     gone = WorkerFactory(beat_at=rows.now() - timedelta(minutes=5))

@@ -302,6 +302,17 @@ def test_a_gap_is_shown_with_the_oldest_transaction() -> None:
     assert "was rolled back" in held(stream)
 
 
+def test_the_errors_page_leads_permitted_users_to_dead_entries(admin_client: Client, login: Login) -> None:
+    stream = a_stream(entries=2)
+    DeadEntryFactory(group=ConsumerGroupFactory(stream=stream, cursor__claimed=2), position=1)
+    ConsumerGroupFactory(stream=stream, name="audit")
+    errors = reverse("admin:pgbus_error_changelist")
+    page = text(admin_client, errors)
+    assert address(stream, group="totals") + "#failed" in page
+    assert "ledger/audit" not in page
+    assert "ledger" not in text(login("view_deadletter"), errors)
+
+
 def test_a_final_gap_is_shown_as_passed_by_the_next_claim() -> None:
     stream = a_stream(entries=2)
     skip(stream)
