@@ -1,12 +1,14 @@
 """
 The Events page.
 
-It shows pending, failed and processed events, subscriptions, topics that no handler subscribes to, and idempotency
-claims (the records that keep a handler from processing an event twice).
+It shows who listens, what failed or found no handler, and the recent events. Below those are the pending jobs and the open
+idempotency claims (the records that keep a handler from processing an event twice). A search also lists finished jobs and
+completed claims.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final
@@ -23,17 +25,17 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.objects import ObjectActionAdmin
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs.event_copies import copy_rows, visible
-from django_pgbus.admin.jobs.labels import why_skipped
+from django_pgbus.admin.jobs.labels import MODELS, standing, why_skipped
 from django_pgbus.conf import database
 from django_pgbus.events import stats, subscriptions
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.models import Subscription
-from django_pgbus.events.stats import ClaimStats, Copy, Counts, Skipped
+from django_pgbus.events.stats import ClaimStats, Copy, Counters, Counts
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
-from django_pgbus.reporting.formatting import path_html
-from django_pgbus.reporting.job import published_event
+from django_pgbus.reporting.formatting import path_html, topic_html
+from django_pgbus.reporting.job import published_event, publishers_ids
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import listed_contents
 from django_pgbus.worker import stats as worker_stats
@@ -86,7 +88,9 @@ def _named(found: Subscription) -> dict[str, str]:
     return {"handler": formatting.printable(found.handler), "pattern": formatting.printable(found.pattern)}
 
 
-MAX_ROWS: Final = 15  # The most rows in each table of this page. The job lists show the rest.
+MAX_ROWS: Final = 15  # The most rows in a table of jobs or claims. The job lists show the rest.
+MAX_DEAD_LETTERS: Final = 5  # Without a search. More would push the recent events out of sight.
+MAX_RECENT_EVENTS: Final = 10
 MAX_SEARCH_LENGTH: Final = 300
 VIEW_CLAIMS: Final = "pgbus.view_processedevent"
 SKIP_REASON_LABELS: Final = {
@@ -136,18 +140,31 @@ class EventsAdmin(ObjectActionAdmin):
     def _list_context(self, request: HttpRequest, search: str, now: SystemSnapshot) -> dict[str, Any]:
         """Return the context for every section that the user may view."""
         section = partial(self._section, request, search, now)
-        counters = stats.counters()
-        # The numbers of events that handlers skipped as duplicates. These counts cannot be filtered by a search term, so
-        # they are hidden during a search.
-        skipped = [] if search else [one for one in counters.skipped if one.number]
-        return {
-            "cards": [] if search else self._cards(request, stats.counts(), skipped),
+        tables = {
+            "dead": section(stats.dead, {DeadLetter: _("Dead letters")}, MAX_ROWS if search else MAX_DEAD_LETTERS),
+            "recent": None if search else self._recent(request),
             "pending": section(stats.pending, {Message: _("Jobs"), Delayed: _("Delayed jobs")}),
-            "dead": section(stats.dead, {DeadLetter: _("Dead letters")}),
-            "processed": section(stats.processed, {Archived: _("Finished jobs")}),
-            "claims": self._claims(request, search, now, counters),
+            "processed": section(stats.processed, {Archived: _("Finished jobs")}) if search else None,
+            "claims": self._claims(request, search, now),
+        }
+        self._describe_events(request, [row for table in tables.values() if table for row in table["rows"]], now)
+        return {
+            **tables,
             "subscriptions": self._subscriptions(request, search, now),
             "unhandled": self._unhandled(search),
+            **({"cards": []} if search else self._totals(request)),
+        }
+
+    def _totals(self, request: HttpRequest) -> dict[str, Any]:
+        """Return the context for the counts. They cannot be filtered, so a search hides them."""
+        counters = stats.counters()
+        return {
+            "cards": self._cards(request, stats.counts(), counters),
+            "claim_counts": {
+                "running": formatting.count(counters.running),
+                "silent": formatting.count(counters.silent),
+                "completed": formatting.count(counters.completed),
+            },
             "skipped": [
                 {
                     "reason": SKIP_REASON_LABELS.get(one.reason, one.reason),
@@ -155,9 +172,42 @@ class EventsAdmin(ObjectActionAdmin):
                     "number": formatting.count(one.number),
                     "last": formatting.clock(one.last_at),
                 }
-                for one in skipped
+                for one in counters.skipped
+                if one.number
             ],
         }
+
+    # --- events -------------------------------------------------------------------------------------------
+
+    def _recent(self, request: HttpRequest) -> dict[str, Any] | None:
+        """Return the table of the latest events with jobs that the user may view, or None if the user may view no jobs."""
+        places = [place for place, model in MODELS.items() if self.link(request, model)]
+        if not places:
+            return None
+        rows = [
+            {
+                "event_id": event.event_id,
+                "event": str(event.event_id),
+                "event_url": self.link(request, Subscription, q=event.event_id),
+                "topic": topic_html(event.topic),
+                "published": formatting.clock(event.published_at),
+            }
+            for event in stats.recent(places, MAX_RECENT_EVENTS + 1)
+        ]
+        return formatting.first_rows(rows, MAX_RECENT_EVENTS)
+
+    def _describe_events(self, request: HttpRequest, rows: Sequence[dict[str, Any]], now: SystemSnapshot) -> None:
+        """Add to each row the publisher's id for its event, and the states of the event's jobs. This takes two queries."""
+        stored = stats.copies_by_event((row["event_id"] for row in rows), stats.MAX_COPIES + 1)
+        # A job that was not read may belong to a handler that calls a part of the id sensitive.
+        complete = {event: copies for event, copies in stored.items() if len(copies) <= stats.MAX_COPIES}
+        given_ids = publishers_ids(complete.values())
+        for row in rows:
+            event = row["event_id"]
+            copies = visible(self, request, stored[event])
+            if copies and event in given_ids:
+                row["event"] = formatting.printable(given_ids[event])
+            row["states"] = _count_states(copies, now, more=event not in complete)
 
     # --- copies -------------------------------------------------------------------------------------------
 
@@ -168,20 +218,21 @@ class EventsAdmin(ObjectActionAdmin):
         now: SystemSnapshot,
         find: Callable[[str, int], list[Copy]],
         lists: dict[type[Model], Any],
+        most: int = MAX_ROWS,
     ) -> dict[str, Any] | None:
         """Return a table of jobs with links to their `lists`, or None unless the user may view all of those."""
         links = [{"label": label, "url": self.link(request, model, kind="events")} for model, label in lists.items()]
         if not all(link["url"] for link in links):
             return None
-        return {**self._table(request, find(search, MAX_ROWS + 1), MAX_ROWS, now), "lists": links}
+        return {**self._table(request, find(search, most + 1), most, now), "lists": links}
 
     def _table(self, request: HttpRequest, copies: list[Copy], most: int, now: SystemSnapshot) -> dict[str, Any]:
         errors = listed_contents(copy for copy in copies if copy.place == "dead")
         return formatting.first_rows(copy_rows(self, request, visible(self, request, copies), now, errors), most)
 
-    def _cards(self, request: HttpRequest, counts: Counts, skipped: Sequence[Skipped]) -> list[dict[str, Any]]:
+    def _cards(self, request: HttpRequest, counts: Counts, counters: Counters) -> list[dict[str, Any]]:
         card = partial(self.card, request, kind="events")
-        total = sum((one.number for one in skipped), Count(0))
+        total = sum((one.number for one in counters.skipped), Count(0))
         return [
             card(ngettext("ready", "ready", counts.ready.number), counts.ready, Message, state="ready"),
             card(ngettext("running", "running", counts.running.number), counts.running, Message, state="running"),
@@ -189,6 +240,12 @@ class EventsAdmin(ObjectActionAdmin):
             {
                 **card(ngettext("dead letter", "dead letters", counts.dead.number), counts.dead, DeadLetter),
                 "alarm": bool(counts.dead),
+            },
+            {
+                "label": gettext("no handler"),
+                "number": formatting.count(counters.unrouted),
+                "url": "#unhandled" if counters.unrouted else "",
+                "alarm": bool(counters.unrouted),
             },
             card(ngettext("processed", "processed", counts.processed.number), counts.processed, Archived),
             {
@@ -200,19 +257,11 @@ class EventsAdmin(ObjectActionAdmin):
 
     # --- claims -------------------------------------------------------------------------------------------
 
-    def _claims(
-        self, request: HttpRequest, search: str, now: SystemSnapshot, counts: stats.Counters
-    ) -> dict[str, Any] | None:
+    def _claims(self, request: HttpRequest, search: str, now: SystemSnapshot) -> dict[str, Any] | None:
         if not self.has_all(request, VIEW_CLAIMS):
             return None
-        return {
-            **formatting.first_rows(
-                [self._claim(request, claim, now) for claim in stats.claims(search, MAX_ROWS + 1)], MAX_ROWS
-            ),
-            "running": formatting.count(counts.running),
-            "silent": formatting.count(counts.silent),
-            "completed": formatting.count(counts.completed),
-        }
+        claims = [claim for claim in stats.claims(search, MAX_ROWS + 1) if search or claim.completed_at is None]
+        return formatting.first_rows([self._claim(request, claim, now) for claim in claims], MAX_ROWS)
 
     def _claim(self, request: HttpRequest, claim: ClaimStats, now: SystemSnapshot) -> dict[str, Any]:
         """Return the row for an idempotency claim: the record that a handler is processing or has processed an event."""
@@ -228,6 +277,7 @@ class EventsAdmin(ObjectActionAdmin):
             kind, state = "running", gettext("running, leased until %(time)s")
         return {
             "path": path_html(claim.handler),
+            "event_id": claim.event_id,
             "event": str(claim.event_id),
             "event_url": self.link(request, Subscription, q=claim.event_id),
             "kind": kind,
@@ -276,6 +326,16 @@ class EventsAdmin(ObjectActionAdmin):
             ],
             "most": formatting.number(len(shown)) if len(found) > len(shown) else "",
         }
+
+
+def _count_states(copies: Sequence[Copy], now: SystemSnapshot, *, more: bool) -> list[dict[str, str]]:
+    """Return the number of jobs in each state. If the event has `more` jobs, each number is a lower bound."""
+    statuses = [standing(copy, now) for copy in copies]
+    numbers = Counter((status.kind.value, str(status.state)) for status in statuses)
+    return [
+        {"kind": kind, "state": state, "number": formatting.count(Count(number, more=more))}
+        for (kind, state), number in numbers.items()
+    ]
 
 
 def _serving(queue: str, now: SystemSnapshot) -> dict[str, str]:

@@ -23,7 +23,8 @@ from django_pgbus.queues.stats import MAX_COUNT, Count
 
 MAX_COPIES: Final = 50
 MAX_SUBSCRIPTIONS: Final = 200
-MAX_SEARCHED_ROWS: Final = 10_000  # a text search reads at most this many rows
+MAX_SEARCHED_ROWS: Final = 10_000  # a list or a text search reads at most this many rows of an index
+MAX_RECENT_COPIES: Final = 1_000  # the recent events are taken from this many handler jobs of each table
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,6 +74,15 @@ class Copy:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class RecentEvent:
+    """An event with stored jobs. If its id was published repeatedly, the topic and time are the latest ones."""
+
+    event_id: UUID
+    topic: str | None
+    published_at: datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class SubscriptionStats:
     """A handler's subscription to one topic pattern."""
 
@@ -114,6 +124,12 @@ def processed(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
     return [_copy(row) for row in stats_sql.PROCESSED.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most)]
 
 
+def recent(places: Iterable[str], most: int) -> list[RecentEvent]:
+    """Return the latest events that have a job in one of the `places` (see `Copy`), newest first."""
+    rows = stats_sql.RECENT.rows(places=list(places), reach=MAX_SEARCHED_ROWS, most=MAX_RECENT_COPIES, events=most)
+    return [RecentEvent(**row._asdict()) for row in rows]
+
+
 def find_id(text: str) -> UUID | None:
     """
     Return the event id that a search text stands for, or None.
@@ -133,7 +149,16 @@ def find_id(text: str) -> UUID | None:
 
 def copies(event: UUID, most: int = MAX_COPIES) -> list[Copy]:
     """Return the handler jobs of one event in any state, ordered by job id."""
-    return [_copy(row) for row in stats_sql.COPIES.rows(event=event, most=most)]
+    return copies_by_event([event], most)[event]
+
+
+def copies_by_event(events: Iterable[UUID], most: int = MAX_COPIES) -> dict[UUID, list[Copy]]:
+    """Return up to `most` handler jobs of each event, ordered by job id."""
+    found: dict[UUID, list[Copy]] = {event: [] for event in events}
+    if found:
+        for row in stats_sql.COPIES.rows(events=list(found), most=most):
+            found[row.event_id].append(_copy(row))
+    return found
 
 
 def subscriptions(text: str = "", most: int = MAX_SUBSCRIPTIONS) -> list[SubscriptionStats]:

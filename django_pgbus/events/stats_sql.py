@@ -1,10 +1,7 @@
 """
 The read-only statements behind `stats.py`. Each reads a bounded number of rows.
 
-Handler jobs are found through the partial (event_id, id) index of each job table, so other jobs do not slow the search.
-Generated event ids are time-ordered, so the index order is normally the publishing order. A text search covers only the
-first `reach` rows. The jobs of one event are selected with BETWEEN, so that only this index can provide the sort order
-(see `batches/sql.py`).
+Lists are ordered by job id, which is the publishing order. An event id has no order if the publisher chose it.
 """
 
 from django_pgbus.postgres import Statement
@@ -14,6 +11,39 @@ _PARKED_COLUMNS = """'parked' AS place, 'parked' AS state, parked.id, parked.eve
                    parked.queue, parked.attempts, parked.suspect, false AS discard_requested, NULL AS leased_until,
                    NULL AS worker, parked.due_at, '' AS reason, parked.key, parked.enqueued_at, NULL AS started_at,
                    NULL AS ended_at"""
+
+_MATCHES = "strpos(lower(topic), %(text)s::text) > 0 OR strpos(lower(task), %(text)s::text) > 0"
+_TABLES = {
+    "line": "pgbus_messages",
+    "delayed": "pgbus_delayed",
+    "parked": "pgbus_blocked_executions",
+    "dead": "pgbus_dead_letters",
+    "done": "pgbus_archive",
+}
+
+
+def _first_copies(table: str, direction: str, condition: str = _MATCHES) -> str:
+    """
+    Return a query for the ids of the first `most` handler jobs of a table that meet the condition.
+
+    No index holds only these jobs in order, because every event would pay for it. The query looks among the first `reach`
+    jobs of any kind. If it finds too few, it also sorts `reach` rows of the partial (event_id, id) index, so that tasks
+    cannot hide the events. Those rows are the first ones if the event ids were generated, and a sample otherwise.
+    """
+    jobs = f"SELECT id, event_id, topic, task FROM {table}"
+    first = f"ORDER BY id {direction} LIMIT %(most)s::int"
+    return f"""
+    WITH near AS (
+        SELECT id FROM ({jobs} ORDER BY id {direction} LIMIT %(reach)s::int) AS job
+        WHERE event_id IS NOT NULL AND ({condition}) {first}
+    )
+    SELECT id FROM near
+    UNION
+    SELECT id
+    FROM ({jobs} WHERE event_id IS NOT NULL ORDER BY event_id {direction}, id {direction} LIMIT %(reach)s::int) AS job
+    WHERE (SELECT count(*) FROM near) < %(most)s::int AND ({condition})
+    {first}"""
+
 
 # Count the event handlers' jobs in each state, up to `limit` + 1 per table. The oldest events are read first, so the
 # running jobs are usually counted even if the limit is reached.
@@ -66,127 +96,93 @@ COUNTS = Statement(
 )
 
 # List the unfinished handler jobs. The oldest events come first, because they are the most likely to be overdue.
-# Search up to `reach` rows of each table for `text`, and return up to `most`. 'line' stands for `pgbus_messages`.
+# Search each table for `text`, and return up to `most`. 'line' stands for `pgbus_messages`.
 PENDING = Statement(
     sql=f"""
     SELECT copy.place, copy.state, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts,
            copy.suspect, copy.discard_requested, copy.leased_until, copy.worker, copy.due_at, copy.reason, copy.key,
            copy.enqueued_at, copy.started_at, copy.ended_at
     FROM (
-        (
-            SELECT 'line' AS place, CASE WHEN line.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
-                   line.id, line.event_id, line.topic, line.task, line.queue, line.attempts, line.suspect,
-                   line.discard_requested, line.leased_until, line.worker, NULL::timestamptz AS due_at, '' AS reason,
-                   '' AS key, line.enqueued_at, line.claimed_at AS started_at, NULL::timestamptz AS ended_at
-            FROM (
-                SELECT message.id, message.event_id, message.topic, message.task, message.queue, message.attempts,
-                       message.suspect, message.discard_requested, message.leased_until, message.worker,
-                       message.enqueued_at, message.claimed_at
-                FROM pgbus_messages AS message
-                WHERE message.event_id IS NOT NULL
-                ORDER BY message.event_id, message.id
-                LIMIT %(reach)s::int
-            ) AS line
-            WHERE strpos(lower(line.topic), %(text)s::text) > 0
-               OR strpos(lower(line.task), %(text)s::text) > 0
-            ORDER BY line.event_id, line.id
-            LIMIT %(most)s::int
-        )
+        SELECT 'line' AS place, CASE WHEN line.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
+               line.id, line.event_id, line.topic, line.task, line.queue, line.attempts, line.suspect,
+               line.discard_requested, line.leased_until, line.worker, NULL::timestamptz AS due_at, '' AS reason,
+               '' AS key, line.enqueued_at, line.claimed_at AS started_at, NULL::timestamptz AS ended_at
+        FROM pgbus_messages AS line
+        WHERE line.id = ANY (ARRAY({_first_copies("pgbus_messages", "ASC")}))
         UNION ALL
-        (
-            SELECT 'delayed' AS place, 'delayed' AS state, later.id, later.event_id, later.topic, later.task,
-                   later.queue, later.attempts, false AS suspect, false AS discard_requested, NULL AS leased_until,
-                   NULL AS worker, later.due_at, later.reason, '' AS key, later.enqueued_at, NULL AS started_at,
-                   NULL AS ended_at
-            FROM (
-                SELECT delayed.id, delayed.event_id, delayed.topic, delayed.task, delayed.queue, delayed.attempts,
-                       delayed.due_at, delayed.reason, delayed.enqueued_at
-                FROM pgbus_delayed AS delayed
-                WHERE delayed.event_id IS NOT NULL
-                ORDER BY delayed.event_id, delayed.id
-                LIMIT %(reach)s::int
-            ) AS later
-            WHERE strpos(lower(later.topic), %(text)s::text) > 0
-               OR strpos(lower(later.task), %(text)s::text) > 0
-            ORDER BY later.event_id, later.id
-            LIMIT %(most)s::int
-        )
+        SELECT 'delayed' AS place, 'delayed' AS state, later.id, later.event_id, later.topic, later.task,
+               later.queue, later.attempts, false AS suspect, false AS discard_requested, NULL AS leased_until,
+               NULL AS worker, later.due_at, later.reason, '' AS key, later.enqueued_at, NULL AS started_at,
+               NULL AS ended_at
+        FROM pgbus_delayed AS later
+        WHERE later.id = ANY (ARRAY({_first_copies("pgbus_delayed", "ASC")}))
         UNION ALL
-        (
-            SELECT {_PARKED_COLUMNS}
-            FROM (
-                SELECT blocked.id, blocked.event_id, blocked.topic, blocked.task, blocked.queue, blocked.attempts,
-                       blocked.suspect, blocked.due_at, blocked.key, blocked.enqueued_at
-                FROM pgbus_blocked_executions AS blocked
-                WHERE blocked.event_id IS NOT NULL
-                ORDER BY blocked.event_id, blocked.id
-                LIMIT %(reach)s::int
-            ) AS parked
-            WHERE strpos(lower(parked.topic), %(text)s::text) > 0
-               OR strpos(lower(parked.task), %(text)s::text) > 0
-            ORDER BY parked.event_id, parked.id
-            LIMIT %(most)s::int
-        )
+        SELECT {_PARKED_COLUMNS}
+        FROM pgbus_blocked_executions AS parked
+        WHERE parked.id = ANY (ARRAY({_first_copies("pgbus_blocked_executions", "ASC")}))
     ) AS copy
-    ORDER BY copy.event_id, copy.id
+    ORDER BY copy.id
     LIMIT %(most)s::int
     """
 )
 
-# Search the dead letters of handlers for `text`, newest event first. Read up to `reach` rows and return up to `most`.
+# Search the dead letters of handlers for `text`, newest event first. Return up to `most`.
 DEAD = Statement(
-    sql="""
+    sql=f"""
     SELECT 'dead' AS place, 'dead' AS state, dead.id, dead.event_id, dead.topic, dead.task, dead.queue, dead.attempts,
            false AS suspect, false AS discard_requested, NULL::timestamptz AS leased_until, dead.worker,
            NULL::timestamptz AS due_at, dead.reason, '' AS key, dead.enqueued_at, dead.started_at,
            dead.died_at AS ended_at
-    FROM (
-        SELECT letter.id, letter.event_id, letter.topic, letter.task, letter.queue, letter.attempts, letter.worker,
-               letter.reason, letter.enqueued_at, letter.started_at, letter.died_at
-        FROM pgbus_dead_letters AS letter
-        WHERE letter.event_id IS NOT NULL
-        ORDER BY letter.event_id DESC, letter.id DESC
-        LIMIT %(reach)s::int
-    ) AS dead
-    WHERE strpos(lower(dead.topic), %(text)s::text) > 0
-       OR strpos(lower(dead.task), %(text)s::text) > 0
-    ORDER BY dead.event_id DESC, dead.id DESC
-    LIMIT %(most)s::int
+    FROM pgbus_dead_letters AS dead
+    WHERE dead.id = ANY (ARRAY({_first_copies("pgbus_dead_letters", "DESC")}))
+    ORDER BY dead.id DESC
     """
 )
 
-# Search the archived handler jobs for `text`, newest event first. Read up to `reach` rows and return up to `most`.
+# Search the archived handler jobs for `text`, newest event first. Return up to `most`.
 PROCESSED = Statement(
-    sql="""
+    sql=f"""
     SELECT 'done' AS place, done.outcome AS state, done.id, done.event_id, done.topic, done.task, done.queue,
            done.attempts, false AS suspect, false AS discard_requested, NULL::timestamptz AS leased_until, done.worker,
            NULL::timestamptz AS due_at, done.note AS reason, '' AS key, done.enqueued_at, done.started_at,
            done.finished_at AS ended_at
-    FROM (
-        SELECT archived.id, archived.event_id, archived.topic, archived.task, archived.queue, archived.attempts,
-               archived.worker, archived.outcome, archived.note, archived.enqueued_at, archived.started_at,
-               archived.finished_at
-        FROM pgbus_archive AS archived
-        WHERE archived.event_id IS NOT NULL
-        ORDER BY archived.event_id DESC, archived.id DESC
-        LIMIT %(reach)s::int
-    ) AS done
-    WHERE strpos(lower(done.topic), %(text)s::text) > 0
-       OR strpos(lower(done.task), %(text)s::text) > 0
-    ORDER BY done.event_id DESC, done.id DESC
-    LIMIT %(most)s::int
+    FROM pgbus_archive AS done
+    WHERE done.id = ANY (ARRAY({_first_copies("pgbus_archive", "DESC")}))
+    ORDER BY done.id DESC
     """
 )
 
-# List the handler jobs of one event. The statement uses a single snapshot, so a job that is moving between tables appears
-# exactly once.
+_NEWEST_COPIES = " UNION ALL ".join(
+    f"""
+    SELECT id, event_id, topic, enqueued_at FROM {table}
+    WHERE '{place}' = ANY (%(places)s::text[]) AND id = ANY (ARRAY({_first_copies(table, "DESC", "true")}))"""
+    for place, table in _TABLES.items()
+)
+
+# List the latest `events` events, each with its newest job, among the newest `most` handler jobs in each of the `places`.
+RECENT = Statement(
+    sql=f"""
+    SELECT newest.event_id, newest.topic, newest.enqueued_at AS published_at
+    FROM (
+        SELECT DISTINCT ON (event_id) id, event_id, topic, enqueued_at
+        FROM ({_NEWEST_COPIES}) AS copy
+        ORDER BY event_id, id DESC
+    ) AS newest
+    ORDER BY newest.enqueued_at DESC, newest.id DESC
+    LIMIT %(events)s::int
+    """
+)
+
+# List up to `most` handler jobs of each event. The statement uses a single snapshot, so a job that is moving between
+# tables appears exactly once.
 # BETWEEN is used instead of `=` so that only the (event_id, id) index can provide the sort order.
 COPIES = Statement(
     sql=f"""
     SELECT copy.place, copy.state, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts,
            copy.suspect, copy.discard_requested, copy.leased_until, copy.worker, copy.due_at, copy.reason, copy.key,
            copy.enqueued_at, copy.started_at, copy.ended_at
-    FROM (
+    FROM unnest(%(events)s::uuid[]) AS event (id)
+    CROSS JOIN LATERAL (
         (
             SELECT 'line' AS place, CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
                    message.id, message.event_id, message.topic, message.task, message.queue, message.attempts,
@@ -194,7 +190,7 @@ COPIES = Statement(
                    NULL::timestamptz AS due_at, '' AS reason, '' AS key, message.enqueued_at,
                    message.claimed_at AS started_at, NULL::timestamptz AS ended_at
             FROM pgbus_messages AS message
-            WHERE message.event_id BETWEEN %(event)s::uuid AND %(event)s::uuid
+            WHERE message.event_id BETWEEN event.id AND event.id
             ORDER BY message.event_id, message.id
             LIMIT %(most)s::int
         )
@@ -205,7 +201,7 @@ COPIES = Statement(
                    NULL AS worker, delayed.due_at, delayed.reason, '' AS key, delayed.enqueued_at, NULL AS started_at,
                    NULL AS ended_at
             FROM pgbus_delayed AS delayed
-            WHERE delayed.event_id BETWEEN %(event)s::uuid AND %(event)s::uuid
+            WHERE delayed.event_id BETWEEN event.id AND event.id
             ORDER BY delayed.event_id, delayed.id
             LIMIT %(most)s::int
         )
@@ -213,7 +209,7 @@ COPIES = Statement(
         (
             SELECT {_PARKED_COLUMNS}
             FROM pgbus_blocked_executions AS parked
-            WHERE parked.event_id BETWEEN %(event)s::uuid AND %(event)s::uuid
+            WHERE parked.event_id BETWEEN event.id AND event.id
             ORDER BY parked.event_id, parked.id
             LIMIT %(most)s::int
         )
@@ -224,7 +220,7 @@ COPIES = Statement(
                    letter.worker, NULL AS due_at, letter.reason, '' AS key, letter.enqueued_at, letter.started_at,
                    letter.died_at AS ended_at
             FROM pgbus_dead_letters AS letter
-            WHERE letter.event_id BETWEEN %(event)s::uuid AND %(event)s::uuid
+            WHERE letter.event_id BETWEEN event.id AND event.id
             ORDER BY letter.event_id, letter.id
             LIMIT %(most)s::int
         )
@@ -235,13 +231,14 @@ COPIES = Statement(
                    NULL AS leased_until, archived.worker, NULL AS due_at, archived.note AS reason, '' AS key,
                    archived.enqueued_at, archived.started_at, archived.finished_at AS ended_at
             FROM pgbus_archive AS archived
-            WHERE archived.event_id BETWEEN %(event)s::uuid AND %(event)s::uuid
+            WHERE archived.event_id BETWEEN event.id AND event.id
             ORDER BY archived.event_id, archived.id
             LIMIT %(most)s::int
         )
+        ORDER BY id
+        LIMIT %(most)s::int
     ) AS copy
     ORDER BY copy.id
-    LIMIT %(most)s::int
     """
 )
 

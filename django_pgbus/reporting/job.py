@@ -10,11 +10,12 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import cached_property
 from typing import Any, Final
+from uuid import UUID
 
 from django.utils.translation import gettext
 
@@ -30,12 +31,14 @@ from django_pgbus.jobs import stats as job_stats
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.progress import reporting
 from django_pgbus.progress.reporting import JobProgress
-from django_pgbus.reporting import external, job_status
+from django_pgbus.reporting import external, job_status, sql
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot
 from django_pgbus.reporting.keys import masked_jobs
 from django_pgbus.reporting.masking import (
     ELLIPSIS,
+    MAX_PREVIEWED_BYTES,
     UNREADABLE,
+    Codes,
     Contents,
     arguments_of,
     code_at,
@@ -328,14 +331,32 @@ def published_event(copies: Sequence[Copy]) -> ShownEvent:
 
     Otherwise a value that one handler hides could be read through another handler's job for the same event.
     """
-    codes = [code_at(path, None, copies[0].event_id) for path in {copy.task for copy in copies}]
-    if any(code.found is None for code in codes) or (job := job_stats.job(copies[0].id)) is None:
+    job = job_stats.job(copies[0].id)
+    return ShownEvent() if job is None else _shown_event(job.payload, copies, Codes())
+
+
+def publishers_ids(events: Iterable[Sequence[Copy]]) -> dict[UUID, str]:
+    """
+    Return the ids that publishers gave to events, masked as by `published_event()`, using one query.
+
+    Pass all jobs of each event. An event is left out if it has no such id, or if its payload is hidden or very large.
+    """
+    by_first_job = {copies[0].id: copies for copies in events if copies}
+    jobs = sql.PAYLOADS.rows(ids=list(by_first_job), max_bytes=MAX_PREVIEWED_BYTES) if by_first_job else []
+    codes = Codes()
+    shown = {job.event_id: _shown_event(job.payload, by_first_job[job.id], codes) for job in jobs if job.payload}
+    return {id: event.external_id for id, event in shown.items() if event.external_id}
+
+
+def _shown_event(payload: str, copies: Sequence[Copy], codes: Codes) -> ShownEvent:
+    handlers = [codes.of(path, None, copies[0].event_id) for path in {copy.task for copy in copies}]
+    if not all(handler.importable for handler in handlers):
         return ShownEvent()
     try:
-        shown = masked_event(job.payload, tuple(name for code in codes for name in code.sensitive))
+        shown = masked_event(payload, tuple(name for handler in handlers for name in handler.sensitive))
     except UNREADABLE:
         return ShownEvent()
-    return ShownEvent(document=shown.document, external_id=_publishers_id(job.payload, shown.secrets))
+    return ShownEvent(document=shown.document, external_id=_publishers_id(payload, shown.secrets))
 
 
 def _publishers_id(payload: str, secrets: list[Any] | None) -> str | None:

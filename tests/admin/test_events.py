@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import uuid
 from datetime import timedelta
 from html import unescape
@@ -20,6 +21,8 @@ from django_pgbus import publish
 from django_pgbus.admin.events import UNBIND
 from django_pgbus.admin.jobs.labels import SKIP_REASONS
 from django_pgbus.events import stats, stats_sql
+from django_pgbus.events.text_ids import id_from_text
+from django_pgbus.formats.document import with_external_id
 from django_pgbus.jobs import recover
 from django_pgbus.models import Archived, Message, Subscription
 from django_pgbus.postgres import Statement
@@ -109,6 +112,110 @@ def a_copy_everywhere(**fields: Any) -> dict[str, Any]:
     }
 
 
+def recent(client: Client) -> list[str]:
+    return [row["event"] for row in shown(client)["recent"]["rows"]]
+
+
+def counted_states(client: Client) -> list[list[tuple[str, str]]]:
+    return [[(one["state"], one["number"]) for one in row["states"]] for row in shown(client)["recent"]["rows"]]
+
+
+def webhook(id: str, payload: Any = None, **fields: Any) -> dict[str, Any]:
+    """Return the fields of a copy whose publisher gave the event's id."""
+    event = rows.event(payload, event_id=id_from_text(id), **fields)
+    return {**event, "payload": with_external_id(event["payload"], id)}
+
+
+# --- what happened lately -----------------------------------------------------------------------------
+
+
+def test_the_page_starts_with_who_listens_what_failed_and_what_happened(admin_client: Client) -> None:
+    sections = re.findall(r'<section aria-labelledby="(\w+)"', text(admin_client))
+    assert sections == ["subscriptions", "dead", "unhandled", "recent", "pending", "claims"]
+
+
+def test_recent_events_are_listed_once_in_order_under_the_publishers_id(admin_client: Client) -> None:
+    SubscriptionFactory()
+    SubscriptionFactory(handler=RECEIPT)
+    ids = [f"gateway:evt_{number}" for number in range(12)] + [str(uuid.UUID(int=1))]
+    for id in ids:
+        publish("orders.paid", event_id=id)
+    assert recent(admin_client) == ids[::-1][:10]
+
+    publish("orders.paid", event_id=ids[-2])
+    assert recent(admin_client)[:3] == [ids[-2], ids[-1], ids[-3]]
+    link = shown(admin_client)["recent"]["rows"][0]["event_url"]
+    assert len(admin_client.get(link).context["copies"]["rows"]) == 4
+
+
+def test_recent_events_show_only_the_jobs_that_the_user_may_view(admin_client: Client, login: Login) -> None:
+    ArchivedFactory.create_batch(2, **webhook("first"))
+    DeadLetterFactory(**webhook("first"))
+    DelayedFactory(**webhook("second"))
+    BlockedExecutionFactory(waits_for="feature", **webhook("third"))
+    ProcessedEventFactory(holder=RunningMessageFactory(**webhook("fourth")))
+    assert recent(admin_client) == ["fourth", "third", "second", "first"]
+    assert [number for _, number in counted_states(admin_client)[-1]] == ["2", "1"]
+    assert shown(admin_client)["claims"]["rows"][0]["event"] == "fourth"
+
+    reader = login("view_subscription", "view_archived", "view_processedevent")
+    assert counted_states(reader) == [[("succeeded", "2")]]
+    assert "fourth" not in text(reader)
+
+
+@pytest.mark.parametrize("later_tasks", [0, 6])
+@pytest.mark.parametrize(
+    ("make", "section"),
+    [
+        (MessageFactory, "pending"),
+        (DelayedFactory, "pending"),
+        (DeadLetterFactory, "dead"),
+        (ArchivedFactory, "processed"),
+    ],
+)
+def test_copies_keep_the_publishing_order_among_tasks(
+    make: Any, section: str, later_tasks: int, admin_client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(stats, "MAX_SEARCHED_ROWS", 6)
+    ids = [f"evt_{number}" for number in range(6)]
+    make.create_batch(3)
+    for id in ids:
+        make(**webhook(id))
+    make.create_batch(later_tasks)
+    listed = [row["event"] for row in shown(admin_client, q="orders")[section]["rows"]]
+    assert listed == (ids if section == "pending" else ids[::-1])
+    assert recent(admin_client) == ids[::-1]
+
+
+def test_the_newest_events_are_found_among_more_than_can_be_read(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(stats, "MAX_SEARCHED_ROWS", 3)
+    newest = [ArchivedFactory(**webhook(f"evt_{number}")).event_id for number in range(20)][::-1][:3]
+    assert [copy.event_id for copy in stats.processed(most=3)] == newest
+    assert [event.event_id for event in stats.recent(["done"], 3)] == newest
+
+
+@pytest.mark.parametrize(
+    ("handler", "earlier_jobs", "masked"), [(RECEIPT, 1, True), (rows.GONE_HANDLER, 1, False), (RECEIPT, 3, False)]
+)
+def test_a_listed_id_hides_what_any_handler_may_call_sensitive(
+    handler: str, earlier_jobs: int, masked: bool, login: Login, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(stats, "MAX_COPIES", 2)
+    event = webhook(f"paid:{SECRET}", {"token": SECRET})
+    DeadLetterFactory.create_batch(earlier_jobs, **event)
+    ArchivedFactory(**{**event, "task": handler})
+    reader = login("view_subscription", "view_deadletter")
+    assert recent(reader) == [f"paid:{MASK}" if masked else str(event["event_id"])]
+    assert SECRET not in text(reader)
+
+
+def test_a_card_counts_the_events_without_a_handler(admin_client: Client) -> None:
+    EventCountFactory(name="orders.lost", amount=3)
+    publish("nobody.hears")
+    (card,) = [card for card in shown(admin_client)["cards"] if card["url"] == "#unhandled"]
+    assert (card["number"], card["alarm"]) == ("4", True)
+
+
 # --- what waits, and why ------------------------------------------------------------------------------
 
 
@@ -147,7 +254,8 @@ def test_jobs_of_tasks_are_not_listed_as_events(admin_client: Client) -> None:
     for make in (MessageFactory, RunningMessageFactory, DelayedFactory, DeadLetterFactory, ArchivedFactory):
         make()
     context = shown(admin_client)
-    assert [context[name]["rows"] for name in ("pending", "dead", "processed")] == [[], [], []]
+    assert [context[name]["rows"] for name in ("pending", "dead", "recent")] == [[], [], []]
+    assert stats.processed() == []
     assert {card["number"] for card in context["cards"]} == {"0"}
 
 
@@ -162,6 +270,7 @@ def test_the_cards_show_counts_and_link_to_the_lists(admin_client: Client) -> No
         "running": "2",
         "delayed": "2",
         "dead letters": "2",
+        "no handler": "0",
         "processed": "2",
         "skipped": "3",
     }
@@ -195,7 +304,7 @@ def test_processed_and_dead_copies_are_listed_newest_event_first(admin_client: C
     ids = [uuid.UUID(int=nth) for nth in range(3)]
     done = [ArchivedFactory(**rows.event(event_id=id)).pk for id in ids]
     dead = [DeadLetterFactory(**rows.event(event_id=id)).pk for id in ids]
-    context = shown(admin_client)
+    context = shown(admin_client, q="orders")
     assert jobs(context["processed"]) == done[::-1]
     assert jobs(context["dead"]) == dead[::-1]
     assert "BrokenRow: line 1043" in context["dead"]["rows"][0]["error"]
@@ -215,7 +324,7 @@ def test_a_skipped_copy_shows_the_reason(note: str, why: str, admin_client: Clie
     assert states(admin_client, "archived") == {job.pk: "skipped"}
     assert found(admin_client, "archived", outcome="skipped") == [job.pk]
     assert why in page(admin_client, job)
-    assert why in text(admin_client)
+    assert why in text(admin_client, q=job.topic)
 
 
 def test_a_copy_that_waits_for_a_claim_is_found_among_the_delayed_jobs(admin_client: Client) -> None:
@@ -303,10 +412,11 @@ def test_claims_show_whether_their_holder_sends_heartbeats(admin_client: Client)
     ProcessedEventFactory(holder=DelayedFactory(delivery=1, **rows.event()), leased_until=late)
     ProcessedEventFactory(holder=RunningMessageFactory(**rows.event()), leased_until=late)  # its message was renewed
     ProcessedEventFactory(holder=ArchivedFactory(**rows.event()), leased_until=None, completed_at=late)
-    context = shown(admin_client)["claims"]
+    context = shown(admin_client, q=rows.HANDLER)["claims"]
     told = [row["state"].split()[0].rstrip(",") for row in context["rows"]]
     assert told == ["running", "unresponsive", "running", "completed"]
-    assert (context["running"], context["silent"], context["completed"]) == ("2", "1", "1")
+    assert jobs(shown(admin_client)["claims"]) == jobs(context)[:3], "only a search lists completed claims"
+    assert shown(admin_client)["claim_counts"] == {"running": "2", "silent": "1", "completed": "1"}
     for row in context["rows"]:
         assert admin_client.get(row["url"], follow=True).status_code == 200
 
@@ -334,7 +444,7 @@ def test_the_page_reads_the_rows_that_real_claims_write(admin_client: Client) ->
     publish("nobody.hears")
     context = shown(admin_client)
     assert jobs(context["pending"]) == [running.id]
-    assert jobs(context["processed"]) == [second.id]
+    assert jobs(shown(admin_client, q=second.task)["processed"]) == [second.id]
     assert [(row["job"], row["state"].split(",")[0]) for row in context["claims"]["rows"]] == [
         (str(running.id), "running")
     ]
@@ -342,7 +452,7 @@ def test_the_page_reads_the_rows_that_real_claims_write(admin_client: Client) ->
     assert [(row["topic"], row["handled"]) for row in context["unhandled"]["rows"]] == [("nobody.hears", False)]
     assert str(SKIP_REASONS["owned"]) in page(admin_client, Archived.objects.get(pk=second.id))
     complete(running)
-    (claim,) = shown(admin_client)["claims"]["rows"]
+    (claim,) = shown(admin_client, q=running.task)["claims"]["rows"]
     assert claim["state"].startswith("completed ")
 
 
@@ -434,7 +544,7 @@ def test_without_any_event_the_page_says_so(admin_client: Client) -> None:
     said = text(admin_client)
     for sentence in (
         "No events are waiting or running.",
-        "There are no claims.",
+        "No events are stored",
         "Every event had at least one handler.",
     ):
         assert sentence in said
@@ -493,7 +603,7 @@ def test_an_incomplete_event_is_shown_as_an_event_in_every_state(lacking: str, a
     listed = len(made) if lacking == "topic" else 0
     for query in ({}, {"q": rows.HANDLER}, {"q": "orders"}, {"q": str(event)}):
         context = shown(admin_client, **query)
-        sections = [context[name] for name in ("pending", "dead", "processed", "copies") if context.get(name)]
+        sections = [context[name] for name in ("pending", "dead", "recent", "processed", "copies") if context.get(name)]
         found = 0 if query == {"q": "orders"} else listed
         assert sum(len(section["rows"]) for section in sections) == found, query
         assert text(admin_client, **query).count("without a topic") == found
@@ -581,7 +691,8 @@ def test_each_section_requires_its_own_permission(login: Login) -> None:
     ProcessedEventFactory(holder=made["running"])
     event = made["ready"].event_id
     nothing = login("view_subscription", username="nothing")
-    context = shown(nothing)
+    assert [shown(nothing)[name] for name in ("pending", "dead", "recent", "claims")] == [None] * 4
+    context = shown(nothing, q=rows.HANDLER)
     assert [context[name] for name in ("pending", "dead", "processed", "claims")] == [None] * 4
     context = shown(nothing, q=event)
     assert (context["copies"]["rows"], context["claims"]) == ([], None)
@@ -590,7 +701,7 @@ def test_each_section_requires_its_own_permission(login: Login) -> None:
         ("view_archived", "processed"),
         ("view_processedevent", "claims"),
     ):
-        context = shown(login("view_subscription", codename, username=codename))
+        context = shown(login("view_subscription", codename, username=codename), q=rows.HANDLER)
         assert {name for name in ("pending", "dead", "processed", "claims") if context[name]} == {section}
     line = shown(login("view_subscription", "view_message", username="line"), q=event)
     assert jobs(line["copies"]) == [made["ready"].pk, made["running"].pk]
@@ -617,6 +728,7 @@ def test_untrusted_text_is_escaped(admin_client: Client) -> None:
     Subscription.objects.update(pattern=EVIL)
     SubscriptionFactory(pattern=EVIL, handler=SHORT, queue=SHORT, prefix="", suffix="", regex="^x$")
     EventCountFactory(name=EVIL)
+    DeadLetterFactory(**webhook(EVIL))
     EventCountFactory(name=EVIL, amount=1, status="skipped", reason="owned")
     for query in ({}, {"q": EVIL}, {"q": made["ready"].event_id}):
         harmless(admin_client, reverse(PAGE, query=query))
@@ -681,13 +793,16 @@ def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client) -> No
             assert visit(admin_client, page, times=1).complaint == ""
     assert asked[0] == asked[1]
     assert max(asked[0]) <= 20
-    assert [len(shown(admin_client)[name]["rows"]) for name in ("pending", "dead", "processed", "claims")] == [15] * 4
+    context = shown(admin_client)
+    assert [len(context[name]["rows"]) for name in ("dead", "recent", "pending", "claims")] == [5, 10, 15, 15]
+    context = shown(admin_client, q="a.b")
+    assert [len(context[name]["rows"]) for name in ("pending", "dead", "processed", "claims")] == [15] * 4
     assert len(shown(admin_client)["subscriptions"]["rows"]) == 200
     assert len(shown(admin_client)["unhandled"]["rows"]) == 50
 
 
 def test_an_event_search_among_many_other_jobs_uses_its_index() -> None:
-    """A million tasks beside ten events: no statement walks through the tasks."""
+    """A million tasks beside ten events: no statement walks through all the tasks."""
     with connection.cursor() as cursor:
         cursor.execute(
             "INSERT INTO pgbus_archive (queue, task, payload, outcome)"

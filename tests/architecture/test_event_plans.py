@@ -294,10 +294,29 @@ def test_purging_claims_reads_only_its_batch_and_not_the_messages_table(planner,
 @pytest.mark.parametrize("state", STATES)
 def test_listing_copies_does_not_read_all_parked_jobs(planner, state):
     planner.do(state, fill_claims)
-    given = {"event": uuid.UUID(int=1), "text": "", "reach": 100, "most": 50}
+    given = {"events": [uuid.UUID(int=1)], "text": "", "reach": 100, "most": 50}
     for statement in (stats_sql.PENDING, stats_sql.COPIES):
         found = planner.do(explained, statement.sql, given, analyze=True)
         assert rows_read(found, "pgbus_blocked_executions") <= given["reach"]
+
+
+@pytest.mark.parametrize("state", STATES)
+def test_the_lists_of_events_read_a_bounded_number_of_jobs(planner, state):
+    def fill():
+        fill_claims()
+        execute(FILL_COPIES.format(table="pgbus_archive", more=", outcome", values=", 'succeeded'"), [CLAIMS])
+
+    planner.do(state, fill)
+    limits = {"reach": 100, "most": 20}
+    searches = (stats_sql.PENDING, stats_sql.DEAD, stats_sql.PROCESSED)
+    for statement, given in (
+        *((search, {"text": text}) for search in searches for text in ("", "no match")),
+        (stats_sql.RECENT, {"places": ["line", "delayed", "parked", "dead", "done"], "events": 10}),
+        (stats_sql.COPIES, {"events": [uuid.UUID(int=number) for number in range(40)]}),
+    ):
+        found = planner.do(explained, statement.sql, limits | given, analyze=True)
+        for table in (*MORE, "pgbus_archive"):
+            assert rows_read(found, table) <= 2 * limits["reach"] + limits["most"], (table, given)
 
 
 def test_a_plan_cached_on_an_empty_table_still_finds_claims_by_key(planner):

@@ -37,7 +37,9 @@ EVENT_FIELD_REPLACEMENTS: Final[dict[str, tuple[str, ...]]] = {"enqueued": ("pub
 
 def visible(page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy]) -> list[Copy]:
     """Filter the jobs that deliver an event, keeping those in tables that the user may view."""
-    return [copy for copy in copies if page.link(request, job_labels.MODELS[copy.place])]
+    places = {copy.place for copy in copies}
+    allowed = {place for place in places if page.link(request, job_labels.MODELS[place])}
+    return [copy for copy in copies if copy.place in allowed]
 
 
 def copy_rows(
@@ -62,6 +64,7 @@ def copy_rows(
                 "name": formatting.printable(copy.task),
                 "importable": code.importable,
                 "queue": formatting.printable(copy.queue),
+                "event_id": copy.event_id,
                 "event": str(copy.event_id),
                 "event_url": page.link(request, Subscription, q=copy.event_id),
                 "standing": job_labels.standing(copy, situation),
