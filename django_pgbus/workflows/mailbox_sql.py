@@ -321,7 +321,12 @@ END_WAITS = Statement(
 
 # --- The sweep ------------------------------------------------------------------------------------------
 
-_NOT_WOKEN = "EXISTS (SELECT FROM pgbus_workflow_waits WHERE job_id = receiver.job_id OFFSET 0)"
+_NOT_WOKEN = """
+    SELECT true
+    FROM pgbus_workflow_waits AS pending
+    WHERE pending.job_id BETWEEN receiver.job_id AND receiver.job_id
+    ORDER BY pending.job_id
+"""
 
 # The key of an expired message is returned as NULL, unless it has yet to wake a job for which it is kept.
 UNCHECKED_MESSAGES = Statement(
