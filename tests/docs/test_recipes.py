@@ -37,6 +37,7 @@ class Upload(models.Model):
 TESTS = r"""
 import hmac
 import logging
+from datetime import timedelta
 from unittest import mock
 
 from django.contrib.auth.models import User
@@ -50,8 +51,10 @@ from post_office.models import Email
 import settings
 from blog import tasks, views
 from blog.models import Post, Upload
-from django_pgbus import cancel, get_progress
+from django_pgbus import cancel, get_progress, uniqueness
 from django_pgbus.testing import deliver_published, run_enqueued
+from tests.support.sessions import sessions
+from tests.support.waiting import TIMEOUT_SECONDS
 
 class Recipes(TestCase):
     def test_command(self):
@@ -101,6 +104,43 @@ class Recipes(TestCase):
         run_enqueued()
         self.assertJSONEqual(views.activity(request).content, {"export": None, "pending_posts": []})
 
+    def test_once_in_a_period(self):
+        for address in ("a@example.com", "a@example.com", "b@example.com"):
+            tasks.welcome_at_most_daily(address)
+            run_enqueued()
+        self.assertEqual([message.to for message in mail.outbox], [["a@example.com"], ["b@example.com"]])
+        run_enqueued(include_delayed=True)
+        tasks.welcome_at_most_daily("a@example.com")
+        run_enqueued()
+        self.assertEqual(len(mail.outbox), 3)
+
+class TwoConnections(TransactionTestCase):
+    def test_the_last_replacement_wins(self):
+        tomorrow = tasks.announce.using(run_after=timedelta(days=1))
+        tasks.replace(tomorrow, 7)
+        with sessions(2) as (first, second):
+            def cancel_after_the_other_request(holder):
+                patch.stop()
+                first.do(tasks.replace, tomorrow, 7)
+                return cancel(holder)
+
+            patch = mock.patch.object(tasks, "cancel", cancel_after_the_other_request)
+            patch.start()
+            last = second.do(tasks.replace, tasks.announce, 7)
+        self.assertEqual(uniqueness.holder("announce-7").id, last.id)
+        self.assertEqual([job.id for job in run_enqueued(include_delayed=True)], [last.id])
+
+    def test_a_job_waits_for_the_lock_of_a_view(self):
+        post, _ = Post.objects.bulk_create([Post(), Post()])
+        tasks.remove_untitled.enqueue()
+        with sessions() as worker:
+            with tasks.locked("posts"):
+                running = worker.begin(run_enqueued)
+                worker.wait_until_blocked()
+                Post.objects.filter(pk=post.pk).update(title="Kept")
+            running.result(TIMEOUT_SECONDS)
+        self.assertEqual(Post.objects.get().title, "Kept")
+
 class PostOffice(TransactionTestCase):  # Its command closes the connection.
     def test_only_mail_to_admins_skips_the_queue(self):
         name = "MAILERS" if hasattr(settings, "MAILERS") else "EMAIL_BACKEND"  # Django's test runner replaces it.
@@ -133,4 +173,4 @@ def test_the_recipes_pass_their_tests(tmp_path):
     command = [sys.executable, "-m", "django", "test", "--noinput"]
     done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "Ran 7 tests" in done.stderr
+    assert "Ran 10 tests" in done.stderr
