@@ -128,7 +128,7 @@ class Settings:
     )
     MAX_WORKFLOW_STEPS: int = _setting(10_000, "Maximum number of steps in one workflow job.", kind="count", low=1)
     WORKFLOW_MESSAGE_RETENTION: float = _setting(
-        7 * 86400.0, "How long a workflow message is kept if no job receives it.", unit="s", kind="duration", low=1
+        7 * 86400.0, "How long a workflow message is kept if no job awaits it.", unit="s", kind="duration", low=1
     )
     LISTEN_DATABASE: str | None = _setting(
         None, "Database alias that bypasses a pooler such as PgBouncer. Workers use it for LISTEN and internal queries."

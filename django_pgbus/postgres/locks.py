@@ -43,7 +43,7 @@ LOCK_ORDER: Final = {
     "stream_0": "A stream's entries (0 stands for its id). Only retention deletes them, once all groups have handled them.",
     "stream_groups": "Workers declare consumer groups when they start, and operators pause them.",
     "stream_cursors": "Claiming a range or rewinding locks the group's cursor, so ranges are assigned one at a time.",
-    "stream_leases": "Committing a range locks its lease, in the handler's transaction and after the handler's own writes.",
+    "stream_leases": "A transactional call locks its range's lease, after the handler's own writes.",
     "stream_keys": "The keys of a range are locked after the range's lease.",
     "stream_exceptions": "The retry entries of a range are locked after the range's lease.",
     "stream_routed": "The record of entries that were already routed is locked after the group's cursor.",

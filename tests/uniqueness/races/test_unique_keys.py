@@ -13,7 +13,7 @@ import pytest
 from django.db import OperationalError, connection, transaction
 from django.test.utils import CaptureQueriesContext
 
-from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, enqueue_many, set_concurrency_limit
+from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, cancel, enqueue_many, set_concurrency_limit
 from django_pgbus.jobs import end as job_end
 from django_pgbus.jobs import inserting
 from django_pgbus.jobs.outcomes import Rescheduled
@@ -394,6 +394,36 @@ def gone(key="a"):
     id = enqueue(unique, key)
     Message.objects.filter(id=id).delete()
     return id
+
+
+@pytest.mark.parametrize("end", [complete, dead_letter, requeue])
+def test_cancelling_before_discarding_the_lock_does_not_deadlock_with_the_worker(end):
+    delivery = started(unique, "a")
+    with sessions(2) as (person, worker):
+        person.open()
+        assert person.do(cancel, delivery.id)
+        ending = worker.begin(end, delivery)
+        assert waits(worker, ending)
+        assert run_without_blocking(person, discard_lock, "a", delivery.id) is True
+        person.commit()
+        ending.result(TIMEOUT_SECONDS)
+    assert keys() == {}
+    assert not Message.objects.exists()
+
+
+def test_discarding_the_lock_before_cancelling_can_deadlock_with_the_worker():
+    delivery = started(unique, "a")
+    with sessions(2) as (person, worker):
+        person.open()
+        assert person.do(discard_lock, "a", delivery.id)
+        ending = worker.begin(complete, delivery)
+        assert waits(worker, ending)
+        # Each now waits for the other. A lock timeout ends that sooner than PostgreSQL's deadlock detection.
+        person.sql("SET LOCAL lock_timeout = 10")
+        assert outcome_of(person.begin(cancel, delivery.id)) is OperationalError
+        person.roll_back()
+        ending.result(TIMEOUT_SECONDS)
+    assert keys() == {}
 
 
 def nowhere(table, alias):
