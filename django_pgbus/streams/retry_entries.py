@@ -65,15 +65,19 @@ class RetryEntry(StreamLease):
     backlog: dict[int, int] = field(default_factory=dict)
 
     @property
+    def _ids(self) -> list[int]:
+        return list({self.id, *self.backlog.values()})
+
+    @property
     def holds(self) -> list[LeaseId]:
         """Return the (id, token) pairs that identify the leases which the worker's heartbeat must renew."""
-        return [(id, self.token) for id in {self.id, *self.backlog.values()}]
+        return [(id, self.token) for id in self._ids]
 
     @property
     def unsent_ids(self) -> list[int]:
         """Return the ids of the rows that must still have the token, because no checkpoint can have stored them."""
         if self.progress is None:
-            return [id for id, _ in self.holds]
+            return self._ids
         return [id for position, id in self.backlog.items() if position not in self.progress.sent]
 
     def needs_any(self, missing: set[LeaseId]) -> bool:
