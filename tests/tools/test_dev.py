@@ -156,6 +156,14 @@ def test_bench_measures_a_backlog_in_every_run(postgres_programs, arguments, fig
 @pytest.mark.release
 @pytest.mark.processes
 @pytest.mark.timeout(300)
+def test_bench_disk_counts_what_each_kind_of_work_keeps(postgres_programs):
+    median = dev_json("bench", "disk", "--runs=1", "--jobs=1000")["median"]
+    assert 0 < median["entry"] < median["job"] < median["event"] < median["idempotent_event"]
+
+
+@pytest.mark.release
+@pytest.mark.processes
+@pytest.mark.timeout(300)
 def test_bench_heldkey_counts_the_buffers_of_each_round(postgres_programs):
     median = dev_json("bench", "heldkey", "--runs=1", "--jobs=10", "--parts=limited_held")["median"]
     assert list(median) == [f"limited_held_{name}" for name in (1, 2, 3, 4, "after")]

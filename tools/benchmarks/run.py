@@ -46,6 +46,7 @@ MAX_RUNS: Final = {
     "snapshot": None,
     "heldkey": 1,
     "idle": None,
+    "disk": 1,
     "growth": 1,
     "trips": 1,
     "commits": None,

@@ -58,7 +58,7 @@ def run(bench: Bench) -> Report:
         raise SystemExit(f"Unknown part: {', '.join(sorted(unknown))}. Expected some of {', '.join(PARTS)}.")
     runs: list[dict[str, Any]] = []
     checks = {"missing": 0, "doubled": 0, "out_of_order": 0}
-    with _environment(BENCH_STREAMS="1"):
+    with environment(BENCH_STREAMS="1"):
         for _ in bench.each_run():
             found: dict[str, Any] = {}
             if "paced" in parts:
@@ -106,7 +106,7 @@ def run(bench: Bench) -> Report:
 
 
 @contextlib.contextmanager
-def _environment(**variables: str) -> Iterator[None]:
+def environment(**variables: str) -> Iterator[None]:
     before = {name: os.environ.get(name) for name in variables}
     os.environ.update(variables)
     try:
@@ -190,7 +190,7 @@ def _flat_out(bench: Bench, seconds: float, checks: dict[str, int]) -> dict[str,
 
 def _transactional(bench: Bench, processes: int, entries: int, checks: dict[str, int]) -> dict[str, Any]:
     options = ("--streams", "bench/accounts", "--processes", str(processes))
-    with bench.fresh(OURS) as database, _environment(BENCH_TRANSACTIONAL="1"):
+    with bench.fresh(OURS) as database, environment(BENCH_TRANSACTIONAL="1"):
         OURS.run(bench.counters, database, "declare", module=MODULE)
         database.settle()
         with Worker(OURS, bench.counters, database, *options) as worker:
@@ -243,7 +243,7 @@ def _claims(bench: Bench, entries: int) -> dict[str, Any]:
         if number > 1 and entries // number < SMALLEST_PARTITION:
             break
         size = entries // number + 1
-        with _environment(BENCH_PARTITION=str(size)):
+        with environment(BENCH_PARTITION=str(size)):
             with bench.server.fresh(f"pgbus_streams_{number}", bench.install_ours) as database:
                 rates = OURS.run(bench.counters, database, "claims", entries, module=MODULE)
                 found |= {

@@ -50,6 +50,13 @@ def append(seconds: float, rate: float, batch: int) -> dict[str, float]:
     return {"count": count, "seconds": time.perf_counter() - began, "late": late}
 
 
+def fill(count: int) -> None:
+    """Declare the stream, and append so many entries."""
+    declare()
+    for start in range(0, count, LIMIT):
+        log.append_many([ARGUMENTS] * min(LIMIT, count - start))
+
+
 def append_each(seconds: float, gap: float) -> dict[str, float]:
     """Append one by one, with a pause; return how many."""
     began = time.perf_counter()
