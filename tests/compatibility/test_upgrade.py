@@ -1,3 +1,5 @@
+from unittest.mock import ANY
+
 from django_pgbus.tasks.masking import MASK
 from tests.compatibility.database import configured_server, connect, released_database, run_program
 
@@ -172,6 +174,36 @@ SCENARIOS_0_5_0 = {
     "stored_queues": ["default"],
     "stored_signature_accepts": ["1"],
 }
+# What the dumps of 0.6.0 and later add, together with the above.
+JOBS_0_6_0 = {
+    **JOBS_0_5_0,
+    "holds the index": job("SUCCESSFUL", True),
+    "save 1": job("FAILED"),  # replaced before the upgrade
+    "save 2": job("FAILED"),  # parked before the upgrade, and replaced after it
+    "save 3": job("SUCCESSFUL"),
+    "refreshing": job("SUCCESSFUL", errors=[WORKER_LOST]),
+    "dropped": job("FAILED"),
+    "retries without a slot": job("SUCCESSFUL", errors=[VALUE_ERROR]),
+    "overtook the retry": job("SUCCESSFUL"),
+    "will release its slot": job("READY", errors=[VALUE_ERROR]),
+    "will overtake": job("SUCCESSFUL"),
+    "logged privately": job("SUCCESSFUL", errors=[VALUE_ERROR]),
+}
+CALLS_0_6_0 = [
+    *CALLS_0_5_0,
+    *("save 3", "refreshing", "members.paid in north"),
+    *("retries without a slot", "will release its slot", "will overtake"),
+]
+EVENTS_0_6_0 = [*EVENTS_0_5_0, ["members.paid", "succeeded"]]
+SCENARIOS_0_6_0 = {
+    **SCENARIOS_0_5_0,
+    "key_holder": ["unique"],
+    "jobs_of_the_limit": ["will release its slot", "will overtake"],
+    "log_names_the_handler": True,
+    "ran_instead": {"dropped": "refreshing", "save 1": "save 3", "save 2": "save 3"},
+    "duplicates_with_a_start": [],
+    "external_ids": ["billing:Zoë-60"],
+}
 
 
 def drained(release):
@@ -275,36 +307,54 @@ def test_data_written_by_0_6_0_is_migrated_and_drained():
 
     assert_outcomes(
         outcomes,
-        jobs={
-            **JOBS_0_5_0,
-            "holds the index": job("SUCCESSFUL", True),
-            "save 1": job("FAILED"),  # replaced before the upgrade
-            "save 2": job("FAILED"),  # parked before the upgrade, and replaced after it
-            "save 3": job("SUCCESSFUL"),
-            "refreshing": job("SUCCESSFUL", errors=[WORKER_LOST]),
-            "dropped": job("FAILED"),
-            "retries without a slot": job("SUCCESSFUL", errors=[VALUE_ERROR]),
-            "overtook the retry": job("SUCCESSFUL"),
-            "will release its slot": job("READY", errors=[VALUE_ERROR]),
-            "will overtake": job("SUCCESSFUL"),
-            "logged privately": job("SUCCESSFUL", errors=[VALUE_ERROR]),
-        },
-        calls=[
-            *CALLS_0_5_0,
-            *("save 3", "refreshing", "members.paid in north"),
-            *("retries without a slot", "will release its slot", "will overtake"),
-        ],
+        jobs=JOBS_0_6_0,
+        calls=CALLS_0_6_0,
         rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 114, "Compensation": 0},
-        events=[*EVENTS_0_5_0, ["members.paid", "succeeded"]],
+        events=EVENTS_0_6_0,
         claims=8,
     )
     assert outcomes["exit_code"] == 1
+    assert outcomes["scenarios"] == SCENARIOS_0_6_0
+
+
+def test_data_written_by_0_7_0_is_migrated_and_drained():
+    outcomes = drained("0.7.0")
+
+    assert_outcomes(
+        outcomes,
+        jobs={
+            **JOBS_0_6_0,
+            "holds the printer": job("FAILED", errors=["django_pgbus.exceptions.JobCancelled"]),
+            "has the reservation": job("SUCCESSFUL"),
+            "behind the reservation": job("SUCCESSFUL"),
+            "feed 1": job("SUCCESSFUL"),
+            "feed 2": job("FAILED"),  # replaced while it waited for a slot
+            "feed 3": job("SUCCESSFUL"),
+            "woken long ago": job("SUCCESSFUL", "kept past its expiry"),
+            "first of a series": job("SUCCESSFUL", {"restarted_as": ANY}),
+        },
+        calls=[
+            *CALLS_0_6_0,
+            *("has the reservation", "behind the reservation", "feed 1", "feed 3"),
+            *(f"{group} {entry}" for group in ("atomic", "plain") for entry in ("a1", "a3", "d5", "e6")),
+        ],
+        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 123, "Compensation": 0},
+        events=EVENTS_0_6_0,
+        claims=8,
+    )
+    assert outcomes["exit_code"] == 1
+    order = outcomes["calls"].index
+    assert order("has the reservation") < order("behind the reservation")
+    assert order("atomic a1") < order("atomic a3")
+    assert order("plain a1") < order("plain a3")
     assert outcomes["scenarios"] == {
-        **SCENARIOS_0_5_0,
-        "key_holder": ["unique"],
-        "jobs_of_the_limit": ["will release its slot", "will overtake"],
-        "log_names_the_handler": True,
-        "ran_instead": {"dropped": "refreshing", "save 1": "save 3", "save 2": "save 3"},
-        "duplicates_with_a_start": [],
-        "external_ids": ["billing:Zoë-60"],
+        **SCENARIOS_0_6_0,
+        "reserved_for": ["has the reservation"],
+        "parked_in_outage": True,
+        "restarts_kept": 1,
+        "series_cancelled": True,
+        "open_ranges": [[4, 6], [4, 6]],
+        "postponed_entries": [[1, 0], [1, 0], [3, 0], [3, 0]],
+        "resumed_groups": ["plain"],
+        "lag_of_transfers": [0, 0],
     }

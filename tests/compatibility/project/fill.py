@@ -24,12 +24,20 @@ def query(statement):
         return cursor.fetchall() if cursor.description else None
 
 
-def kill_worker_during(calls):
+def is_ready_for_kill(calls, scenarios):
+    return (
+        calls <= {name for (name,) in query("SELECT name FROM app_calls")}
+        and not query(NOT_MARKED_STARTED)
+        and all(scenario.is_ready_for_kill() for scenario in scenarios if hasattr(scenario, "is_ready_for_kill"))
+    )
+
+
+def kill_worker_during(calls, scenarios):
     """Start a worker, and kill it once these calls have started, so that its leases stay in the tables."""
     supervisor = subprocess.Popen([*WORKER, "--threads=8"], stdout=sys.stderr)
     try:
         deadline = time.monotonic() + 60
-        while not calls <= {name for (name,) in query("SELECT name FROM app_calls")} or query(NOT_MARKED_STARTED):
+        while not is_ready_for_kill(calls, scenarios):
             assert time.monotonic() < deadline, f"The worker did not start all of {calls} within 60 seconds."
             time.sleep(0.1)
     finally:
@@ -81,7 +89,7 @@ def main():
     for scenario in scenarios():
         if hasattr(scenario, "before_kill"):
             running |= scenario.before_kill(enqueue)
-    kill_worker_during(running)
+    kill_worker_during(running, scenarios())
 
     enqueue(tasks.echo, "ready", value=["Zoë", 1, None])
     enqueue(tasks.echo.using(queue_name="mail", priority=10), "ready with priority")
