@@ -293,8 +293,8 @@ event_processed = Signal()  # delivery, seconds
 event_failed = Signal()  # delivery, exception, delay, traceback, exc_info
 
 # An idempotent handler skipped an event that it has already handled or is handling. `reason` is "owned", "completed" or
-# "cached". `age` is the seconds since the handler claimed the event, or None. `other_topic` is the topic of the event
-# that used the id first, if it is known and differs, or else None.
+# "cached". `age` is the seconds since the handler claimed the event ("owned") or completed it ("completed"), or None.
+# `other_topic` is the topic of the event that used the id first, if it is known and differs, or else None.
 event_skipped = Signal()  # delivery, reason, age, other_topic
 
 # An idempotent handler's job was delayed, without counting an attempt, because an earlier run for the same event may

@@ -61,7 +61,8 @@ def _event_skipped(
             *(job_label(delivery), other_topic, delivery.topic),
         )
         return
-    since = "" if age is None else f", claimed {age:.1f} s ago"
+    verb = "finished" if reason == "completed" else "claimed"
+    since = "" if age is None else f", {verb} {age:.1f} s ago"
     logger.info("%s was skipped as a duplicate: %s%s.", job_label(delivery), reason, since)
 
 

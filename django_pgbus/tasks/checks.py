@@ -92,6 +92,8 @@ def check_rules() -> Iterator[CheckMessage]:
         yield Warning(
             f"@{unused.decorator} on {unused.path} has no effect, because that function is not a @task.",
             hint="Move the work and the decorator to a @task function, and enqueue it from the handler or Celery task. "
+            "If order matters, enqueue it where you publish the event or send the Celery task, because those run in "
+            "any order. In a stream handler, use consume(key=...) for order. "
             "A decorator between this one and @task must use functools.wraps().",
             id="pgbus.W038",
         )
