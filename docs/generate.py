@@ -779,6 +779,9 @@ All tables are in the database that `PGBUS["DATABASE"]` names. You can read them
 API, the admin or `django_pgbus.tasks.lifecycle`, which keep related columns consistent. Job ids come from the sequence
 `pgbus_task_id`, and queue positions from `pgbus_position`. Columns are NOT NULL unless they are marked nullable.
 
+As an exception, you can delete stream entries, and most archived jobs with their logs and progress.
+[Erasing data](events.md#erasing-data) lists the supported deletions.
+
 Each stream also has a table `pgbus_stream_<id>`, partitioned by position, with the columns `position`, `appended_at` and
 `payload`. [The streams reference](streams.md) explains how other programs can write to it."""
 

@@ -100,6 +100,8 @@ def test_the_examples_run_without_a_warning(project):
         project.run(enqueue)
     assert project.run("python manage.py runworker --burst").count("Shipping order 7") == 1
 
+    assert project.paste("Streams").count("Booking 1250 cents") == 1
+
 
 @pytest.mark.release
 @pytest.mark.parametrize("version", ["5.2", "6.0", "6.1"])
