@@ -12,7 +12,7 @@ from django_pgbus.streams import group_sql
 from django_pgbus.streams.consumers import Consumer, consumer_of, consumers
 from django_pgbus.streams.stream import UNSET, streams
 from django_pgbus.tasks.declarations import all_kinds
-from django_pgbus.tasks.lookup import is_worker
+from django_pgbus.tasks.lookup import autodiscover, is_worker
 
 # How long the group of a deploy that never started a worker holds back retention.
 MAX_AWAITED: Final = timedelta(days=7)
@@ -83,6 +83,11 @@ def _first_in_use(view: known.View, kind: Kind, name: str) -> known.Found | None
 
 def _seconds_kept(stream: Declaration) -> float:
     return math.inf if (seconds := stream.terms["retention"]) is None else float(seconds)
+
+
+def import_groups() -> None:
+    """Import what a worker would. `consumer_of()` misses a group that is declared outside its handler's module."""
+    autodiscover(own.DISCOVERED, send_signal=False)
 
 
 def is_declared(stream: str, group: str, handler: str) -> bool:

@@ -2,7 +2,7 @@
 Decide which consumer groups are stalled, and why.
 
 A group is *stalled* if it has had entries to handle for `STALLED_AFTER` without progress, or if one of its calls has run
-for that long. Lag alone proves nothing, because a replay handles old entries.
+for that long and beyond its `timeout`. Lag alone proves nothing, because a replay handles old entries.
 
 Progress is a claim or the end of a call. The heartbeat records the latter on the group's cursor, and on every lease that
 the process holds for the group. Those leases share one thread, so one without recent progress shows that a call hangs,
@@ -18,6 +18,7 @@ from enum import StrEnum
 from typing import Any, Final
 
 from django_pgbus.streams import declarations, stalls_sql, stats_sql
+from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.logs_sql import log_table
 
 STALLED_AFTER: Final = timedelta(minutes=5)
@@ -62,6 +63,8 @@ def find_stalls(ids: Sequence[int]) -> dict[int, Stall]:
     quiet = [row for row in rows if _is_too_long(row.since_progress, row) or _is_too_long(row.longest_call, row)]
     if not quiet:
         return {}
+    if not all(consumer_of(row.stream, row.name, row.handler) for row in quiet):
+        declarations.import_groups()
     groups = [row.id for row in quiet]
     streams = sorted({row.stream_id for row in quiet})
     appenders = {row.stream: row for row in stats_sql.OLDEST_APPENDERS.rows(streams=streams)}
@@ -80,7 +83,7 @@ def find_stalls(ids: Sequence[int]) -> dict[int, Stall]:
 def _judge(group: Any, entry: Any, retry: Any, appender: Any) -> Stall | None:
     """Judge a group by its first unhandled entry, first due retry and oldest appender, each of which may be None."""
     if _is_too_long(group.longest_call, group):
-        return _stall(group, StallCause.HANGING_CALL, group.longest_call)
+        return None if _is_within_timeout(group) else _stall(group, StallCause.HANGING_CALL, group.longest_call)
     if retry and retry.was_postponed and group.has_worker:
         retry = None  # It has been due since it was postponed, but its key may only just have become free.
     has_crashed = group.has_crashed or (retry and retry.has_crashed)
@@ -105,6 +108,12 @@ def _judge(group: Any, entry: Any, retry: Any, appender: Any) -> Stall | None:
 def _is_too_long(duration: timedelta | None, group: Any) -> bool:
     """Allow at least one lease of the group's workers, because progress is only as recent as their heartbeats."""
     return duration is not None and duration >= max(STALLED_AFTER, group.lease or STALLED_AFTER)
+
+
+def _is_within_timeout(group: Any) -> bool:
+    """Return whether the group's handler declares that a call may take as long as its longest running one."""
+    consumer = consumer_of(group.stream, group.name, group.handler)
+    return bool(consumer and consumer.timeout and group.longest_call.total_seconds() < consumer.timeout)
 
 
 def _stall(group: Any, cause: StallCause, duration: timedelta, transaction: str = "") -> Stall:

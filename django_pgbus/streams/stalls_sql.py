@@ -2,6 +2,7 @@
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
+from django_pgbus.streams.stats_sql import RUNS_GROUP
 
 # A heartbeat sends this, so it skips locked rows. It changes no indexed column.
 RECORD_PROGRESS = Statement(
@@ -62,8 +63,7 @@ ACTIVITY = Statement(
     CROSS JOIN LATERAL (
         SELECT count(*) > 0 AS has_worker, bool_or({_IS_OLD_WORKER}) AS has_old, max(worker.lease) AS lease
         FROM pgbus_workers AS worker
-        WHERE worker.beat_at > statement_timestamp() - worker.lease
-          AND stream.name || '/' || groups.name = ANY (string_to_array(worker.streams, ', '))
+        WHERE {RUNS_GROUP}
     ) AS workers
     CROSS JOIN LATERAL (
         SELECT min(lease.low) AS low,

@@ -23,6 +23,7 @@ from django_pgbus.streams.stalls import STALLED_AFTER, Stall, find_stalls
 
 MAX_STREAMS: Final = 50
 MAX_GROUPS: Final = 200
+MAX_WATCHED_GROUPS: Final = 10_000  # The alarms cover this many groups of all streams together.
 MAX_PARTITIONS: Final = 1_000
 MAX_LISTED: Final = 50
 # The most groups per stream that overview() returns.
@@ -327,7 +328,7 @@ class Alarms:
 def alarms(dead_within: timedelta | None = None) -> Alarms:
     """Return the problems of all streams that need attention. `dead_within` omits older dead letters."""
     rows = stats_sql.ALARMS.rows(
-        dead_within=dead_within, fence=FENCE_VERSION, most=MAX_GROUPS, limit=OVERVIEW_COUNT_LIMIT
+        dead_within=dead_within, fence=FENCE_VERSION, most=MAX_WATCHED_GROUPS, limit=OVERVIEW_COUNT_LIMIT
     )
     stalls = find_stalls([row.id for row in rows if row.age >= STALLED_AFTER and not row.refuses])
     return Alarms(
@@ -342,7 +343,9 @@ def alarms(dead_within: timedelta | None = None) -> Alarms:
 
 def dead_by_group() -> list[DeadEntries]:
     """Return the groups that have dead letters, the one with the most first."""
-    rows = stats_sql.ALARMS.rows(dead_within=None, fence=FENCE_VERSION, most=MAX_GROUPS, limit=OVERVIEW_COUNT_LIMIT)
+    rows = stats_sql.ALARMS.rows(
+        dead_within=None, fence=FENCE_VERSION, most=MAX_WATCHED_GROUPS, limit=OVERVIEW_COUNT_LIMIT
+    )
     return [
         DeadEntries(
             stream_id=row.stream_id,

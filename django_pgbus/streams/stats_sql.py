@@ -246,10 +246,14 @@ GROUPS = Statement(
     """
 )
 
+# Whether `worker` is responsive and runs `groups` of `stream`. A name may contain a comma, so the list cannot be split.
+RUNS_GROUP = """worker.beat_at > statement_timestamp() - worker.lease
+    AND strpos(', ' || worker.streams || ', ', ', ' || stream.name || '/' || groups.name || ', ') > 0"""
+
 # Finds halted, paused and backing-off groups and dead letters without reading the stream tables, so it is cheap enough for
 # overview pages. `may_hold_entries` marks a group that retention waits for, and that no responsive worker runs.
 ALARMS = Statement(
-    sql="""
+    sql=f"""
     SELECT stream.name AS stream, groups.name AS "group", groups.paused_at IS NOT NULL AS is_paused,
            groups.backoff_since IS NOT NULL AND groups.paused_at IS NULL AS backs_off,
            statement_timestamp() - groups.created_at AS age,
@@ -267,11 +271,7 @@ ALARMS = Statement(
                AND NOT stream.drops_unhandled
                AND coalesce(cursors.committed, 0) < pg_sequence_last_value(log.sequence)
                AND has_table_privilege(to_regclass('pgbus_stream_' || groups.stream_id), 'SELECT')
-               AND stream.name || '/' || groups.name NOT IN (
-                   SELECT regexp_split_to_table(worker.streams, ', *')
-                   FROM pgbus_workers AS worker
-                   WHERE worker.beat_at > statement_timestamp() - worker.lease
-               ) AS may_hold_entries,
+               AND NOT EXISTS (SELECT FROM pgbus_workers AS worker WHERE {RUNS_GROUP}) AS may_hold_entries,
            dead.number AS dead
     FROM (
         SELECT known.id, known.stream_id, known.name, known.paused_at, known.backoff_since, known.created_at

@@ -17,6 +17,7 @@ from tests.support.factories import ConsumerGroupFactory
 from tests.support.locks_page import ask, confirm, logged
 from tests.support.markup import EVIL, harmless
 from tests.support.stream_rows import GONE_CONSUMER, a_stream, a_timed_stream, age, append, on_log
+from tests.support.unimported import unimported_streams  # noqa: F401
 
 pytestmark = pytest.mark.django_db
 SECRET = "tok_live_31337"
@@ -119,6 +120,17 @@ def test_the_keys_of_all_groups_are_masked_before_the_payload_is_cut(admin_clien
     assert "LP-17" in listing
     assert "the-end" not in listing
     assert "the-end" in page
+
+
+def test_the_keys_of_a_group_that_is_neither_stored_nor_imported_are_masked(admin_client, unimported_streams):  # noqa: F811
+    stream = a_stream()
+    append(stream, {"card": SECRET, "sku": "LP-17"})
+    unimported_streams.write_text(
+        "from django_pgbus import consume\n@consume('ledger', group='new', sensitive=['card'])\ndef new(entry): ..."
+    )
+    for page in both_pages(admin_client, stream):
+        assert SECRET not in page
+        assert "LP-17" in page
 
 
 @pytest.mark.parametrize("most_groups", [1, stats.MAX_GROUPS])

@@ -26,11 +26,18 @@ from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.stalls import StallCause
 from tests.support import rows
 from tests.support.consumer_groups import FOLLOW, _only_these, follow, top  # noqa: F401
-from tests.support.factories import EntryExceptionFactory, FailedEntryFactory, RangeLeaseFactory, WorkerFactory
+from tests.support.factories import (
+    ConsumerGroupFactory,
+    EntryExceptionFactory,
+    FailedEntryFactory,
+    RangeLeaseFactory,
+    WorkerFactory,
+)
 from tests.support.following import a_group
 from tests.support.running import a_worker
 from tests.support.sessions import execute, sessions
 from tests.support.stream_rows import a_stream, age, append, skip
+from tests.support.unimported import unimported_streams  # noqa: F401
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = pytest.mark.django_db(transaction=True)
@@ -117,6 +124,54 @@ def test_a_removed_group_needs_no_worker():
     Release.objects.all().delete()
     let_pass()
     assert cause() is None
+
+
+def test_a_group_is_reported_if_another_module_than_its_handlers_declares_it(unimported_streams):  # noqa: F811
+    declared()
+    consumers.clear()
+    Release.objects.all().delete()
+    unimported_streams.write_text(
+        "from django_pgbus import consume\n"
+        "from tests.support.following import nothing\n"
+        "consume('ledger', group='totals')(nothing)"
+    )
+    let_pass()
+    assert cause() is StallCause.NO_WORKER
+
+
+def test_the_alarms_cover_more_groups_than_a_page_lists():
+    idle = a_stream("idle")
+    ConsumerGroup.objects.bulk_create(
+        ConsumerGroupFactory.build(stream=idle, name=f"group{n}", cursor=None) for n in range(stats.MAX_GROUPS)
+    )
+    FailedEntryFactory(group=declared(claimed=5), position=1, status="dead")
+    let_pass(timedelta(minutes=10))
+    assert cause() is StallCause.NO_WORKER
+    assert [one.group for one in stats.dead_by_group()] == ["totals"]
+
+
+def test_the_worker_of_a_group_with_a_comma_is_found():
+    stream = declared(group="mail, sms").stream
+    stream.retention = HOUR / 2
+    stream.save()
+    WorkerFactory(streams="ledger/mail, sms, ledger/other", version=__version__)
+    let_pass()
+    assert cause() is StallCause.UNKNOWN
+    assert stats.alarms().holding_expired == ()
+
+
+def test_a_call_hangs_only_after_its_timeout():
+    RangeLeaseFactory(group=declared(claimed=5, timeout=1.5 * HOUR), low=0, high=5, worker=follower().id)
+    let_pass()
+    assert cause() is None
+    let_pass()
+    assert cause() is StallCause.HANGING_CALL
+
+
+def test_a_timeout_does_not_delay_the_alarm_while_no_call_runs():
+    RangeLeaseFactory(group=declared(claimed=5, timeout=2 * HOUR), low=0, high=5, until=rows.now() - HOUR)
+    let_pass()
+    assert cause() is StallCause.NO_WORKER
 
 
 def test_a_new_group_has_time_for_old_entries():

@@ -18,7 +18,7 @@ from django_pgbus.admin.streams.rewinding import REWIND
 from django_pgbus.brokers.remote import is_outbox
 from django_pgbus.reporting.inputs import parse_time
 from django_pgbus.reporting.masking import MAX_PREVIEW_CHARACTERS, MAX_PREVIEWED_BYTES, UNREADABLE, as_json
-from django_pgbus.streams import browsing
+from django_pgbus.streams import browsing, declarations
 from django_pgbus.streams.browsing import StoredEntry
 from django_pgbus.streams.consumers import consumer_of, consumers
 from django_pgbus.streams.stats import StreamState
@@ -45,6 +45,7 @@ class Masking:
             )
         if stream.more_groups:
             return cls(hidden_because=gettext("Payloads are hidden because this stream has too many groups to check."))
+        declarations.import_groups()
         for group in stream.groups:
             if consumer_of(stream.name, group.name, group.handler) is None:
                 reason = gettext(
