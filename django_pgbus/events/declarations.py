@@ -87,5 +87,7 @@ def _stored() -> set[str]:
     return {row.handler for row in sql.SUBSCRIPTIONS.rows(limit=MAX_SUBSCRIPTIONS)}
 
 
-HANDLERS: Final = Kind(name="handler", declared=_declared, resolve=_resolve, stored=_stored, handles=covers)
+HANDLERS: Final = Kind(
+    name="handler", declared=_declared, resolve=_resolve, stored=_stored, handles=covers, allows_late_alias=True
+)
 KINDS: Final = (HANDLERS,)

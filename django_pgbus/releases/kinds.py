@@ -28,6 +28,7 @@ class Kind:
         this code has for the same thing, or None. It may import modules, and must not raise.
     stored: returns further names to resolve, which releases of pgbus before 0.4.0 may have stored.
     handles: returns whether a declaration with these terms covers a detail of a job, such as its topic. See `needs.py`.
+    allows_late_alias: whether only workers store anything under a first name, so that it can change until one has run.
     """
 
     name: str
@@ -35,3 +36,4 @@ class Kind:
     resolve: Callable[[str, Declaration | None], str | None] = lambda name, declaration: None
     stored: Callable[[], Iterable[str]] = tuple
     handles: Callable[[Terms, str], bool] = lambda terms, detail: True
+    allows_late_alias: bool = False

@@ -98,12 +98,16 @@ class View:
     def identities(self, kind: str) -> Mapping[str, Identity]:
         """Return the identity of every name of this kind that a release mentions."""
         if kind not in self._identities:  # Finding them reads every declaration of every release.
-            in_use_first = sorted(self.releases, key=lambda release: release.state is State.GONE)
+            in_use_first = sorted(self.releases, key=lambda one: (one.state is State.GONE, self._was_skipped(one)))
             self._identities[kind] = renames.identities(
                 by_precedence=[release.declarations.get(kind, {}) for release in self.releases],
                 in_use_first=[release.declarations.get(kind, {}) for release in in_use_first],
             )
         return self._identities[kind]
+
+    def _was_skipped(self, release: Release) -> bool:
+        """Return whether no worker has run a release, and a later one has been deployed."""
+        return release.worked_at is None and any(other.deployed_at > release.deployed_at for other in self.releases)
 
     def in_force(self, kind: str, name: str) -> list[Found]:
         """Return the declarations of this name that are in force, the one whose terms apply first."""

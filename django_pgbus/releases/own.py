@@ -66,6 +66,8 @@ def declarations(kind: Kind, view: known.View) -> dict[str, Declaration]:
     for name, declaration in (declared := kind.declared()).items():  # Resolving may have imported more.
         earlier = aliases.get(name, [])
         first = view.identity(kind.name, name).first_name
+        if first == name and earlier and _is_late_alias(kind, view, name, earlier[0]):
+            first = None
         if first is None and earlier:  # This is the release that renames it.
             first = view.identity(kind.name, earlier[0]).first_name or earlier[0]
         # A name that has been given to something else no longer identifies its former owner.
@@ -73,6 +75,17 @@ def declarations(kind: Kind, view: known.View) -> dict[str, Declaration]:
             first = ""
         found[name] = declaration._replace(first_name=first, aliases=tuple(earlier))
     return found
+
+
+def _is_late_alias(kind: Kind, view: known.View, name: str, alias: str) -> bool:
+    """Return whether workers have run `alias`, and only `migrate` has seen it become `name` without leaving an alias."""
+    if not kind.allows_late_alias:
+        return False
+    if any({name, alias} <= release.declarations.get(kind.name, {}).keys() for release in view.releases):
+        return False  # The two have existed side by side, so this is a merge.
+    worked = [release.declarations.get(kind.name, {}) for release in view.releases if release.worked_at]
+    has_run_alone = any(name in declared and not declared[name].first_name for declared in worked)
+    return not has_run_alone and any(alias in declared for declared in worked)
 
 
 def _is_foreign(declaration: Declaration | None, view: known.View) -> bool:
