@@ -41,6 +41,7 @@ from tests.support.factories import (
 from tests.support.markup import EVIL, harmless
 from tests.support.sessions import exceed_statement_timeout, sessions
 from tests.support.stream_rows import a_stream
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.django_db
 
@@ -134,6 +135,7 @@ def test_the_cards_show_counts_and_link_to_the_lists(admin_client: Client) -> No
 
 
 def test_rates_cover_the_last_minutes_and_the_last_hour(admin_client: Client) -> None:
+    until(lambda: rows.now().second < 54, seconds=30)  # The rows and the page must see the same minute.
     RunCountFactory(minutes_ago=1, succeeded=30, failed=10)
     RunCountFactory(minutes_ago=3, succeeded=8, dead=2)
     RunCountFactory(minutes_ago=40, succeeded=140, dead=10)
