@@ -130,7 +130,8 @@ def _halted_groups(known: list[StreamState]) -> Iterator[Finding]:
 
 def _groups(known: list[StreamState]) -> Iterator[Finding]:
     """Report consumer groups that are not declared in code, are paused, have no worker, back off, or are far behind."""
-    followed, awaited = _followed(), _awaited()
+    workers = group_sql.FOLLOWERS.rows()
+    awaited = _awaited()
     for stream in known:
         if stream.more_groups:
             yield Finding(
@@ -158,7 +159,7 @@ def _groups(known: list[StreamState]) -> Iterator[Finding]:
                 )
             elif name in awaited:
                 continue  # `_never_followed()` reports it.
-            elif group.lag and group.refusal is None and name not in followed:
+            elif group.lag and group.refusal is None and not _followers(name, workers):
                 yield Finding(
                     Grade.FAIL,
                     "streams",
@@ -213,10 +214,12 @@ def _never_followed(known: list[StreamState]) -> Iterator[Finding]:
     pairs = sorted(pair for pair in consumers if pair[0] in existing)
     if not pairs:
         return
-    stored, followed, awaited = groups.stored(pairs), _followed(), _awaited()
+    stored = groups.stored(pairs)
+    workers = group_sql.FOLLOWERS.rows()
+    awaited = _awaited()
     for pair in pairs:
         name = "/".join(pair)
-        if (pair not in stored or name in awaited) and name not in followed:
+        if (pair not in stored or name in awaited) and not _followers(name, workers):
             yield Finding(
                 Grade.WARN,
                 "streams",
@@ -249,12 +252,9 @@ def _awaited() -> set[str]:
     return {row.name for row in group_sql.AWAITED_GROUPS.rows(age=timedelta(0))}
 
 
-def _followed() -> set[str]:
-    return {name for worker in group_sql.FOLLOWERS.rows() for name in _followed_by(worker)}
-
-
-def _followed_by(worker: Any) -> list[str]:
-    return [name.strip() for name in worker.streams.split(",")]
+def _followers(group: str, workers: list[Any]) -> list[str]:
+    """Return the names of the workers that run a group. Its name may contain a comma, so their lists cannot be split."""
+    return [worker.name for worker in workers if f", {group}, " in f", {worker.streams}, "]
 
 
 def _late(name: str, group: GroupState) -> Iterator[Finding]:
@@ -370,7 +370,7 @@ def _require_no_workers(name: str, group: int) -> None:
         "Stop the worker first, because its cached state could make it skip entries. If it has already exited, "
         "wait for its lease to expire or use --force."
     )
-    if followers := [worker.name for worker in group_sql.FOLLOWERS.rows() if name in _followed_by(worker)]:
+    if followers := _followers(name, group_sql.FOLLOWERS.rows()):
         raise CannotRepair(f"{name} is being consumed by {', '.join(followers)}. {stop}")
     if held := range_sql.HELD_RANGES.rows(group=group):
         raise CannotRepair(f"The worker {held[0].worker} holds an unexpired lease on a range of {name}. {stop}")
