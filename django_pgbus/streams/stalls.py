@@ -17,6 +17,7 @@ from datetime import timedelta
 from enum import StrEnum
 from typing import Any, Final
 
+from django_pgbus.postgres.shared_reads import read_once
 from django_pgbus.streams import declarations, stalls_sql, stats_sql
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.logs_sql import log_table
@@ -59,6 +60,20 @@ def find_stalls(ids: Sequence[int]) -> dict[int, Stall]:
 
     Groups that are paused or backing off have their own alarms, and one that was removed from the code needs no worker.
     """
+    verdicts = read_once(_page_verdicts)
+    unjudged = [id for id in ids if id not in verdicts]
+    found = _read_stalls(unjudged)
+    verdicts.update({id: found.get(id) for id in (*found, *unjudged)})
+    wanted = set(ids)
+    return {id: stall for id, stall in verdicts.items() if stall and id in wanted}
+
+
+def _page_verdicts() -> dict[int, Stall | None]:
+    """Return the verdicts by group id that a page's parts share, so that its alarms and its rows agree."""
+    return {}
+
+
+def _read_stalls(ids: Sequence[int]) -> dict[int, Stall]:
     rows = stalls_sql.ACTIVITY.rows(groups=list(ids), limit=MAX_SAMPLED_RETRIES) if ids else []
     quiet = [row for row in rows if _is_too_long(row.since_progress, row) or _is_too_long(row.longest_call, row)]
     if not quiet:

@@ -17,13 +17,14 @@ from django_pgbus.brokers.config import MEMORY_TRANSPORT
 from django_pgbus.brokers.relays import relay
 from django_pgbus.models import ConsumerGroup, Cursor, EntryException, RangeLease, Release, RoutedEntry
 from django_pgbus.observability.mcp.tools import streams as mcp_streams
+from django_pgbus.postgres.shared_reads import shared_reads
 from django_pgbus.reporting.health import health_report
 from django_pgbus.reporting.job_status import read_snapshot
 from django_pgbus.reporting.streams import STALL_TEXTS, GroupStatus, status_of
-from django_pgbus.streams import groups, resuming, retry_entries, stats
+from django_pgbus.streams import doctor, groups, resuming, retry_entries, stats
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import leases
-from django_pgbus.streams.stalls import StallCause
+from django_pgbus.streams.stalls import StallCause, find_stalls
 from tests.support import rows
 from tests.support.consumer_groups import FOLLOW, _only_these, follow, top  # noqa: F401
 from tests.support.factories import (
@@ -158,6 +159,23 @@ def test_the_worker_of_a_group_with_a_comma_is_found():
     let_pass()
     assert cause() is StallCause.UNKNOWN
     assert stats.alarms().holding_expired == ()
+
+
+def test_the_doctor_finds_the_worker_of_a_group_with_a_comma():
+    declared(group="mail, sms")
+    WorkerFactory(streams="ledger/mail, sms, ledger/other")
+    assert [finding for finding in doctor.check() if finding.where == "ledger/mail, sms"] == []
+
+
+def test_one_page_judges_a_group_once(django_assert_num_queries):
+    group = declared()
+    let_pass()
+    with shared_reads():
+        (stall,) = stats.alarms().stalled
+        with django_assert_num_queries(0):
+            assert find_stalls([group.id]) == {group.id: stall}
+    follow()
+    assert find_stalls([group.id]) == {}
 
 
 def test_a_call_hangs_only_after_its_timeout():
