@@ -32,6 +32,8 @@ from django_pgbus.streams.consuming.progress import Checkpoint
 # outcome, END_BACKLOG, takes time quadratic in the number of entries that remain unfinished.
 MAX_BACKLOG_ENTRIES: Final = 500
 
+MISSING_ENTRY_ERROR: Final = "The entry is no longer in the stream: it was deleted manually or by retention."
+
 
 class RetryOutcome(StrEnum):
     """The result of running the handler for one failed or postponed stream entry."""
@@ -57,7 +59,7 @@ class RetryEntry(StreamLease):
     position: int
     attempts: int
     key: str | None
-    row: Row | None  # None if retention has removed the entry from the stream.
+    row: Row | None  # None if the entry has been deleted from the stream.
     suspect: bool = False
     redriven: bool = False  # True if the entry was a dead letter.
     begun: bool = False  # True once `begin()` has counted the attempt.

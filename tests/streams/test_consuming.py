@@ -814,7 +814,7 @@ def test_an_entry_missing_from_the_log_is_a_dead_letter_with_that_reason():
     follow()
     (letter,) = failed()
     assert letter.status == "dead"
-    assert "retention removed it" in letter.traceback
+    assert "deleted manually or by retention" in letter.traceback
 
 
 def test_only_a_run_that_has_begun_counts_as_an_attempt():

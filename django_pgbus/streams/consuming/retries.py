@@ -61,7 +61,7 @@ def handle_retry(consumer: Consumer, retry: RetryEntry, control: RunControl) -> 
             consumer,
             retry,
             control,
-            describe(LookupError("The entry is no longer in the stream: retention removed it.")),
+            describe(LookupError(retry_entries.MISSING_ENTRY_ERROR)),
         )
     if retry.attempts > consumer.attempts:  # All attempts are used up, and the process exited during the last one.
         reason = f"The worker process exited during each of the {retry.attempts - 1} attempts to handle this entry."
@@ -71,7 +71,7 @@ def handle_retry(consumer: Consumer, retry: RetryEntry, control: RunControl) -> 
     if retry.suspect:
         retry_entries.release_backlog(retry)
     rows = retry_entries.gather_backlog(retry, min(consumer.limit, MAX_BACKLOG_ENTRIES))
-    # Handle the key's waiting entries together only if all are still in the stream. If retention has removed some,
+    # Handle the key's waiting entries together only if all are still in the stream. If some have been deleted,
     # handle only this entry. The worker's leases on the others expire, and they are then tried one by one.
     if rows and len(rows) == len(retry.backlog):
         control.report_leases()

@@ -78,7 +78,7 @@ def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, leas
                 retry_entries.dead_letter(
                     retry,
                     exception="builtins.LookupError",
-                    traceback="The entry is no longer in the stream: retention removed it.",
+                    traceback=retry_entries.MISSING_ENTRY_ERROR,
                 )
     return held is not None or bool(retries)
 
