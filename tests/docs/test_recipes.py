@@ -130,6 +130,19 @@ class TwoConnections(TransactionTestCase):
         self.assertEqual(uniqueness.holder("announce-7").id, last.id)
         self.assertEqual([job.id for job in run_enqueued(include_delayed=True)], [last.id])
 
+    def test_a_replacement_outlasts_many_lost_races(self):
+        rivals = iter(range(1, 21))
+
+        def cancel_and_lose_the_key(holder):
+            cancel(holder)
+            if next(rivals, None):
+                tasks.announce.enqueue(7)
+
+        tasks.announce.enqueue(7)
+        with mock.patch.object(tasks, "cancel", cancel_and_lose_the_key):
+            last = tasks.replace(tasks.announce, 7)
+        self.assertEqual([job.id for job in run_enqueued()], [last.id])
+
     def test_a_job_waits_for_the_lock_of_a_view(self):
         post, _ = Post.objects.bulk_create([Post(), Post()])
         tasks.remove_untitled.enqueue()
@@ -173,4 +186,4 @@ def test_the_recipes_pass_their_tests(tmp_path):
     command = [sys.executable, "-m", "django", "test", "--noinput"]
     done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "Ran 10 tests" in done.stderr
+    assert "Ran 11 tests" in done.stderr
