@@ -217,6 +217,7 @@ def fill_claims():
     execute(FILL_CLAIMS, [CLAIMS])
     for table, (more, values) in MORE.items():
         execute(FILL_COPIES.format(table=table, more=more, values=values), [CLAIMS])
+    execute(FILL_COPIES.format(table="pgbus_archive", more=", outcome", values=", 'succeeded'"), [CLAIMS])
 
 
 def wrong_ways(found):
@@ -302,11 +303,7 @@ def test_listing_copies_does_not_read_all_parked_jobs(planner, state):
 
 @pytest.mark.parametrize("state", STATES)
 def test_the_lists_of_events_read_a_bounded_number_of_jobs(planner, state):
-    def fill():
-        fill_claims()
-        execute(FILL_COPIES.format(table="pgbus_archive", more=", outcome", values=", 'succeeded'"), [CLAIMS])
-
-    planner.do(state, fill)
+    planner.do(state, fill_claims)
     limits = {"reach": 100, "most": 20}
     searches = (stats_sql.PENDING, stats_sql.DEAD, stats_sql.PROCESSED)
     for statement, given in (
