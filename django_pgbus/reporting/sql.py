@@ -666,6 +666,7 @@ PARKED_BY_TASK = Statement(
 # Finds the keys behind which due jobs are parked, and that no job has taken for `age`. A key that passes from job to job
 # is not listed, however long its backlog. Nor is one that was held for less than three average runs of the waiting task,
 # or whose holder is a dead letter, or that was paused. At most `reach` slots and waiters for uniqueness keys are read.
+# The averages are looked up in a map, because the planner expects few keys and would join each one to every task.
 STUCK_KEYS = Statement(
     sql="""
     WITH held AS (
@@ -703,16 +704,15 @@ STUCK_KEYS = Statement(
         ) AS waiter
         WHERE greatest(held.since, waiter.parked_at) < statement_timestamp() - %(age)s::interval
           AND held.since < statement_timestamp() - %(age)s::interval
+    ), usual AS (
+        SELECT task, sum(run_seconds) / greatest(sum(succeeded + failed + dead + snoozed), 1)::float8 AS seconds
+        FROM pgbus_run_counts
+        WHERE resolution = 'total'
+        GROUP BY task
     ), stuck AS (
         SELECT blocking.*
         FROM blocking
-        LEFT JOIN (
-            SELECT task, sum(run_seconds) / greatest(sum(succeeded + failed + dead + snoozed), 1)::float8 AS seconds
-            FROM pgbus_run_counts
-            WHERE resolution = 'total'
-            GROUP BY task
-        ) AS usual USING (task)
-        WHERE blocking.seconds > 3 * coalesce(usual.seconds, 0)
+        WHERE blocking.seconds > 3 * coalesce(((SELECT jsonb_object_agg(task, seconds) FROM usual) -> blocking.task)::float8, 0)
           AND (SELECT true FROM pgbus_dead_letters WHERE id = blocking.holder) IS NULL
           AND (SELECT value = 0 FROM pgbus_limit_overrides WHERE kind = waits_for AND key = blocking.key) IS NOT TRUE
         ORDER BY blocking.seconds DESC, blocking.key
