@@ -712,7 +712,8 @@ STUCK_KEYS = Statement(
     ), stuck AS (
         SELECT blocking.*
         FROM blocking
-        WHERE blocking.seconds > 3 * coalesce(((SELECT jsonb_object_agg(task, seconds) FROM usual) -> blocking.task)::float8, 0)
+        WHERE blocking.seconds
+              > 3 * coalesce(((SELECT jsonb_object_agg(task, seconds) FROM usual) -> blocking.task)::float8, 0)
           AND (SELECT true FROM pgbus_dead_letters WHERE id = blocking.holder) IS NULL
           AND (SELECT value = 0 FROM pgbus_limit_overrides WHERE kind = waits_for AND key = blocking.key) IS NOT TRUE
         ORDER BY blocking.seconds DESC, blocking.key
