@@ -9,6 +9,9 @@ from tests.support.factories import ConsumerGroupFactory
 from tests.support.stream_rows import a_stream
 
 WORK = "'tests.admin.tasks.import_order', 'default', '{\"args\": [1], \"kwargs\": {}}'::json"
+# Slots and keys belong to jobs that exist, because a page makes more queries to explain a holder that it finds.
+HOLDERS = """(SELECT id, row_number() OVER (ORDER BY id) AS n
+              FROM (SELECT id FROM pgbus_messages ORDER BY id DESC LIMIT %s) AS newest) AS holder"""
 SEED = [
     f"""INSERT INTO pgbus_messages (queue, priority, task, backend, payload)
         SELECT 'q' || n %% 5, 0, {WORK} FROM generate_series(1, %s) AS n""",
@@ -28,12 +31,10 @@ SEED = [
                'k' || n %% 150, statement_timestamp() - n * interval '1 s' FROM generate_series(1, %s) AS n""",
     """INSERT INTO pgbus_semaphores (key, capacity)
        SELECT 'k' || n, 1 FROM generate_series(1, %s) AS n ON CONFLICT DO NOTHING""",
-    """INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration)
-       SELECT (SELECT coalesce(max(message_id), 0) FROM pgbus_semaphore_slots) + n, 'k' || n,
-              (SELECT count(*) FROM pgbus_semaphore_slots) + n, 900
-       FROM generate_series(1, %s) AS n""",
-    """INSERT INTO pgbus_uniqueness_keys (key, message_id, strategy, queue)
-       SELECT 'u' || n, n, 'until_executed', 'q1' FROM generate_series(1, %s) AS n ON CONFLICT DO NOTHING""",
+    f"""INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration)
+        SELECT id, 'k' || n, (SELECT count(*) FROM pgbus_semaphore_slots) + n, 900 FROM {HOLDERS}""",
+    f"""INSERT INTO pgbus_uniqueness_keys (key, message_id, strategy, queue)
+        SELECT 'u' || n, id, 'until_executed', 'q1' FROM {HOLDERS} ON CONFLICT DO NOTHING""",
     """INSERT INTO pgbus_batches (properties, callbacks, total, finished_at)
        SELECT '{}', '{}', 3, CASE WHEN n %% 10 = 0 THEN statement_timestamp() END FROM generate_series(1, %s) AS n""",
     """INSERT INTO pgbus_batch_counts (batch_id, added)

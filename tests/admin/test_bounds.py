@@ -14,6 +14,7 @@ from django.urls import reverse
 
 from django_pgbus.admin.common import limits
 from django_pgbus.models import Archived, Batch, BlockedExecution, DeadLetter, Delayed, Message, StreamLog
+from django_pgbus.uniqueness.models import UniquenessKey
 from tests.admin.seeding import seed
 from tests.support.factories import WorkerFactory
 from tests.support.sessions import exceed_statement_timeout
@@ -51,7 +52,7 @@ LISTS = {
         "?o=6",
     ],
     "batch": ["", "?state=open", "?state=finished", "?q=1", "?q=nothing", "?o=0"],
-    "semaphore": ["", "?q=k1", "?q=nothing", "release/?key=k1", "discard_parked/?key=k1", "discard_lock/?key=u1&job=1"],
+    "semaphore": ["", "?q=k1", "?q=nothing", "release/?key=k1", "discard_parked/?key=k1"],
     "streamlog": ["", "?q=ledger", "?q=nothing"],
     "queuestate": [""],
     "worker": [""],
@@ -61,6 +62,8 @@ LISTS = {
 
 def pages() -> list[str]:
     addresses = [reverse(f"admin:pgbus_{model}_changelist") + query for model, all in LISTS.items() for query in all]
+    lock = {"key": "u1", "job": UniquenessKey.objects.get(key="u1").message_id}
+    addresses.append(reverse("admin:pgbus_semaphore_discard_lock", query=lock))
     batch = Batch.objects.order_by("pk").first()
     addresses.append(reverse("admin:pgbus_batch_change", args=[batch.pk]))
     stream = StreamLog.objects.get(name="ledger")
@@ -85,6 +88,15 @@ def asked(client: Client, *, job_lists: bool = True) -> dict[str, list[str]]:
             assert client.get(address, follow=True).status_code == 200, address
         found[re.sub(r"/\d+/", "/1/", address)] = [query["sql"] for query in queries.captured_queries]
     return found
+
+
+@pytest.mark.ci
+def test_no_page_exceeds_the_query_limit(admin_client: Client) -> None:
+    WorkerFactory()
+    StreamLog.objects.all().delete()
+    seed(10)
+    counts = {address: len(sent) for address, sent in asked(admin_client, job_lists=False).items()}
+    assert {address: count for address, count in counts.items() if count > measure.MOST_QUERIES} == {}
 
 
 @pytest.mark.release

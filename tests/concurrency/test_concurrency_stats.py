@@ -203,7 +203,7 @@ def test_the_query_count_does_not_grow_with_the_keys() -> None:
         with connection.cursor() as cursor:
             cursor.execute("DELETE FROM pgbus_semaphore_slots")
             cursor.execute("DELETE FROM pgbus_blocked_executions")
-    assert asked == [5, 5]
+    assert asked == [4, 4]
 
 
 @COMMITTED
