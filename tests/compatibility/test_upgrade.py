@@ -350,6 +350,7 @@ def test_data_written_by_0_7_0_is_migrated_and_drained():
     assert outcomes["scenarios"] == {
         **SCENARIOS_0_6_0,
         "reserved_for": ["has the reservation"],
+        "promoted_past_the_reservation": 0,
         "parked_in_outage": True,
         "restarts_kept": 1,
         "series_cancelled": True,

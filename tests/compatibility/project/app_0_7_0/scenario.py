@@ -10,6 +10,7 @@ from upgrade_app.tasks import echo
 
 from django_pgbus import Batch, cancel, models, uniqueness, workflows
 from django_pgbus.jobs import constraints, operations
+from django_pgbus.limits.promoting import promote_parked
 from django_pgbus.queues import sweeps
 from django_pgbus.streams import groups
 
@@ -63,8 +64,11 @@ def after_workers(enqueue, jobs):
 def after_upgrade(jobs):
     """Act on the migrated data before the worker starts, and return what was seen."""
     parked = operations.find(int(jobs["opened the breaker"]))
+    # The dump is older than a reservation lasts, and without one the two jobs may start in either order.
+    models.UniquenessKey.objects.filter(key="printer").update(created_at=F("created_at") + timedelta(hours=1))
     return {
         "reserved_for": uniqueness.holder("printer").args,
+        "promoted_past_the_reservation": promote_parked([], ["printer"]),
         "parked_in_outage": constraints.read(parked.constraints).parked_in_outage,
         "restarts_kept": ended_polls().count(),
         "series_cancelled": cancel(jobs["first of a series"]),
