@@ -60,6 +60,13 @@ LISTS = {
 }
 
 
+def seed_site(rows: int) -> None:
+    """Seed this many rows of each kind, with one worker and no other streams."""
+    WorkerFactory()
+    StreamLog.objects.all().delete()
+    seed(rows)
+
+
 def pages() -> list[str]:
     addresses = [reverse(f"admin:pgbus_{model}_changelist") + query for model, all in LISTS.items() for query in all]
     lock = {"key": "u1", "job": UniquenessKey.objects.get(key="u1").message_id}
@@ -92,23 +99,19 @@ def asked(client: Client, *, job_lists: bool = True) -> dict[str, list[str]]:
 
 @pytest.mark.ci
 def test_no_page_exceeds_the_query_limit(admin_client: Client) -> None:
-    WorkerFactory()
-    StreamLog.objects.all().delete()
-    seed(10)
+    seed_site(10)
     counts = {address: len(sent) for address, sent in asked(admin_client, job_lists=False).items()}
     assert {address: count for address, count in counts.items() if count > measure.MOST_QUERIES} == {}
 
 
 @pytest.mark.release
 def test_twenty_thousand_rows_take_as_many_queries_as_ten(admin_client: Client) -> None:
-    WorkerFactory()
-    StreamLog.objects.all().delete()
-    seed(10)
+    seed_site(10)
     few = {address: len(sent) for address, sent in asked(admin_client).items() if not JOB_LIST.search(address)}
     seed(20_000)
     many = {address: len(sent) for address, sent in asked(admin_client, job_lists=False).items()}
     assert many == few
-    assert max(many.values()) <= 25
+    assert max(many.values()) <= measure.MOST_QUERIES
     # A job list reads in steps until its page is full, so it has a limit instead of a constant number of queries.
     for address in filter(JOB_LIST.search, pages()):
         listed = measure.visit(admin_client, Page(address, address, scans=True), times=1)
@@ -122,9 +125,7 @@ def test_twenty_thousand_rows_take_as_many_queries_as_ten(admin_client: Client) 
 
 @pytest.mark.usefixtures("short_lists")
 def test_every_count_query_has_a_limit(admin_client: Client) -> None:
-    WorkerFactory()
-    StreamLog.objects.all().delete()
-    seed(60)
+    seed_site(60)
     for address, sent in asked(admin_client).items():
         for sql in sent:
             if re.search(r"count\(\*\)", sql, re.IGNORECASE):
