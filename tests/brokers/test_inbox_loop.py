@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import threading
+
 import pytest
 from django.core.exceptions import ImproperlyConfigured
 
@@ -131,6 +133,26 @@ def test_messages_that_expired_unread_are_reported(broker, caplog, subscribed):
     broker.advance(broker.config.max_age)
     with running():
         until(InboxState.objects.filter(dropped=1).exists)
+    with running() as loop:
+        until(lambda: loop.is_empty_since(0))
+    assert signals_logged(caplog) == ["messages_dropped"]
+
+
+@committed
+def test_expired_messages_are_reported_once_if_the_state_is_saved_during_the_first_fetch(broker, caplog, monkeypatch):
+    fetch = broker.fetch
+    saved = threading.Event()
+
+    def fetch_after_a_save(*args):
+        until(saved.is_set)
+        return fetch(*args)
+
+    monkeypatch.setattr(broker, "fetch", fetch_after_a_save)
+    broker.inject(SUBJECT, job(tasks.ship), id="a")
+    broker.advance(broker.config.max_age)
+    with running() as loop:
+        until(lambda: loop.wake() or InboxState.objects.filter(dropped=1).exists())
+        saved.set()
     with running() as loop:
         until(lambda: loop.is_empty_since(0))
     assert signals_logged(caplog) == ["messages_dropped"]

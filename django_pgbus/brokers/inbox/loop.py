@@ -132,7 +132,7 @@ class InboxLoop(ConnectedLoop):
     def _save_if_due(self, inbox: _RunningInbox) -> None:
         """Save the state at once after a loss or a change of availability, soon if there is news, and otherwise rarely."""
         contact, saved = inbox.fetcher.contact, inbox.saved
-        if contact.answered_at is None and contact.status is None and not contact.error:
+        if contact.answered_at is None and not contact.error:
             return
         is_urgent = (contact.failing_since, contact.lost_at) != (saved.failing_since, saved.lost_at)
         if is_urgent or (inbox.has_news and inbox.fetcher.draining):
@@ -278,7 +278,10 @@ class Fetcher(Loop):
             status = replace(status, dropped_unread=status.dropped_unread or status.first_sequence - 1)
         if self._known is known:  # Otherwise the database has just been replaced.
             self._known = KnownInbox(known.identity, False, status.last_broker_id, status.read_sequence or 0)
-        self._status_at, self.contact = time.monotonic(), self.contact._replace(status=status)
+        self._status_at = time.monotonic()
+        # The state may be saved before the first fetch ends. Without a contact, the inbox would still count as new.
+        answered_at = self.contact.answered_at or self._status_at
+        self.contact = self.contact._replace(status=status, answered_at=answered_at)
         # Fetching resets this number, so report it now.
         if status.dropped_unread and not (before and before.dropped_unread):
             signals.messages_dropped.send_robust(type(self), inbox=self.inbox.alias, count=status.dropped_unread)
