@@ -8,6 +8,8 @@ import pytest
 
 from django_pgbus.brokers import doctor, stats
 from django_pgbus.brokers.config import get_config
+from django_pgbus.brokers.inbox.loop import Fetcher
+from django_pgbus.brokers.inbox.state import KnownInbox
 from django_pgbus.brokers.models import InboxState, ReceivedMessage
 from django_pgbus.brokers.transports import Outgoing, close_transports, get_transport
 from django_pgbus.plugins.findings import Grade
@@ -112,11 +114,31 @@ def test_a_recreated_stream_is_reported(server, earlier):
 
 
 def test_a_running_inbox_notices_a_recreated_stream(server):
+    def delete_once_the_inbox_has_failed(stream_folder):
+        until(lambda: loop.failed)
+        shutil.rmtree(stream_folder)
+
     send("a")
-    with running():
+    with running() as loop:
         until(ReceivedMessage.objects.exists)
-        restart(server, shutil.rmtree)
+        restart(server, delete_once_the_inbox_has_failed)
         until(lambda: stats.inboxes()[0].lost)
+
+
+def test_a_stream_that_is_recreated_between_two_fetches_is_noticed_with_the_next_status(server, monkeypatch):
+    send("a")
+    fetcher = Fetcher(get_config().inboxes["default"], lambda: None, burst=True)
+    fetcher.identify(KnownInbox("this database", is_new=True))
+    monkeypatch.setattr("django_pgbus.brokers.inbox.loop.BUSY_STATUS_SECONDS", 3600)
+    fetcher.step()
+    restart(server, shutil.rmtree)
+    send("xy")
+    fetcher.step()  # The transport reconnects without an error.
+    assert [message.id for batch in fetcher.fetched for message in batch] == ["a", "x", "y"]
+    fetcher.fetched.clear()
+    monkeypatch.setattr("django_pgbus.brokers.inbox.loop.BUSY_STATUS_SECONDS", 0)
+    fetcher.step()
+    assert fetcher.contact.lost_at is not None
 
 
 def test_a_restart_a_deleted_consumer_and_deleted_messages_of_others_raise_no_alarm(server, caplog):
