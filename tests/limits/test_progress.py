@@ -3,12 +3,15 @@ Every waiting job gets its turn under every rule and allowed pair of rules, howe
 
 Time passes in steps, by ageing the rows. A job stays in its queue for longer than a job's lease, a slot's lease and a first
 reservation. New jobs keep arriving, so that the first ones cannot simply wait until the others are gone.
+
+Likewise, every entry of a stream gets its turn, however many others keep snoozing or failing.
 """
 
 from __future__ import annotations
 
 import contextlib
 import random
+from collections import Counter
 from datetime import timedelta
 from itertools import combinations
 
@@ -19,6 +22,7 @@ from django.db.models import DateTimeField
 from django_pgbus import (
     ConcurrencyLimitExceeded,
     JobNotUnique,
+    Snooze,
     cancel,
     circuit_breaker,
     debounce,
@@ -37,10 +41,16 @@ from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, Delayed, Message
 from django_pgbus.queues.message import Level
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.streams import logs
+from django_pgbus.streams.consuming import group_runner
 from tests.limits.rated import claim_waiting
+from tests.streams.producing import followed
 from tests.support.constrained import alone, alone_and_one, alone_or_none, claim_and_pick_up, enqueue, keys, one, run
+from tests.support.consumer_groups import follow, top
+from tests.support.following import a_group, a_stream, empty_registries
 from tests.support.queueing import COMMITTED, LEASE, claim, complete, fail, snooze, state
 from tests.support.sessions import execute
+from tests.support.waiting import until
 from tests.tiers import examples
 
 pytestmark = COMMITTED
@@ -357,3 +367,82 @@ def test_a_droppable_job_that_has_often_snoozed_leaves_its_key_free_while_it_wai
     let_pass(2)
     claim_and_pick_up()
     assert (state(polling), keys()) == ("parked", {})
+
+
+# --- streams ------------------------------------------------------------------------------------------------
+
+PER_CLAIM = group_runner.MAX_RETRY_ENTRIES_PER_CLAIM
+
+
+@pytest.fixture
+def stream():
+    with empty_registries():
+        logs.forget()
+        yield a_stream()
+        logs.forget()
+
+
+@pytest.fixture(params=["fast searches", "slow searches"])
+def searches(request, monkeypatch):
+    monkeypatch.setattr(group_runner, "SLOW_SEARCH_SECONDS", 0 if request.param == "slow searches" else float("inf"))
+    monkeypatch.setattr(group_runner, "MAX_SEARCH_BACKOFF_SECONDS", 0.01)
+
+
+def looping_group(*, rounds=float("inf"), **options):
+    """Return a group whose entries snooze or fail as their payloads say, and its number of calls by position."""
+    calls = Counter()
+
+    @top
+    def handler(given):
+        entries = given if isinstance(given, list) else [given]
+        calls.update(entry.position for entry in entries)
+        if calls[entries[0].position] <= rounds:
+            raise ConnectionError if any(entry.payload == "fail" for entry in entries) else Snooze(0)
+
+    return a_group(handler, max_attempts=1000, backoff=0, **options), calls
+
+
+def claim_and_handle(worker):
+    worker.steps()
+    until(lambda: len(worker.runner.ended) + len(worker.runner.done) == len(worker.runner.held()))
+
+
+@pytest.mark.parametrize("seed", range(examples(full=6, quick=2)))
+@pytest.mark.parametrize(
+    "options", [{}, {"batch_size": 30}, {"key": lambda entry: entry.position}], ids=["plain", "batches", "keys"]
+)
+@pytest.mark.usefixtures("searches")
+def test_every_entry_gets_its_turn_among_entries_that_never_finish(stream, options, seed):
+    chance = random.Random(seed)
+    consumer, calls = looping_group(**options)
+    first = chance.randint(2 * PER_CLAIM, 3 * PER_CLAIM)
+    stream.append_many(chance.choices(["snooze", "fail"], k=first))
+    with contextlib.ExitStack() as stack:
+        workers = [stack.enter_context(followed(consumer)) for _ in range(1 + seed % 2)]
+        for _ in range(MAX_STEPS):
+            claim_and_handle(chance.choice(workers))
+            # Entries arrive faster than they are retried, so a search never reaches the last one.
+            stream.append_many(chance.choices(["snooze", "fail"], k=PER_CLAIM * 3 // 4))
+            waiting = [position for position in range(1, first + PER_CLAIM) if calls[position] < 3]
+            if not waiting:
+                break
+    assert waiting == []
+
+
+@pytest.mark.usefixtures("searches")
+def test_a_failed_entry_gets_its_turn_in_the_middle_of_a_snoozing_batch(stream):
+    consumer, calls = looping_group(batch_size=100)
+    stream.append_many(["snooze"] * (PER_CLAIM + 5) + ["fail"] + ["snooze"] * 5)
+    with followed(consumer) as worker:
+        until(lambda: claim_and_handle(worker) or calls[1] > 10)
+    assert min(calls.values()) > 5
+
+
+@pytest.mark.parametrize("entries", [PER_CLAIM, PER_CLAIM + 1, 2 * PER_CLAIM])
+@pytest.mark.usefixtures("searches")
+def test_a_burst_goes_on_after_a_pass_that_ends_with_a_full_claim(stream, entries):
+    _, calls = looping_group(rounds=3)
+    stream.append_many(["snooze"] * (entries + 1))
+    calls[entries + 1] = 3  # The last entry succeeds at once, so the cursor is beyond the last retry.
+    assert follow() == 0
+    assert set(calls.values()) == {4}
