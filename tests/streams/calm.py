@@ -31,3 +31,5 @@ class Calm:
     @contextlib.contextmanager
     def limited(self, held: Any, timeout: float | None) -> Iterator[None]:
         yield
+
+    awaited = limited

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
+from contextlib import ExitStack
 from contextvars import copy_context
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -139,13 +140,15 @@ def _call_in_transaction(
     session = None
     has_returned = False
     has_committed = False
+    limits = ExitStack()
 
     def note_commit() -> None:
         nonlocal has_committed
         has_committed = True
+        limits.enter_context(control.awaited(held, consumer.timeout))  # The timeout starts again for the other hooks.
 
     try:
-        with transaction.atomic(using=connection.alias):
+        with limits, transaction.atomic(using=connection.alias):
             session = connection.connection
             if not connection.savepoint_ids:  # A TestCase commits nothing, and its author may count the hooks.
                 connection.on_commit(note_commit)

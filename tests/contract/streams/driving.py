@@ -114,7 +114,7 @@ class WorkerRun(Run):
                 "CONTRACT_SHAPES": self.shapes,
             },
             database_more={"CONN_MAX_AGE": None},
-            hard_margin=1 if self.endings & {"ignored_timeout", "stop_after_grace"} else 100,
+            hard_margin=1 if self.endings & {"ignored_timeout", "hanging_hook", "stop_after_grace"} else 100,
             logs_drain=True,
         )
         self.workers.append(self.worker)
@@ -231,3 +231,4 @@ def kill(run):
 
 
 INTERVENTIONS = {one.__name__: one for one in (snooze, ignored_timeout, stop, stop_after_grace, pause, rewind, kill)}
+INTERVENTIONS["hanging_hook"] = ignored_timeout

@@ -39,6 +39,7 @@ ACTS = {
     "give_up": lambda: throw(GiveUp("gave up")),
     "snooze": lambda: throw(Snooze(3600)),
     "try_later": lambda: throw(TryLater("down", delay=0.05)),
+    "hang_in_hook": lambda: transaction.on_commit(lambda: time.sleep(3600)),
     "conflict": lambda: execute("DO 'BEGIN RAISE deadlock_detected; END'"),
     "break_constraint": lambda: execute(
         "INSERT INTO contract_effects (guard) VALUES (pg_backend_pid()), (pg_backend_pid())"

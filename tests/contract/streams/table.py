@@ -49,7 +49,7 @@ class Row:
 
     @property
     def needs_own_worker(self):
-        return self.act in {"hold", "ignore_interrupts"}
+        return self.act in {"hold", "ignore_interrupts", "hang_in_hook"}
 
 
 ENDINGS = {
@@ -62,6 +62,7 @@ ENDINGS = {
     "try_later": Row("try_later"),
     "timeout": Row("hang", attempts=1, timeout=3, needs_worker=True),
     "ignored_timeout": Row("ignore_interrupts", attempts=None, timeout=3, needs_worker=True),
+    "hanging_hook": Row("hang_in_hook", repeats=False, timeout=3, needs_worker=True, needs_transaction=True),
     "stop": Row("hold", repeats=False, needs_worker=True),
     "stop_after_grace": Row("hold", attempts=None, needs_worker=True),
     "pause": Row("hold", repeats=False, needs_worker=True),

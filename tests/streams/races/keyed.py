@@ -73,6 +73,8 @@ class Around:
     def limited(self, held: Any, timeout: float | None) -> Iterator[None]:
         yield
 
+    awaited = limited
+
 
 class Worker:
     """One that claims ranges of a group with a key, and handles them."""
