@@ -1,4 +1,4 @@
-"""Workers of 0.6.0, which commit whole ranges, share keyed groups with new ones, which store each call."""
+"""Workers of a release share keyed groups with new ones. Those of 0.6.0 commit whole ranges, and later ones each call."""
 
 import os
 import signal
@@ -10,13 +10,13 @@ from tests.processes.conftest import holding, runworker  # noqa: F401
 from tests.processes.harness import ROOT, count, execute, until, value
 from tests.processes.stream_state import _nothing_is_remembered  # noqa: F401
 from tests.settings import WORKER_APPS
-from tests.support.previous_release import released  # noqa: F401
+from tests.support.previous_release import PREVIOUS, released  # noqa: F401
 
 pytestmark = [
     pytest.mark.processes,
     pytest.mark.django_db(transaction=True),
     pytest.mark.timeout(200),
-    pytest.mark.parametrize("released", ["0.6.0"], indirect=True),
+    pytest.mark.parametrize("released", [PREVIOUS, pytest.param("0.6.0", marks=pytest.mark.release)], indirect=True),
 ]
 
 GROUPS = ("plain", "transactional")
@@ -83,10 +83,20 @@ def test_both_releases_share_a_keyed_group(stream, start):
 
 @pytest.mark.parametrize("ending", ["stop", "kill"])
 @pytest.mark.parametrize(("leaving", "staying"), [("new", "old"), ("old", "new")])
-def test_the_other_release_takes_over_a_half_finished_range(leaving, staying, ending, stream, start, holding, tmp_path):  # noqa: F811
+def test_the_other_release_takes_over_a_half_finished_range(
+    leaving,
+    staying,
+    ending,
+    stream,
+    start,
+    holding,  # noqa: F811
+    tmp_path,
+    request,
+):
     def wait_until_held(position):
         until(lambda: all((tmp_path / f"held {group} {position}").exists() for group in GROUPS))
 
+    stores_each_call = leaving == "new" or request.node.callspec.params["released"] != "0.6.0"
     # In the range 3-12, entries 3 and 4 finish in order, 6 and 8 overtake the waiting key "a", and 10 is held.
     keys = list("aabbabababab")
     with holding(f"{staying} 1"):
@@ -99,7 +109,7 @@ def test_the_other_release_takes_over_a_half_finished_range(leaving, staying, en
             worker = start(leaving)
             stream.append_many(keys[2:])
             wait_until_held(10)
-            if leaving == "new":
+            if stores_each_call:
                 overtaking = "SELECT array_agg(position ORDER BY position) FROM pgbus_stream_routed GROUP BY group_id"
                 until(lambda: execute(overtaking) == [([6, 8],)] * len(GROUPS))
             if ending == "stop":
@@ -114,10 +124,10 @@ def test_the_other_release_takes_over_a_half_finished_range(leaving, staying, en
     assert successor.stop() == 0
 
     assert_once_and_in_key_order(handled("transactional"), keys)
-    if leaving == "new":
+    if stores_each_call:
         assert_once_and_in_key_order(handled("plain"), keys)
         for group in GROUPS:
-            assert handled(group, "new") == ([3, 4, 6, 8, 10] if ending == "stop" else [3, 4, 6, 8])
+            assert handled(group, leaving) == ([3, 4, 6, 8, 10] if ending == "stop" else [3, 4, 6, 8])
     else:  # 0.6.0 does not store all finished calls of a plain handler, so they may run again.
         assert_once_and_in_key_order(dict.fromkeys(handled("plain")), keys)
     for group in GROUPS:
