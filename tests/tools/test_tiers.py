@@ -73,6 +73,7 @@ def test_every_path_of_a_part_exists():
 def test_each_file_is_in_one_part(names_files, tmp_path):
     files = {
         "tests/compatibility/test_new.py": "core",
+        "tests/streams/races/test_race.py": "workers",
         "tests/compatibility/test_mixed_workers.py": "processes",
         "tests/new_subject/test_other.py": "features",
     }
