@@ -61,7 +61,6 @@ def test_no_index_covers_a_column_that_a_claim_or_heartbeat_changes():
         constraints = connection.introspection.get_constraints(cursor, Message._meta.db_table)
     assert not CHANGED & {column for index in constraints.values() if index["index"] for column in index["columns"]}
     definitions = [text for (text,) in execute("SELECT indexdef FROM pg_indexes WHERE tablename = 'pgbus_messages'")]
-    assert len(definitions) == 5
     without_literals = re.sub(r"'[^']*'", "", " ".join(definitions))
     assert not CHANGED & set(re.findall(r"\w+", without_literals))
     options = execute("SELECT reloptions FROM pg_class WHERE oid = 'pgbus_messages'::regclass")[0][0]

@@ -213,4 +213,22 @@ def test_parked_jobs_of_both_pools_are_claimed(pools):
 
 
 def test_both_parts_of_a_rescan_pass_over_the_other_pool():
-    assert re.findall(r"(\w+)\.task NOT IN", claim_sql.POLL_FOR_POOL.sql) == ["message", "job"]
+    put("child")
+    below = put("thread")
+    [(floor,)] = execute("SELECT max(position) FROM pgbus_messages")
+    put("child")
+    above = put("thread")
+    rows = claim_sql.POLL_FOR_POOL.rows(
+        skipped=["child"],
+        take_xid=False,
+        queues=["default"],
+        level_queues=["default"],
+        priorities=[0],
+        suspects=[False],
+        bases=[0],
+        floors=[floor],
+        below_base=[],
+        lease="30 seconds",
+    )
+    assert [row.id_or_xmin for row in rows if row.kind == "below_floor"] == [below]
+    assert [row.id_or_xmin for row in rows if row.kind == "above_floor"] == [above]
