@@ -5,7 +5,6 @@ from __future__ import annotations
 import logging
 import re
 from pathlib import Path
-from types import SimpleNamespace
 from uuid import UUID
 
 import pytest
@@ -14,6 +13,7 @@ from django.dispatch import Signal
 from django_pgbus import log, signals
 from django_pgbus.compat import task_signals
 from django_pgbus.events import log as events_log
+from tests.support.factories import DeliveryFactory
 
 
 def test_every_signal_has_a_log_message():
@@ -22,8 +22,8 @@ def test_every_signal_has_a_log_message():
 
 
 EVENT = UUID(int=7)
-COPY = SimpleNamespace(task="shop.handlers.audit", id=12, topic="orders.created", event=EVENT, delivery=3, attempts=2)
-TASK = SimpleNamespace(task="shop.tasks.pay", id=13, topic=None, event=None, delivery=1, attempts=6)
+COPY = DeliveryFactory(task="shop.handlers.audit", id=12, topic="orders.created", event=EVENT, delivery=3, attempts=2)
+TASK = DeliveryFactory(task="shop.tasks.pay", id=13, topic=None, event=None, delivery=1, attempts=6)
 
 
 def said(caplog: pytest.LogCaptureFixture) -> list[tuple[int, str]]:
@@ -94,7 +94,7 @@ def fields(caplog: pytest.LogCaptureFixture) -> list[dict]:
 def test_a_record_has_structured_fields(caplog):
     caplog.set_level(logging.DEBUG, "django_pgbus")
     worker = UUID(int=9)
-    job = SimpleNamespace(
+    job = DeliveryFactory(
         task="shop.tasks.pay", id=13, queue="money", topic=None, event=None, batch=5, delivery=1, attempts=6
     )
     signals.attempt_failed.send(None, delivery=job, exception=ValueError("secret"), delay=5.0)

@@ -16,9 +16,12 @@ from django_pgbus.concurrency import handover, sql
 from django_pgbus.jobs import claim
 from django_pgbus.jobs.outcomes import Success
 from django_pgbus.models import Archived, Message, Slot
+from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Level
+from django_pgbus.worker.loops.consumer import Consumer
 from django_pgbus.worker.loops.handover import Handover
 from django_pgbus.worker.pools.queue_group import QueueGroup
+from django_pgbus.worker.reports import Reporter
 from django_pgbus.worker.shutdown import ShutdownStage
 from tests.support.constrained import one, one_or_error, parked, run, slots, two
 from tests.support.guards import started
@@ -129,10 +132,12 @@ def a_handover(*, busy=0, buffered=0):
     group = QueueGroup(a_plan().queue_groups[0], *[mock.Mock()] * 4, "test")
     group.threads = SimpleNamespace(taken=0, busy=busy, buffered=buffered, unassigned=buffered)
     group._measured, group._average_seconds = True, 0.01
-    consumer = mock.Mock(needs_thread=lambda group: False, floors=lambda group: {Level("default", 0): 0})
-    others = dict.fromkeys(["held", "reporter", "stop_run", "on_outcome"], mock.Mock(add=lambda deliveries: []))
+    group.set_levels({Level("default", 0): False})
     group.put = mock.Mock()
-    return Handover(worker=uuid.uuid4(), lease=30.0, groups=[group], consumer=consumer, **others), group
+    held = HeldDeliveries()
+    shared = {"worker": uuid.uuid4(), "held": held, "reporter": Reporter(None, held), "stop_run": lambda job: None}
+    consumer = Consumer(plan=a_plan(), queue_groups=[group], **shared)
+    return Handover(lease=30.0, groups=[group], consumer=consumer, on_outcome=lambda outcome: None, **shared), group
 
 
 def success(run):

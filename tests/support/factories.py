@@ -36,6 +36,7 @@ from django_pgbus.contrib.celery.models import CeleryId
 from django_pgbus.events.topics import compiled
 from django_pgbus.insights import recording
 from django_pgbus.queues.message import Delivery, Level
+from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
 from tests.support import rows, stream_rows
 
@@ -515,6 +516,27 @@ class CursorFactory(DjangoModelFactory):
     committed = SelfAttribute("claimed")
     fence = FENCE_VERSION
     epoch = LazyAttribute(lambda cursor: stream_rows.epoch(cursor.group.stream))
+
+
+class StreamConsumerFactory(Factory):
+    """A handler with the options of `@consume`. It is not registered, and exists only in memory."""
+
+    class Meta:
+        model = Consumer
+
+    path = stream_rows.HANDLER
+    func = LazyFunction(lambda: lambda entry: None)
+    stream = "ledger"
+    group = "totals"
+    batch_size = None
+    start = "beginning"
+    key = None
+    route_to = None
+    transactional = False
+    max_attempts = None
+    backoff = None
+    timeout = None
+    sensitive = ()
 
 
 class ConsumerGroupFactory(DjangoModelFactory):

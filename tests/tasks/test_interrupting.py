@@ -7,7 +7,6 @@ import threading
 import time
 from contextvars import copy_context
 from traceback import walk_stack
-from types import SimpleNamespace
 
 import pytest
 
@@ -17,6 +16,7 @@ from django_pgbus.execution.timeouts import HARD_MARGIN_SECONDS, TimeoutWatch
 from django_pgbus.jobs.outcomes import DeadLettered
 from django_pgbus.queues.leases import LeaseDoubt
 from django_pgbus.streams.consuming.group_runner import GroupRunner
+from tests.support.factories import StreamConsumerFactory
 from tests.support.queueing import COMMITTED, claim_one, long_server_uptime, put  # noqa: F401
 from tests.support.waiting import until
 
@@ -187,9 +187,7 @@ def test_an_interruption_at_the_edge_of_a_stream_handler_leaves_nothing_armed(de
         with runner.limited(delivery, 1000):
             watch.disarm = hit
 
-    runner = GroupRunner(
-        SimpleNamespace(name="g", transactional=False), watch, hit if moment == "start" else lambda: None, lambda: None
-    )
+    runner = GroupRunner(StreamConsumerFactory(), watch, hit if moment == "start" else lambda: None, lambda: None)
     with pytest.raises(TaskSuperseded):
         copy_context().run(call_handler)
     assert watch.next_deadline() == float("inf")

@@ -9,7 +9,6 @@ import sys
 import threading
 import time
 from traceback import walk_stack
-from types import SimpleNamespace
 
 import loguru
 import pytest
@@ -21,9 +20,9 @@ from django_pgbus.execution.scope import Scope
 from django_pgbus.execution.timeouts import Aborted, TimeoutWatch
 from django_pgbus.isolation import interception
 from django_pgbus.joblogs import capturing
-from django_pgbus.queues.leases import LeaseDoubt
 from django_pgbus.signals import Signal
 from django_pgbus.tasks.policy import Policy
+from tests.support.factories import DeliveryFactory
 from tests.support.waiting import until
 
 LIMIT = 1000
@@ -58,7 +57,7 @@ class Job(threading.Thread):
         self.kind = kind
         self.work = work
         self.watch = TimeoutWatch()
-        self.held = SimpleNamespace(superseded=False, doubt=LeaseDoubt())
+        self.held = DeliveryFactory()
         self.caught = []
         self.afterwards = Gate()
 

@@ -22,11 +22,13 @@ from django.db.backends.postgresql.base import DatabaseWrapper
 from django_pgbus import task
 from django_pgbus.execution.scope import thread_state
 from django_pgbus.isolation import kept_sessions
+from django_pgbus.queues.message import Delivery
 from django_pgbus.worker import process
 from django_pgbus.worker.pools import coroutines
 from django_pgbus.worker.pools import threads as thread_pools
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.threads import ThreadPool
+from tests.support.factories import DeliveryFactory
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker
 from tests.support.sessions import execute
@@ -66,22 +68,25 @@ def kill(backend):
     until(lambda: not is_open(backend))
 
 
-class Job:
-    id = 1
-    superseded = False
+class Job(Delivery):
+    """A delivery that carries its function, and keeps the result."""
 
     def __init__(self, function):
-        self.function, self.value, self.error, self.ended = function, None, None, threading.Event()
+        super().__init__(**vars(DeliveryFactory.stub()))
+        self.function = function
+        self.value = None
+        self.error = None
+        self.finished = threading.Event()
 
     def __call__(self):
         try:
             self.value = self.function()
         except Exception as error:
             self.error = error
-        self.ended.set()
+        self.finished.set()
 
     def result(self):
-        assert self.ended.wait(TIMEOUT_SECONDS)
+        assert self.finished.wait(TIMEOUT_SECONDS)
         if self.error:
             raise self.error
         return self.value
@@ -96,7 +101,7 @@ def threads():
 def run_sync(threads):
     def run(function):
         threads.put([job := Job(function)])
-        until(lambda: job.ended.is_set() and not threads.busy)
+        until(lambda: job.finished.is_set() and not threads.busy)
         return job.result()
 
     return run
@@ -292,7 +297,7 @@ def test_a_job_that_ends_leaves_the_cursor_of_another_jobs_event_loop_open(threa
     threads.put([reader := Job(lambda: asyncio.run(read()))])
     assert is_open.wait(TIMEOUT_SECONDS)
     threads.put([other := Job(lambda: asyncio.run(sync_to_async(pid)()))])
-    until(lambda: other.ended.is_set() and threads.busy == 1)
+    until(lambda: other.finished.is_set() and threads.busy == 1)
     has_ended.set()
     assert reader.result() == (1,)
     until(lambda: not threads.busy)
@@ -372,7 +377,7 @@ def test_a_worker_closes_kept_sessions_when_they_expire_and_when_it_stops(settin
     def run():
         bodies.put(job := Job(lambda: pid() and connection.connection))
         placeholder.enqueue()
-        until(lambda: job.ended.is_set() and not worker.process._groups[0].running)
+        until(lambda: job.finished.is_set() and not worker.process._groups[0].running)
         return job.result()
 
     with a_worker() as worker:

@@ -19,10 +19,6 @@ from tests.worker.supervising import _light_children, running, until  # noqa: F4
 LEASE = 30.0
 
 
-class Run:
-    superseded = False
-
-
 @pytest.fixture
 def vitals():
     return Vitals(1)
@@ -67,15 +63,15 @@ def test_renewals_count_only_without_a_gap(vitals, monkeypatch, renewed_at, expe
 
 def test_a_hard_limit_is_published_while_its_run_lasts(vitals):
     watch, later = TimeoutWatch(vitals), time.monotonic() + 1000
-    watch.arm(Run(), 100)
-    with watch.awaiting(Run(), 100, lambda: None):
+    watch.arm(DeliveryFactory(), 100)
+    with watch.awaiting(DeliveryFactory(), 100, lambda: None):
         assert (len(vitals.overdue(time.monotonic())), len(vitals.overdue(later))) == (0, 2)
     watch.disarm()
     assert vitals.overdue(later) == set()
 
 
 def test_a_run_gets_its_margin_once_more_after_the_process_stood_still(vitals):
-    watch, run, back = TimeoutWatch(vitals), Run(), time.monotonic() + 1000
+    watch, run, back = TimeoutWatch(vitals), DeliveryFactory(), time.monotonic() + 1000
     with watch.awaiting(run, 1, lambda: None):
         watch.reprieve(back)
         assert (watch.interrupt(back), vitals.overdue(back)) == ([], set())
@@ -84,10 +80,10 @@ def test_a_run_gets_its_margin_once_more_after_the_process_stood_still(vitals):
 
 
 def test_the_supervisor_learns_the_token_and_constraint_of_each_claim():
-    level, ledger = SimpleNamespace(suspect=False), ReportedState()
+    ledger = ReportedState()
     claims = [(1000, None, None), (1000, "{}", None), (1000, None, None), (2000, "{}", "an event"), (2000, None, None)]
     Reporter(SimpleNamespace(send=ledger.enter), None).claimed(
-        DeliveryFactory(id=id, delivery=1, level=level, claimed_at=at, constraints=constraints, event=event)
+        DeliveryFactory(id=id, delivery=1, claimed_at=at, constraints=constraints, event=event)
         for id, (at, constraints, event) in enumerate(claims)
     )
     assert [held.claimed_at for held in ledger.held()] == [1000, 1000, 1000, 2000, 2000]

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import threading
 import time
-from types import SimpleNamespace
 from unittest import mock
 
 import pytest
@@ -18,6 +17,7 @@ from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkItem
 from django_pgbus.worker.pools import threads
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests import jobs
+from tests.support.factories import DeliveryFactory, StreamConsumerFactory
 from tests.support.queueing import COMMITTED, claim_one, make_due, state
 from tests.support.running import a_plan, a_worker
 from tests.support.waiting import TIMEOUT_SECONDS, until
@@ -45,7 +45,7 @@ def test_a_sync_job_stays_in_the_buffer_with_one_report(monkeypatch):
     monkeypatch.setattr(threads, "report_error", lambda part, error: said.append(error))
     pool = threads.ThreadPool(1, lambda delivery: ran.set(), "scarce")
     with refused("scarce"):
-        pool.put([SimpleNamespace(id=1)])
+        pool.put([DeliveryFactory()])
         pool.wake_if_stalled()
     assert (pool.busy, pool.buffered, len(said)) == (0, 1, 1)
     pool.wake_if_stalled()
@@ -76,7 +76,7 @@ def test_a_queue_group_without_its_event_loop_leaves_the_jobs_to_others():
 
 def test_a_range_without_a_thread_is_not_held_so_its_lease_expires(monkeypatch):
     ended = threading.Event()
-    runner = GroupRunner(SimpleNamespace(name="scarce", key=None), TimeoutWatch(), lambda: None, ended.set)
+    runner = GroupRunner(StreamConsumerFactory(group="scarce"), TimeoutWatch(), lambda: None, ended.set)
     monkeypatch.setattr(runner, "_handle", lambda job: None)
     with refused("scarce"), pytest.raises(RuntimeError):
         runner.put(WorkItem(mock.Mock(holds=[], confirmed_at=time.monotonic(), lasts=30.0)))

@@ -12,6 +12,7 @@ from django_pgbus.worker.pools import queue_group as queue_group_module
 from django_pgbus.worker.pools.queue_group import BUFFER_STALE_SECONDS, QueueGroup
 from django_pgbus.worker.pools.throttle import Throttle
 from django_pgbus.worker.recycling import JobBudget
+from tests.support.factories import DeliveryFactory
 from tests.support.running import a_plan
 
 
@@ -42,11 +43,6 @@ class Clock:
         return self.now
 
 
-class Delivery:
-    task = "nowhere.at_all"
-    topic = constraints = None
-
-
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     clock = Clock()
@@ -64,7 +60,7 @@ def group(clock: Clock) -> Any:
 
 
 def fill(group: Any) -> int:
-    deliveries: list[Any] = [Delivery() for _ in range(group.capacity())]
+    deliveries = DeliveryFactory.build_batch(group.capacity())
     if deliveries:
         group.put(deliveries)
     return len(deliveries)
@@ -105,7 +101,7 @@ def test_a_newly_buffered_job_is_not_requeued_early(group: Any, clock: Clock) ->
     assert fill(group)
     clock.now += BUFFER_STALE_SECONDS
     assert group.take_stale()
-    group.put([Delivery()])
+    group.put([DeliveryFactory()])
     clock.now += BUFFER_STALE_SECONDS * 0.9
     assert group.take_stale() == []
     clock.now += BUFFER_STALE_SECONDS * 0.2
@@ -114,7 +110,7 @@ def test_a_newly_buffered_job_is_not_requeued_early(group: Any, clock: Clock) ->
 
 @pytest.mark.parametrize(("has_children", "capacity"), [(True, 2), (False, 0)])
 def test_only_jobs_that_wait_for_a_thread_count_against_max_jobs(group, has_children, capacity):
-    waiting = [mock.Mock(started=False) for _ in range(5)]
+    waiting = DeliveryFactory.build_batch(5)
     throttle = Throttle(budget=JobBudget(2, mock.Mock(all=lambda: waiting), lambda: None))
     group.has_children = has_children
     group.threads.put(waiting)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-from types import SimpleNamespace
 
 import pytest
 
@@ -12,6 +11,7 @@ from django_pgbus import signals, task
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.worker.pools.threads import ThreadPool
 from tests import jobs
+from tests.support.factories import DeliveryFactory
 from tests.support.running import a_worker, run_burst
 from tests.support.waiting import until
 
@@ -101,7 +101,7 @@ def test_an_idle_thread_reports_it_only_after_it_stops_counting_as_busy():
     """Whoever is told of an end while the thread still counts finds no room, and would not be told again."""
     told = []
     pool = ThreadPool(1, lambda delivery: None, "rests", on_idle=lambda is_last: told.append(pool.busy))
-    pool.put([SimpleNamespace(id=1)])
+    pool.put([DeliveryFactory(id=1)])
     until(lambda: told)
     assert told == [0]
 
@@ -120,7 +120,7 @@ def test_a_thread_outlives_a_run_that_raises_and_reports_the_error():
     signals.loop_failed.connect(hear)
     try:
         pool = ThreadPool(1, run, "goes on", set_running=lambda number, id: board.append(id))
-        pool.put([SimpleNamespace(id=1), SimpleNamespace(id=2)])
+        pool.put([DeliveryFactory(id=1), DeliveryFactory(id=2)])
         until(lambda: len(board) == 4)
     finally:
         signals.loop_failed.disconnect(hear)

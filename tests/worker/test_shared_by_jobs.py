@@ -12,7 +12,6 @@ import sys
 import threading
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from contextvars import Context, ContextVar
-from unittest import mock
 
 import pytest
 from django.db import connection, connections
@@ -21,6 +20,7 @@ from django_pgbus.execution.scope import Scope, thread_state
 from django_pgbus.isolation import helper_threads, interception
 from django_pgbus.postgres import cleanup
 from django_pgbus.queues.message import current_job
+from tests.support.factories import DeliveryFactory
 from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute
 from tests.support.waiting import TIMEOUT_SECONDS, until
@@ -166,7 +166,7 @@ def test_a_shared_executor_does_not_keep_the_context_of_its_first_job(executor):
     customer = ContextVar("customer", default=None)
 
     def first_job():
-        current_job.set(mock.Mock())
+        current_job.set(DeliveryFactory())
         customer.set("acme")
         executor.submit(int).result(TIMEOUT_SECONDS)
 
