@@ -13,6 +13,7 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.plugins.loops import LoopPlan
+from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consuming import keys, leases, routing
 from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkItem
 from django_pgbus.streams.consuming.leases import SPLIT_AFTER_CLAIMS, Range, StreamLease
@@ -224,6 +225,8 @@ class StreamLoopState:
 
     def release(self, runner: GroupRunner, lease: Range | RetryEntry, *, ended: bool) -> None:
         """Stop tracking a lease on stream entries. Send `range_lost` if it was lost before they were marked as done."""
+        if not ended and isinstance(lease, RetryEntry):
+            retry_entries.release(lease)
         runner.drop(lease)
         if lease.recalled:
             self.next_probe = 0.0

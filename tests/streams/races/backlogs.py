@@ -21,7 +21,10 @@ def claimed(worker: Worker) -> list[RetryEntry]:
 
 
 def handled(worker: Worker, alone: RetryEntry, func: Any = takes, around: Around | None = None, **options: Any) -> Any:
-    return retries.handle_retry(replace(worker.consumer, func=func, **options), alone, around or Around())
+    outcome = retries.handle_retry(replace(worker.consumer, func=func, **options), alone, around or Around())
+    if outcome.lost and alone.progress is not None:
+        retry_entries.release(alone)  # as the stream loop does
+    return outcome
 
 
 def a_backlog(**options: Any) -> tuple[Worker, Worker]:
