@@ -2,7 +2,7 @@
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
-from django_pgbus.streams.sql import SERVER
+from django_pgbus.streams.sql import IS_SAME_SERVER, SERVER
 
 # Defines `appender`: for each sequence of this database, the other transactions that may have taken a value from it.
 # Such a transaction locks the sequence and its own id until it ends. Every role may read these locks.
@@ -116,17 +116,14 @@ IS_REPARTITIONED = LogStatement(
 #   have been routed to queues. The value is also true if the cursor changed after the snapshot was taken, because a
 #   routing worker may then have committed rows that only a later statement can see.
 CLAIM = LogStatement(
-    sql="""
+    sql=f"""
     WITH cursor AS MATERIALIZED (
         SELECT cursors.claimed, cursors.pending_head, cursors.pending_xid, cursors.ctid AS version
         FROM pgbus_stream_cursors AS cursors
         WHERE cursors.group_id = %(group)s::bigint
           AND cursors.fence = %(fence)s::smallint
           AND cursors.epoch = %(system)s::text || '/' || pg_relation_filenode('pgbus_stream_0_position')
-          AND (
-              %(server)s::text <> extract(epoch FROM pg_postmaster_start_time()) || '/'
-                  || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0)
-          ) IS NOT TRUE
+          AND {IS_SAME_SERVER}
           AND (cursors.epoch <> %(epoch)s::text) IS NOT TRUE
           AND cursors.claimed >= %(low)s::bigint
           AND cursors.claimed < %(upper)s::bigint
@@ -135,6 +132,7 @@ CLAIM = LogStatement(
     ), freed AS (
         DELETE FROM pgbus_stream_leases
         WHERE token = %(done)s::uuid
+          AND {IS_SAME_SERVER}
           AND (SELECT count(*) FROM cursor) >= 0
         RETURNING token
     ), proof AS MATERIALIZED (

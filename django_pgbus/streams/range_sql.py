@@ -2,6 +2,7 @@
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
+from django_pgbus.streams.sql import IS_SAME_SERVER
 
 READ_RANGE = LogStatement(
     sql="""
@@ -154,21 +155,21 @@ _INSERT_AHEAD = """
         FROM lease
         ON CONFLICT DO NOTHING
     """
-_LOCK_LEASE = """
+_LOCK_LEASE = f"""
         SELECT id, group_id, low
         FROM pgbus_stream_leases
-        WHERE token = %(token)s::uuid
+        WHERE token = %(token)s::uuid AND {IS_SAME_SERVER}
         ORDER BY token
         FOR UPDATE
     """
 # The next three statements store a checkpoint: the range then begins after `low`. They renew its lease unless `lease` is
 # NULL. This one is for entries that have all succeeded, in order.
 SHORTEN_RANGE = Statement(
-    sql="""
+    sql=f"""
     UPDATE pgbus_stream_leases
     SET low = greatest(low, %(low)s::bigint),
         until = greatest(until, statement_timestamp() + %(lease)s::interval)
-    WHERE token = %(token)s::uuid
+    WHERE token = %(token)s::uuid AND {IS_SAME_SERVER}
     """,
     locks=("stream_leases",),
 )
@@ -200,7 +201,7 @@ COMMIT = Statement(
     sql=f"""
     WITH lease AS (
         DELETE FROM pgbus_stream_leases
-        WHERE token = %(token)s::uuid
+        WHERE token = %(token)s::uuid AND {IS_SAME_SERVER}
         RETURNING id, group_id, low
     ), keys AS (
         DELETE FROM pgbus_stream_keys

@@ -45,6 +45,12 @@ SERVER = Statement(
                || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0) AS server
     """
 )
+# True if `server` is NULL or identifies this server. Statements that mark entries as handled check it, because a new server
+# may have a worker's lease but lack what its handler wrote.
+IS_SAME_SERVER = """(
+              %(server)s::text <> extract(epoch FROM pg_postmaster_start_time()) || '/'
+                  || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0)
+          ) IS NOT TRUE"""
 
 
 # The conditions under which the sweeps have work. The worker checks those of all features in one statement.

@@ -13,8 +13,7 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.plugins.loops import LoopPlan
-from django_pgbus.streams import retry_entries
-from django_pgbus.streams.consuming import keys, leases, routing
+from django_pgbus.streams.consuming import handling, keys, leases, routing
 from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkItem
 from django_pgbus.streams.consuming.leases import SPLIT_AFTER_CLAIMS, Range, StreamLease
 from django_pgbus.streams.retry_entries import RetryEntry
@@ -72,9 +71,10 @@ class StreamClaimer:
                     known = keys.keys_of(runner.consumer, claim.range.rows)
                     keys.hold(runner.group, claim.range.lease, (key for key in known.values() if key is not None))
         runner.pending_token = None
-        if done is not None:
-            runner.done.popleft()
-            self._shared.release(runner, done, ended=claim.freed or in_doubt)
+        if claim.freed:
+            self._shared.release(runner, runner.done.popleft(), ended=True)
+        elif done is not None:  # `ResultWriter.commit_done()` finds out what has become of it.
+            done.in_doubt = in_doubt
         if claim.elsewhere:
             runner.may_have_work, self._shared.next_probe = False, 0.0
             return False
@@ -197,6 +197,7 @@ class StreamLoopState:
     on_progress: Callable[[], None]  # called after a handler's result was written or entries were enqueued as jobs
     idle: bool
     system: str = ""  # the identifier of the PostgreSQL cluster
+    server: str | None = None  # `sql.SERVER`
     # Monotonic time of the next probe (the status query for all groups). 0 requests one in the next round.
     next_probe: float = 0.0
     next_progress_write: float = float("inf")
@@ -209,6 +210,7 @@ class StreamLoopState:
     def start_lease(self, lease: StreamLease, sent: float) -> None:
         """Record that a lease began at `sent`, the monotonic time at which the claim was sent."""
         lease.confirmed_at, lease.lasts = sent, self.plan.lease
+        lease.server = self.server
 
     def resume(self, runner: GroupRunner, found: Range, confirmed_at: float) -> None:
         """Pass previously claimed stream entries to the handler. If they keep crashing workers, retry them one by one."""
@@ -225,10 +227,10 @@ class StreamLoopState:
 
     def release(self, runner: GroupRunner, lease: Range | RetryEntry, *, ended: bool) -> None:
         """Stop tracking a lease on stream entries. Send `range_lost` if it was lost before they were marked as done."""
-        if not ended and isinstance(lease, RetryEntry):
-            retry_entries.release(lease)
+        if not ended:
+            handling.release_lost(lease)
         runner.drop(lease)
-        if lease.recalled:
+        if lease.recalled or not ended:
             self.next_probe = 0.0
         if not ended:
             signals.range_lost.send_robust(sender=self.sender, **self.signal_args(runner, lease))

@@ -69,6 +69,7 @@ class StreamLease:
 
     - No handler call starts once `is_lost` is true.
     - An outcome is written only if the token still matches (see `settle()`).
+    - An entry is marked as handled only on the server that granted the lease.
     - The signal for a failure is sent only if the failure was written.
 
     Tokens are random, so a server cannot issue the same token again after a failover.
@@ -76,6 +77,7 @@ class StreamLease:
 
     group: GroupId
     token: uuid.UUID
+    server: str | None = None  # `sql.SERVER`, as read before the claim
     # The monotonic time just before the worker sent the last statement that created or renewed the lease.
     confirmed_at: float = 0.0
     lasts: float = float("inf")  # How many seconds the lease lasts after `confirmed_at`.
@@ -83,7 +85,7 @@ class StreamLease:
     doubt: LeaseDoubt = field(default_factory=LeaseDoubt)
     is_keyed: bool = False  # The group orders its entries by key.
     in_doubt: bool = False  # True once a statement that ends the lease has been sent, even if no reply arrived.
-    recalled: bool = False  # The group is paused or backing off, so entries that have not started must be handed back.
+    recalled: bool = False  # The group must wait, so entries that have not started must be handed back.
     progress: Progress | None = None  # Set when the handler's thread begins a range or a backlog.
 
     @property
@@ -301,15 +303,15 @@ def dead_positions(failures: Sequence[EntryFailure]) -> list[int]:
     return [failure.position for failure in failures if failure.dead is not None]
 
 
-def commit(token: uuid.UUID, failures: Sequence[EntryFailure] = ()) -> bool:
+def commit(token: uuid.UUID, failures: Sequence[EntryFailure] = (), *, server: str | None = None) -> bool:
     """
     Delete the lease on a range of entries, and store its failed entries for retry.
 
-    If the lease was lost, write nothing and return False.
+    If the lease was lost or the server is not `server`, write nothing and return False.
 
     Runs in the caller's transaction if there is one. Locks: stream_leases, stream_keys.
     """
-    return bool(range_sql.COMMIT.tuples(token=token, **columns(failures)))
+    return bool(range_sql.COMMIT.tuples(token=token, server=server, **columns(failures)))
 
 
 def advance(held: Range, checkpoint: Checkpoint, *, renews: bool) -> bool:
@@ -319,7 +321,7 @@ def advance(held: Range, checkpoint: Checkpoint, *, renews: bool) -> bool:
     Runs in the caller's transaction if there is one. Locks: stream_leases.
     """
     lease = f"{held.lasts} seconds" if renews and math.isfinite(held.lasts) else None
-    named = {"token": held.token, "low": checkpoint.upto, "lease": lease}
+    named = {"token": held.token, "server": held.server, "low": checkpoint.upto, "lease": lease}
     if checkpoint.failures:
         return bool(range_sql.ADVANCE_RANGE.tuples(**named, ahead=checkpoint.ahead, **columns(checkpoint.failures)))
     # A transactional handler sends a checkpoint for each entry, unprepared, so the usual ones have short statements.
@@ -328,7 +330,14 @@ def advance(held: Range, checkpoint: Checkpoint, *, renews: bool) -> bool:
     return bool(range_sql.SHORTEN_RANGE.count(**named))
 
 
-def requeue(token: uuid.UUID, low: int, failures: Sequence[EntryFailure] = (), *, ahead: Sequence[int] = ()) -> bool:
+def requeue(
+    token: uuid.UUID,
+    low: int,
+    failures: Sequence[EntryFailure] = (),
+    *,
+    ahead: Sequence[int] = (),
+    server: str | None = None,
+) -> bool:
     """
     Release the leased entries after position `low`, so that any worker can claim them at once.
 
@@ -336,7 +345,8 @@ def requeue(token: uuid.UUID, low: int, failures: Sequence[EntryFailure] = (), *
 
     Locks: stream_leases.
     """
-    return bool(range_sql.REQUEUE_RANGE.tuples(token=token, low=low, ahead=list(ahead), **columns(failures)))
+    found = range_sql.REQUEUE_RANGE.tuples(token=token, server=server, low=low, ahead=list(ahead), **columns(failures))
+    return bool(found)
 
 
 def purge_ahead(group: GroupId) -> int:

@@ -78,7 +78,6 @@ class StreamLoop(ConnectedLoop):
         ]
         self.thread_health: list[ThreadHealth] = [event_loop.health, *(runner.health for runner in self._runners)]
         self._on_lease_lost = on_lease_lost
-        self._server: str | None = None
         self._notifications: deque[tuple[int, bool]] = deque()  # (stream id, whether to keep polling)
         self._probed_at = 0.0
         self._next_check = 0.0
@@ -180,9 +179,9 @@ class StreamLoop(ConnectedLoop):
         self._shared.system = check_session()
         PIN_PLANS.hold()
         ASYNC_COMMIT.hold()
-        if self._server not in {None, server}:
+        if self._shared.server not in {None, server}:
             self._forget_server()
-        self._server = server
+        self._shared.server = server
         for runner in self._runners:
             runner.fence.forget()
             runner.fence.server = server
@@ -196,12 +195,18 @@ class StreamLoop(ConnectedLoop):
         self._shared.next_probe = self._next_check = self._shared.next_progress_write = 0.0
 
     def _forget_server(self) -> None:
-        """After a failover, look up the groups again and stop the handlers whose leases the new server does not have."""
+        """After a failover, look up the groups again, hand the leases back, and stop the handlers that have lost theirs."""
         logs.forget()
         self._declare_at = 0.0
         for runner in self._runners:
             runner.forget_server()
         self.renew()
+
+    def disconnect(self) -> None:
+        """Also hand back the entries that have not started, because a restart would repeat every call from now on."""
+        for runner in self._runners:
+            runner.recall()
+        super().disconnect()
 
     def run(self) -> None:
         """Run until `stop()` is called, then let each handler thread exit after its queued items."""
@@ -378,7 +383,7 @@ class StreamLoop(ConnectedLoop):
         self._shared.next_probe = now + self._shared.plan.poll * IDLE_POLL_FACTOR
         rows = groups.probe(list(runners), self._shared.system)
         # The server has changed. A connection pooler kept this connection open during a failover.
-        if rows and rows[0].server != self._server:
+        if rows and rows[0].server != self._shared.server:
             self.connected()
             return True
         for row in rows:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from django_pgbus.streams import retry_entries
-from django_pgbus.streams.consuming import retries
+from django_pgbus.streams.consuming import handling, retries
 from django_pgbus.streams.retry_entries import RetryEntry
 from tests.streams.races.keyed import Around, Worker, broken, seen, takes, two_workers
 
@@ -23,7 +23,7 @@ def claimed(worker: Worker) -> list[RetryEntry]:
 def handled(worker: Worker, alone: RetryEntry, func: Any = takes, around: Around | None = None, **options: Any) -> Any:
     outcome = retries.handle_retry(replace(worker.consumer, func=func, **options), alone, around or Around())
     if outcome.lost and alone.progress is not None:
-        retry_entries.release(alone)  # as the stream loop does
+        handling.release_lost(alone)  # as the stream loop does
     return outcome
 
 

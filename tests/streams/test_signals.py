@@ -1,0 +1,50 @@
+"""First calls and retries are reported alike by a worker and by consume_stream()."""
+
+from __future__ import annotations
+
+import pytest
+
+from django_pgbus import signals
+from django_pgbus.streams.consuming.loop import StreamLoop
+from django_pgbus.testing import consume_stream
+from tests.support.consumer_groups import COMMITTED_WITH_AUTH, _only_these, at_once, follow  # noqa: F401
+from tests.support.following import a_group, a_stream
+from tests.support.signals import heard
+
+pytestmark = COMMITTED_WITH_AUTH
+
+
+def fails(entry):
+    raise ValueError
+
+
+def inline():
+    consume_stream("ledger", raise_failures=False)
+
+
+@pytest.mark.parametrize("transactional", [False, True])
+@pytest.mark.parametrize("run", [follow, inline])
+def test_each_failed_attempt_is_signalled_once(run, transactional):
+    sent = []
+
+    def receive(*, signal, sender, **kwargs):
+        sent.append((signal, sender))
+
+    signals.entry_failed.connect(receive)
+    signals.entry_dead_lettered.connect(receive)
+    a_stream(entries=1)
+    a_group(fails, max_attempts=3, backoff=at_once, transactional=transactional)
+    run()
+    assert sent == [
+        (signals.entry_failed, StreamLoop),
+        (signals.entry_failed, None),
+        (signals.entry_dead_lettered, None),
+    ]
+
+
+def test_a_single_retry_is_not_signalled_as_a_range():
+    ranges, _receiver = heard(signals.range_handled)
+    a_stream(entries=1)
+    a_group(fails, max_attempts=3, backoff=at_once)
+    follow()
+    assert [(one["entries"], one["failed"]) for one in ranges] == [(0, 1)]
