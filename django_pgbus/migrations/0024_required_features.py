@@ -6,12 +6,12 @@ The new column has a constant default, so the table is not rewritten.
 
 from django.db import migrations, models
 
-from django_pgbus.migrations._base import FINISH_JOBS, JOBS, OnlineMigration, RollbackGuard
+from django_pgbus.migrations._base import FINISH_JOBS, JOBS, OnlineMigration, RepeatableAddField, RollbackGuard
 
 # The notification makes the worker claim again at once. It would otherwise take a claim that returned too few jobs for an
 # empty queue, and the jobs behind the parked ones would wait for its next poll.
 CHECK_FEATURES = """
-CREATE FUNCTION pgbus_check_features() RETURNS trigger LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION pgbus_check_features() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE
     required text[];
 BEGIN
@@ -33,7 +33,7 @@ BEGIN
 END
 $$;
 
-CREATE TRIGGER pgbus_check_features
+CREATE OR REPLACE TRIGGER pgbus_check_features
 BEFORE UPDATE OF worker ON pgbus_messages
 FOR EACH ROW WHEN (json_typeof(OLD.constraints) = 'array')
 EXECUTE FUNCTION pgbus_check_features();
@@ -41,6 +41,8 @@ EXECUTE FUNCTION pgbus_check_features();
 
 
 class Migration(OnlineMigration):
+    atomic = False  # Lock one table at a time.
+
     dependencies = [
         ("pgbus", "0023_inboxes"),
     ]
@@ -74,7 +76,7 @@ class Migration(OnlineMigration):
             [CHECK_FEATURES],
             ["DROP TRIGGER pgbus_check_features ON pgbus_messages", "DROP FUNCTION pgbus_check_features"],
         ),
-        migrations.AddField(
+        RepeatableAddField(
             model_name="worker",
             name="features",
             field=models.TextField(db_default="", editable=False),

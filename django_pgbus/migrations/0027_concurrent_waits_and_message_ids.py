@@ -8,17 +8,23 @@ empty would otherwise read all of it later.
 
 from django.db import migrations, models
 
-from django_pgbus.migrations._base import FINISH_JOBS, OnlineMigration, RollbackGuard
+from django_pgbus.migrations._base import (
+    FINISH_JOBS,
+    OnlineMigration,
+    RepeatableAddField,
+    RepeatableCreateModel,
+    RollbackGuard,
+)
 
 END_CONCURRENT_WAITS = """
-CREATE FUNCTION pgbus_end_concurrent_waits() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off AS $$
+CREATE OR REPLACE FUNCTION pgbus_end_concurrent_waits() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off AS $$
 BEGIN
     DELETE FROM pgbus_concurrent_waits WHERE job_id = OLD.job_id;
     RETURN NULL;
 END
 $$;
 
-CREATE TRIGGER pgbus_end_concurrent_waits
+CREATE OR REPLACE TRIGGER pgbus_end_concurrent_waits
 AFTER DELETE OR UPDATE OF delivery ON pgbus_workflow_waits
 FOR EACH ROW WHEN (OLD.concurrent)
 EXECUTE FUNCTION pgbus_end_concurrent_waits();
@@ -28,7 +34,7 @@ EXECUTE FUNCTION pgbus_end_concurrent_waits();
 # again. The message stays unchecked instead, and the job's row in pgbus_workflow_waits gets its key, so the next sweep of
 # either release wakes the job. The key that this replaces is also among the job's concurrent waits.
 REDIRECT_WAIT = """
-CREATE FUNCTION pgbus_redirect_wait() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off AS $$
+CREATE OR REPLACE FUNCTION pgbus_redirect_wait() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
     oldest record;
 BEGIN
@@ -52,7 +58,7 @@ BEGIN
 END
 $$;
 
-CREATE TRIGGER pgbus_redirect_wait
+CREATE OR REPLACE TRIGGER pgbus_redirect_wait
 BEFORE UPDATE OF checked ON pgbus_workflow_messages
 FOR EACH ROW WHEN (NEW.checked AND NEW.expires_at > statement_timestamp())
 EXECUTE FUNCTION pgbus_redirect_wait();
@@ -60,6 +66,8 @@ EXECUTE FUNCTION pgbus_redirect_wait();
 
 
 class Migration(OnlineMigration):
+    atomic = False  # Lock one table at a time.
+
     dependencies = [
         ("pgbus", "0026_compensations"),
     ]
@@ -76,7 +84,7 @@ class Migration(OnlineMigration):
     ]
 
     operations = [
-        migrations.CreateModel(
+        RepeatableCreateModel(
             name="ConcurrentWait",
             fields=[
                 (
@@ -102,7 +110,7 @@ class Migration(OnlineMigration):
                 ],
             },
         ),
-        migrations.CreateModel(
+        RepeatableCreateModel(
             name="WorkflowMessageId",
             fields=[
                 (
@@ -121,18 +129,20 @@ class Migration(OnlineMigration):
                 "indexes": [models.Index(fields=["expires_at"], name="pgbus_mailbox_ids_expiry")],
             },
         ),
-        migrations.AddField(
+        RepeatableAddField(
             model_name="workflowwait",
             name="concurrent",
             field=models.BooleanField(db_default=False),
         ),
         migrations.RunSQL(
-            [END_CONCURRENT_WAITS, REDIRECT_WAIT],
+            [END_CONCURRENT_WAITS],
             [
-                "DROP TRIGGER pgbus_redirect_wait ON pgbus_workflow_messages",
-                "DROP FUNCTION pgbus_redirect_wait",
                 "DROP TRIGGER pgbus_end_concurrent_waits ON pgbus_workflow_waits",
                 "DROP FUNCTION pgbus_end_concurrent_waits",
             ],
+        ),
+        migrations.RunSQL(
+            [REDIRECT_WAIT],
+            ["DROP TRIGGER pgbus_redirect_wait ON pgbus_workflow_messages", "DROP FUNCTION pgbus_redirect_wait"],
         ),
     ]

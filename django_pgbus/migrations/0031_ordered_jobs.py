@@ -6,14 +6,14 @@ The new column has a constant default, so the table is not rewritten.
 
 from django.db import migrations, models
 
-from django_pgbus.migrations._base import FINISH_JOBS, JOBS, OnlineMigration, RollbackGuard
+from django_pgbus.migrations._base import FINISH_JOBS, JOBS, OnlineMigration, RepeatableAddField, RollbackGuard
 
 IS_ORDERED = """constraints::text ~ '^[[][[][^]]*"ordered"'"""
 
 # An ordered job keeps its slot until it has ended or waits for a slot again. The job is looked up in one statement, which
 # cannot miss it while it moves between tables. It is not running, so its slot needs no lease.
 KEEP_SLOT = """
-CREATE FUNCTION pgbus_keep_ordered_slot() RETURNS trigger LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION pgbus_keep_ordered_slot() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
     IF coalesce(
         (SELECT true FROM pgbus_messages WHERE id = OLD.message_id),
@@ -29,7 +29,7 @@ BEGIN
 END
 $$;
 
-CREATE TRIGGER pgbus_keep_ordered_slot
+CREATE OR REPLACE TRIGGER pgbus_keep_ordered_slot
 BEFORE DELETE ON pgbus_semaphore_slots
 FOR EACH ROW WHEN (OLD.ordered)
 EXECUTE FUNCTION pgbus_keep_ordered_slot();
@@ -38,7 +38,7 @@ EXECUTE FUNCTION pgbus_keep_ordered_slot();
 # A promotion of 0.2.0 does not mark the slot, and skips locked and paused jobs. After the error, it logs the key and
 # continues with the others.
 CHECK_ORDER = """
-CREATE FUNCTION pgbus_check_order() RETURNS trigger LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION pgbus_check_order() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
     IF (SELECT NOT ordered FROM pgbus_semaphore_slots WHERE message_id = OLD.id) THEN
         IF (SELECT (-priority, id) < (-OLD.priority, OLD.id)
@@ -56,7 +56,7 @@ BEGIN
 END
 $$;
 
-CREATE TRIGGER pgbus_check_order
+CREATE OR REPLACE TRIGGER pgbus_check_order
 AFTER DELETE ON pgbus_blocked_executions
 FOR EACH ROW WHEN (OLD.constraints::text ~ '^[[][[][^]]*"ordered"')
 EXECUTE FUNCTION pgbus_check_order();
@@ -64,7 +64,7 @@ EXECUTE FUNCTION pgbus_check_order();
 
 # The retention sweep of 0.2.0 would end a halt. Only its text tells it from a redrive or a discard.
 KEEP_LETTER = """
-CREATE FUNCTION pgbus_keep_halting_letter() RETURNS trigger LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION pgbus_keep_halting_letter() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
     IF strpos(current_query(), 'WHERE died_at < statement_timestamp() - ') > 0
        AND EXISTS (SELECT FROM pgbus_semaphore_slots WHERE message_id = OLD.id)
@@ -75,7 +75,7 @@ BEGIN
 END
 $$;
 
-CREATE TRIGGER pgbus_keep_halting_letter
+CREATE OR REPLACE TRIGGER pgbus_keep_halting_letter
 BEFORE DELETE ON pgbus_dead_letters
 FOR EACH ROW WHEN (OLD.constraints::text ~ '^[[][[][^]]*"ordered"')
 EXECUTE FUNCTION pgbus_keep_halting_letter();
@@ -83,6 +83,8 @@ EXECUTE FUNCTION pgbus_keep_halting_letter();
 
 
 class Migration(OnlineMigration):
+    atomic = False  # Lock one table at a time.
+
     dependencies = [
         ("pgbus", "0030_limit_overrides"),
     ]
@@ -91,10 +93,9 @@ class Migration(OnlineMigration):
         RollbackGuard(JOBS, IS_ORDERED, "ordered jobs or dead letters", FINISH_JOBS, lock="pgbus_blocked_executions")
     ]
 
-    # The tables are locked in the order of `postgres/locks.py`.
     operations = [
         migrations.RunSQL([KEEP_LETTER], ["DROP FUNCTION pgbus_keep_halting_letter CASCADE"]),
-        migrations.AddField(
+        RepeatableAddField(
             model_name="slot", name="ordered", field=models.BooleanField(db_default=False, editable=False)
         ),
         migrations.RunSQL([KEEP_SLOT], ["DROP FUNCTION pgbus_keep_ordered_slot CASCADE"]),

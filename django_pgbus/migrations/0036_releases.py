@@ -1,12 +1,14 @@
 """Record what each release of the project's code declares, and which release each worker runs."""
 
-from django.db import migrations, models
+from django.db import models
 
-from django_pgbus.migrations._base import OnlineMigration, RollbackGuard
+from django_pgbus.migrations._base import OnlineMigration, RepeatableAddField, RepeatableCreateModel, RollbackGuard
 from django_pgbus.queues.models import ClockTimestamp
 
 
 class Migration(OnlineMigration):
+    atomic = False  # Lock one table at a time.
+
     dependencies = [
         ("pgbus", "0035_movable_streams"),
     ]
@@ -22,7 +24,7 @@ class Migration(OnlineMigration):
     ]
 
     operations = [
-        migrations.CreateModel(
+        RepeatableCreateModel(
             name="Unbinding",
             fields=[
                 (
@@ -36,7 +38,7 @@ class Migration(OnlineMigration):
             ],
             options={"db_table": "pgbus_unbindings", "default_permissions": ()},
         ),
-        migrations.CreateModel(
+        RepeatableCreateModel(
             name="Release",
             fields=[
                 ("fingerprint", models.CharField(max_length=32, primary_key=True, serialize=False)),
@@ -50,10 +52,10 @@ class Migration(OnlineMigration):
             ],
             options={"db_table": "pgbus_releases", "default_permissions": ()},
         ),
-        migrations.AddField(
+        RepeatableAddField(
             model_name="consumergroup", name="awaited_at", field=models.DateTimeField(editable=False, null=True)
         ),
-        migrations.AddField(
+        RepeatableAddField(
             model_name="worker", name="release", field=models.CharField(editable=False, max_length=32, null=True)
         ),
     ]

@@ -2,7 +2,7 @@
 
 from django.db import migrations, models
 
-from django_pgbus.migrations._base import OnlineMigration
+from django_pgbus.migrations._base import OnlineMigration, RepeatableAddField
 
 # The trigger of 0027 ignores tenants, so it would keep a message unchecked while another tenant waits for its key.
 TRIGGER = """
@@ -14,13 +14,15 @@ EXECUTE FUNCTION pgbus_redirect_wait()
 
 
 class Migration(OnlineMigration):
+    atomic = False  # Lock one table at a time.
+
     dependencies = [
         ("pgbus", "0040_job_logs"),
     ]
 
     operations = [
-        migrations.AddField(model_name="schedule", name="tenant", field=models.TextField(editable=False, null=True)),
-        migrations.AddField(model_name="workflowmessage", name="tenant", field=models.TextField(null=True)),
-        migrations.AddField(model_name="storedstep", name="tenant", field=models.TextField(null=True)),
+        RepeatableAddField(model_name="schedule", name="tenant", field=models.TextField(editable=False, null=True)),
+        RepeatableAddField(model_name="workflowmessage", name="tenant", field=models.TextField(null=True)),
+        RepeatableAddField(model_name="storedstep", name="tenant", field=models.TextField(null=True)),
         migrations.RunSQL([TRIGGER.format(" AND NEW.tenant IS NULL")], [TRIGGER.format("")]),
     ]

@@ -23,6 +23,8 @@ JOBS: Final = """(
     UNION ALL SELECT id, payload, constraints, event_id, true FROM pgbus_dead_letters
 ) AS job"""
 FINISH_JOBS: Final = "Let them finish or discard them."
+COLUMN_EXISTS: Final = "SELECT 1 FROM pg_attribute WHERE attrelid = to_regclass(%s::text) AND attname = %s"
+TABLE_EXISTS: Final = "SELECT 1 FROM pg_tables WHERE schemaname = current_schema() AND tablename = %s"
 
 
 class RollbackGuard(NamedTuple):
@@ -58,6 +60,43 @@ def has_member(column: str, *names: str) -> str:
     )
 
 
+class RepeatableAddField(migrations.AddField):
+    """Add or remove a column, unless an interrupted run has already done so."""
+
+    def database_forwards(
+        self, app_label: str, schema_editor: Any, from_state: ProjectState, to_state: ProjectState
+    ) -> None:
+        if schema_editor.collect_sql or not self._exists(app_label, schema_editor, to_state):
+            super().database_forwards(app_label, schema_editor, from_state, to_state)
+
+    def database_backwards(
+        self, app_label: str, schema_editor: Any, from_state: ProjectState, to_state: ProjectState
+    ) -> None:
+        if schema_editor.collect_sql or self._exists(app_label, schema_editor, from_state):
+            super().database_backwards(app_label, schema_editor, from_state, to_state)
+
+    def _exists(self, app_label: str, editor: Any, state: ProjectState) -> bool:
+        options = state.apps.get_model(app_label, self.model_name)._meta
+        return _finds_row(editor, COLUMN_EXISTS, options.db_table, options.get_field(self.name).column)
+
+
+class RepeatableCreateModel(migrations.CreateModel):
+    """Create a table, unless an interrupted run has already done so. The reverse is not repeatable."""
+
+    def database_forwards(
+        self, app_label: str, schema_editor: Any, from_state: ProjectState, to_state: ProjectState
+    ) -> None:
+        table = to_state.apps.get_model(app_label, self.name)._meta.db_table
+        if schema_editor.collect_sql or not _finds_row(schema_editor, TABLE_EXISTS, table):
+            super().database_forwards(app_label, schema_editor, from_state, to_state)
+
+
+def _finds_row(editor: Any, sql: str, *params: str) -> bool:
+    with editor.connection.cursor() as cursor:
+        cursor.execute(sql, params)
+        return cursor.fetchone() is not None
+
+
 def prepare_rollback(plan: Sequence[tuple[migrations.Migration, bool]]) -> None:
     """Tell the migrations that `migrate` is about to reverse which others it will reverse."""
     ours = [migration for migration, backwards in plan if backwards and isinstance(migration, OnlineMigration)]
@@ -69,11 +108,13 @@ class OnlineMigration(migrations.Migration):
     """
     A migration that waits only briefly for table locks, and retries until it gets them.
 
-    The operations run in one transaction. If one of them builds or drops an index concurrently, set `atomic = False`.
-    Each operation then runs separately, and must be repeatable after an interruption.
+    With `atomic = False`, each operation commits separately, and must be repeatable after an interruption. Set it to
+    build an index concurrently, or to change several existing tables: a transaction that holds one busy table while it
+    waits for another can deadlock with the workers on every try.
     """
 
-    # The migration is not reversed while any of these rows exist.
+    # The migration is not reversed while any of these rows exist. It is reversed in one transaction, whatever
+    # `atomic` says, so that the guards keep their locks.
     rollback_guards: Sequence[RollbackGuard] = ()
     rollback_plan: Sequence[OnlineMigration] = ()  # Set by prepare_rollback().
 
@@ -93,7 +134,8 @@ class OnlineMigration(migrations.Migration):
 
     def _steps(self, *, backwards: bool) -> list[migrations.Migration]:
         """Split the operations into plain migrations, each of which is retried as a whole."""
-        is_split = any(_is_concurrent(operation, backwards=backwards) for operation in self.operations)
+        is_guarded = backwards and bool(self.rollback_guards)
+        is_split = not self.atomic and not is_guarded
         steps = []
         for operations in [[operation] for operation in self.operations] if is_split else [self.operations]:
             step = migrations.Migration(self.name, self.app_label)
@@ -123,11 +165,12 @@ class OnlineMigration(migrations.Migration):
         connection = editor.connection
         run = step.unapply if backwards else step.apply
         concurrently = any(_is_concurrent(operation, backwards=backwards) for operation in step.operations)
+        begins_rollback = backwards and step.operations[-1:] == self.operations[-1:]
 
         def change() -> ProjectState:
             editor.deferred_sql.clear()
-            if backwards and not editor.collect_sql:
-                self._refuse_unsafe_rollback(connection, lock=not concurrently)
+            if begins_rollback and not editor.collect_sql:
+                self._refuse_unsafe_rollback(connection)
             changed = run(state.clone(), editor, editor.collect_sql)
             # Django would run these statements after the migration, where a lock timeout could not be retried.
             while editor.deferred_sql:
@@ -146,7 +189,7 @@ class OnlineMigration(migrations.Migration):
                 editor.collected_sql.append("COMMIT;")
         return changed
 
-    def _refuse_unsafe_rollback(self, connection: Any, *, lock: bool) -> None:
+    def _refuse_unsafe_rollback(self, connection: Any) -> None:
         """Raise CommandError if a guard finds rows. The first migration of a rollback checks for all of them."""
         plan = self.rollback_plan or [self]
         if plan[-1].initial and plan[-1].app_label == "pgbus":
@@ -158,7 +201,7 @@ class OnlineMigration(migrations.Migration):
                 f"Cannot reverse {migration}: {objection}"
                 for migration in checked
                 for guard in migration.rollback_guards
-                if (objection := guard.objection(cursor, lock=lock and migration is self))
+                if (objection := guard.objection(cursor, lock=migration is self))
             ]
         if objections:
             raise CommandError("\n".join(objections))

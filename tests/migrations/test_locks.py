@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from io import StringIO
+from itertools import count
 from types import SimpleNamespace
 
 import pytest
@@ -34,7 +35,16 @@ SCHEMA = """
     WHERE table_schema = 'scratch' AND table_name ~ '^pgbus_'
     UNION ALL
     SELECT indexdef FROM pg_indexes WHERE schemaname = 'scratch' AND tablename ~ '^pgbus_'
+    UNION ALL
+    SELECT pg_get_triggerdef(pg_trigger.oid)
+    FROM pg_trigger JOIN pg_class ON pg_class.oid = tgrelid
+    WHERE relnamespace = 'scratch'::regnamespace AND NOT tgisinternal
     ORDER BY 1
+"""
+TABLE_IDS = "SELECT oid, relname FROM pg_class WHERE relnamespace = 'scratch'::regnamespace AND relkind = 'r'"
+LOCKED_AGAINST_WRITES = """
+    SELECT relation FROM pg_locks
+    WHERE pid = pg_backend_pid() AND mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
 """
 INDEX_IS_VALID = "SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('pgbus_a_n')"
 BUILD_INDEX = ["DROP INDEX CONCURRENTLY IF EXISTS pgbus_a_n", "CREATE INDEX CONCURRENTLY pgbus_a_n ON pgbus_a (n)"]
@@ -130,6 +140,69 @@ def test_every_migration_gives_way_in_both_directions(scratch):
 
     altering = ["0002", "0003", "0004", "0007", "0009", "0010", "0014", "0015", "0016", "0017", "0019", "0021", "0022"]
     assert waited >= {(number, backwards) for number in altering for backwards in (False, True)}
+
+
+def migrate_one(migration, state, *, backwards=False):
+    with connection.schema_editor(atomic=migration.atomic) as editor:
+        return (migration.unapply if backwards else migration.apply)(state.clone(), editor)
+
+
+def test_migrations_lock_one_table_at_a_time(scratch):
+    def run(migration, state, *, backwards):
+        def watch(send, *arguments):
+            result = send(*arguments)
+            locked = {tables[oid] for (oid,) in connection.connection.execute(LOCKED_AGAINST_WRITES) if oid in tables}
+            if len(locked) > 1:
+                together[migration.name, backwards] = locked
+            return result
+
+        tables = dict(execute(TABLE_IDS))
+        with connection.execute_wrapper(watch):
+            return migrate_one(migration, state, backwards=backwards)
+
+    together = {}
+    steps = []
+    state = ProjectState()
+    for migration in OURS[:10]:  # No worker ran before the first release.
+        state = migrate_one(migration, state)
+    for migration in OURS[10:]:
+        steps.append((migration, state))
+        state = run(migration, state, backwards=False)
+    for migration, state in reversed(steps):
+        if migration.name > "0037":  # The rollback guard of 0036 holds one table while others are changed.
+            run(migration, state, backwards=True)
+    assert together == {}
+
+
+def test_a_migration_can_be_repeated_after_an_interruption_at_each_commit(scratch, monkeypatch):
+    def interrupted(migration, state, commits, *, backwards):
+        def commit(*args, **kwargs):
+            result = schema_changes.run_with_retries(*args, **kwargs)
+            if next(numbers) == commits:
+                raise InterruptedError
+            return result
+
+        numbers = count(1)
+        with monkeypatch.context() as patch, suppress(InterruptedError):
+            patch.setattr(_base, "run_with_retries", commit)
+            migrate_one(migration, state, backwards=backwards)
+
+    following = ProjectState()
+    for migration in OURS:
+        state = following
+        before = execute(SCHEMA)
+        following = migrate_one(migration, state)
+        after = execute(SCHEMA)
+        if migration.atomic:
+            continue
+        for commits in range(1, len(migration.operations) + 1):
+            if not migration.rollback_guards:  # Otherwise the rollback is one transaction.
+                interrupted(migration, state, commits, backwards=True)
+            migrate_one(migration, state, backwards=True)
+            assert execute(SCHEMA) == before, (migration.name, commits)
+            interrupted(migration, state, commits, backwards=False)
+            migrate_one(migration, state)
+            assert execute(SCHEMA) == after, (migration.name, commits)
 
 
 def test_a_blocked_migration_releases_its_locks_and_names_the_blocker(blocker, capsys):

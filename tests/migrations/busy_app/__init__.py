@@ -1,0 +1,1 @@
+"""A project whose jobs, event handlers and stream handlers record each call."""
