@@ -49,6 +49,8 @@ def final_effects():
 def test_calls_whose_writes_were_lost_are_repeated(change, server, start, holding):
     postgres = server.postgres
     copy = postgres.folder / "copy"
+    copy.mkdir(mode=0o700)
+    postgres._chown_to_server_user(copy)
     with holding("8"):
         with holding("3"):
             start()
