@@ -152,6 +152,16 @@ def note_failed_write(error: BaseException, since: float) -> None:
         announce(Shortage.DELAYED_WRITES, is_first=False)
 
 
+@contextlib.contextmanager
+def listening(listener: Callable[[Shortage, bool], None]) -> Iterator[None]:
+    """Make `listener` one of the `listeners` during the block."""
+    listeners.append(listener)
+    try:
+        yield
+    finally:
+        listeners.remove(listener)
+
+
 def announce(shortage: Shortage, *, is_first: bool) -> None:
     """Tell the `listeners` of a refusal."""
     if shortage.is_limit:

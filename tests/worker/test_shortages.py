@@ -86,6 +86,10 @@ def handler(event):
     work()
 
 
+def note_session(entry):
+    calls.append(execute("SELECT pg_backend_pid()")[0][0])
+
+
 def assert_first_attempt_succeeds(id):
     until(lambda: state(id) in {"succeeded", "dead"})
     assert (state(id), operations.find(id).attempts) == ("succeeded", 1)
@@ -192,6 +196,49 @@ class TestConnectionLimit:
             until(lambda: state(id) == "dead")
             assert shortage() is None
         assert "too many connections" in DeadLetter.objects.get().errors[0]["traceback"]
+
+
+@pytest.mark.usefixtures("role")
+@pytest.mark.parametrize(
+    "options", [{}, {"transactional": True}, {"key": "one"}], ids=["plain", "transactional", "keyed"]
+)
+class TestIdleConsumerGroup:
+    @pytest.fixture
+    def handle_entry(self, role, options):
+        """Return a function that has the group handle an entry, and returns the pid of the handler's session."""
+        stream = a_stream()
+        a_group(note_session, **options)
+
+        def handle():
+            stream.append(1)
+            until(lambda: not stream.lag("totals").entries)
+            return calls.pop()
+
+        return handle
+
+    @pytest.mark.parametrize("max_age", [600, None])
+    def test_it_gives_up_its_connection_at_the_limit(self, handle_entry, max_age, configure):  # noqa: F811
+        configure(CONN_MAX_AGE=max_age)
+        with limited_worker(own=OWN_CONNECTIONS + 1, spare=1, **FOLLOW):
+            pid = handle_entry()
+            assert pid in sessions("%")
+            assert_first_attempt_succeeds(int(plain.enqueue().id))
+            assert handle_entry() != pid
+
+    @pytest.mark.parametrize("max_age", [0, 1])
+    def test_its_connection_expires(self, handle_entry, max_age, configure, settings):  # noqa: F811
+        settings.PGBUS = {**getattr(settings, "PGBUS", {}), "IDLE_CONNECTION_TIMEOUT": 0.2}
+        configure(CONN_MAX_AGE=max_age)
+        with a_worker(**FOLLOW):
+            pid = handle_entry()
+            until(lambda: pid not in sessions("%"))
+
+    def test_it_returns_its_connection_to_the_pool(self, handle_entry, configure):  # noqa: F811
+        configure(OPTIONS={**connection.settings_dict["OPTIONS"], "pool": {"min_size": 0, "max_size": 1}})
+        with a_worker(**FOLLOW):
+            handle_entry()
+            assert_first_attempt_succeeds(int(plain.enqueue().id))
+            assert shortage() is None
 
 
 @pytest.mark.usefixtures("role")

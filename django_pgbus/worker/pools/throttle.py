@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from django_pgbus import signals
@@ -39,14 +39,9 @@ class Throttle:
         self._refused_at = 0.0
         self._delayed_writes_until = 0.0
 
-    @contextlib.contextmanager
-    def listening(self) -> Iterator[None]:
+    def listening(self) -> contextlib.AbstractContextManager[None]:
         """React to the refused connections of this process during the block."""
-        shortages.listeners.append(self.on_shortage)
-        try:
-            yield
-        finally:
-            shortages.listeners.remove(self.on_shortage)
+        return shortages.listening(self.on_shortage)
 
     @property
     def shortage(self) -> Shortage | None:
