@@ -43,6 +43,11 @@ def is_conflict(error: BaseException) -> bool:
     return sqlstate(error) in CONFLICTS
 
 
+def is_lock_timeout(error: BaseException) -> bool:
+    """Return whether the statement gave up waiting for a lock."""
+    return sqlstate(error) == LOCK_NOT_AVAILABLE
+
+
 def is_connection_loss(error: BaseException) -> bool:
     """Return whether the connection was lost. If so, the statement may or may not have taken effect."""
     state = sqlstate(error)

@@ -7,7 +7,7 @@ import pytest
 
 from django_pgbus import Stream
 from tests.processes.conftest import holding, runworker  # noqa: F401
-from tests.processes.harness import ROOT, count, execute, until, value
+from tests.processes.harness import ROOT, count, execute, suspend, until, value
 from tests.processes.stream_state import _nothing_is_remembered  # noqa: F401
 from tests.settings import WORKER_APPS
 from tests.support.previous_release import PREVIOUS, released  # noqa: F401
@@ -101,10 +101,11 @@ def test_the_other_release_takes_over_a_half_finished_range(
     keys = list("aabbabababab")
     with holding(f"{staying} 1"):
         successor = start(staying)
-        stream.append(keys[0])
+        stream.append_many(keys[:2] if staying == "new" else keys[:1])
         wait_until_held(1)
-        stream.append(keys[1])  # With a second range claimed ahead, this worker has no room for the third.
-        until(lambda: count("pgbus_stream_leases") == 2 * len(GROUPS))
+        if staying == "old":  # It claims one range ahead, and then has no room for the third.
+            stream.append(keys[1])
+            until(lambda: count("pgbus_stream_leases") == 2 * len(GROUPS))
         with holding(f"{leaving} 10"):
             worker = start(leaving)
             stream.append_many(keys[2:])
@@ -132,3 +133,34 @@ def test_the_other_release_takes_over_a_half_finished_range(
         assert_once_and_in_key_order(dict.fromkeys(handled("plain")), keys)
     for group in GROUPS:
         assert {5, 7, 9, 11} <= set(handled(group, staying))
+
+
+@pytest.mark.parametrize(
+    "ending", [signal.SIGKILL, signal.SIGSTOP, signal.SIGTERM], ids=["killed", "frozen", "stopped"]
+)
+@pytest.mark.parametrize(("leaving", "staying"), [("new", "new"), ("new", "old"), ("old", "new")])
+def test_the_others_go_on_without_the_process_that_has_a_group(leaving, staying, ending, stream, start):
+    keys = []
+
+    def trickle():
+        for more in ("a", "ba", "b"):
+            stream.append_many(list(more))
+            keys.extend(more)
+            until(lambda: value(IS_DRAINED, len(keys)))
+
+    successor = start(staying)
+    worker = start(leaving)
+    (process,) = worker.children()
+    (standing_by,) = successor.children()
+    suspend(standing_by)  # The other process thus gets both groups.
+    trickle()
+    os.kill(standing_by, signal.SIGCONT)
+    if ending == signal.SIGTERM:
+        assert worker.stop() == 0
+    else:
+        worker.send(signal.SIGSTOP)  # The supervisor would replace the process.
+        os.kill(process, ending)
+    trickle()
+    worker.end()
+    for group in GROUPS:
+        assert_once_and_in_key_order(handled(group), keys)

@@ -148,13 +148,13 @@ class Followed:
 
 
 @contextmanager
-def followed(consumer: Consumer, **plan: Any) -> Iterator[Followed]:
+def followed(*consumers: Consumer, **plan: Any) -> Iterator[Followed]:
     """Yield a stream loop that the test advances manually."""
     with sessions() as session:
         follower = StreamLoop(
-            plan=a_plan(poll=60.0, **plan),
+            plan=a_plan(poll=1e9, **plan),  # Polls follow the clock, and none may fall into a test.
             worker=uuid.uuid4(),
-            consumers=[consumer],
+            consumers=consumers,
             watch=TimeoutWatch(),
             on_deadline_set=lambda: None,
             on_progress=lambda: None,
@@ -166,5 +166,6 @@ def followed(consumer: Consumer, **plan: Any) -> Iterator[Followed]:
             yield followed
         finally:
             follower.drain()
-            followed.runner.end()
+            for runner in follower._runners:
+                runner.end()
             session.do(follower.disconnect)

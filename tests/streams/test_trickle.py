@@ -90,7 +90,8 @@ def test_a_worker_that_lost_an_entry_to_another_probes_before_its_next_claim(wor
     sent.clear()
     append(stream)
     notify(worker, stream)
-    assert sent[:2] == ["probe", "claim"]
+    until(lambda: worker.session.do(worker.follower.step) and 3 in seen)
+    assert sent[0] == "probe"
     assert seen == [1, 3]
 
 

@@ -79,7 +79,7 @@ class StreamClaimer:
             runner.may_have_work, self._shared.next_probe = False, 0.0
             return False
         moved = runner.advance(claim)
-        if not moved:
+        if not claim.has_moved:
             self._shared.next_probe = 0.0
         if claim.range is not None:
             self._shared.start_lease(claim.range, sent)
@@ -109,9 +109,9 @@ class StreamClaimer:
         if runner.pending_token is None or runner.group is None:
             return
         found = leases.find(runner.group, runner.pending_token)
-        runner.pending_token = None
         if found is not None:
             self._shared.resume(runner, found, time.monotonic() - self._shared.plan.lease / 2)
+        runner.pending_token = None
 
     def _reclaim(self, runner: GroupRunner) -> bool:
         """Take over a range of stream entries whose lease has expired. Return whether there was one."""
@@ -175,9 +175,12 @@ class StreamClaimer:
         if moved is None:
             self._shared.next_probe = 0.0
             return False
-        runner.claimed, more = moved
+        runner.claimed = moved.claimed
+        runner.standby.see_cursor(moved.claimed, is_own_move=moved.has_advanced)
+        if runner.standby.is_active:
+            runner.standby.wait_again(time.monotonic())
         self._shared.on_progress()
-        return more
+        return moved.has_more
 
 
 # ------------------------------------------------------------------------------------------------------------
@@ -215,7 +218,9 @@ class StreamLoopState:
     def resume(self, runner: GroupRunner, found: Range, confirmed_at: float) -> None:
         """Pass previously claimed stream entries to the handler. If they keep crashing workers, retry them one by one."""
         self.start_lease(found, confirmed_at)
+        runner.pending_token = found.token  # If the key function meets a lock, the next round finds the range again.
         known = keys.keys_of(runner.consumer, found.rows) if runner.consumer.key is not None else {}
+        runner.pending_token = None
         if found.reclaims >= SPLIT_AFTER_CLAIMS:
             held = {position: key for position, key in known.items() if key is not None}
             count = leases.split(found, held, "")

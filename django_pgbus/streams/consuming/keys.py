@@ -10,6 +10,7 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidKey
 from django_pgbus.postgres.cleanup import savepoint_per_query
 from django_pgbus.postgres.keys import key_problem, stored
+from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.postgres.values import first_missing, storable
 from django_pgbus.streams import key_sql
 from django_pgbus.streams.consumers import Consumer
@@ -49,6 +50,8 @@ def keys_of(consumer: Consumer, rows: Sequence[Row]) -> dict[int, str | None]:
                 value = consumer.key(entry_of(consumer.stream, row))
                 found[position] = None if value is None else _checked_key(str(value))
             except BaseException as error:  # Includes SystemExit.
+                if is_lock_timeout(error):  # The stream loop has set that limit, and tries again.
+                    raise
                 found[position] = None
                 broken.append((position, describe_failure(consumer, row, error).exc_info))
     for position, reason in broken:

@@ -19,6 +19,7 @@ from typing import Any, Final
 
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.execution import aborting
+from django_pgbus.postgres import is_connection_loss
 from django_pgbus.queues.leases import LeaseDoubt, last_confirmed
 from django_pgbus.streams import claiming_sql, range_sql, stalls_sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
@@ -151,6 +152,7 @@ class RangeClaim:
     range: Range | None = None
     claimed: int | None = None
     freed: bool = False
+    has_moved: bool = False  # This claim has moved the cursor, perhaps only past a gap.
 
     @property
     def elsewhere(self) -> bool:
@@ -241,7 +243,7 @@ def claim(
         if may_be_routed:
             entries = _unrouted(group, before, high, entries)
         held = Range(group=group, token=token, lease=lease_id, low=before, high=high, rows=entries)
-    return RangeClaim(range=held, claimed=high, freed=bool(freed))
+    return RangeClaim(range=held, claimed=high, freed=bool(freed), has_moved=high > before)
 
 
 def reclaim(group: GroupId, *, worker: uuid.UUID, lease: float, token: uuid.UUID) -> Range | None:
@@ -291,8 +293,13 @@ def settle(held: StreamLease, write: Callable[[], bool], *, dead: Sequence[int] 
     show otherwise: part of the lease still exists, or one of the positions in `dead` has no dead letter.
     """
     was_sent, held.in_doubt = held.in_doubt, True
-    if write():
-        return True
+    try:
+        if write():
+            return True
+    except Exception as error:
+        if not is_connection_loss(error):  # The server has answered, so this write was rolled back.
+            held.in_doubt = was_sent
+        raise
     if not was_sent or lost(held.holds) != set(held.holds):
         return False
     return not dead or range_sql.COUNT_DEAD.tuples(group=held.group.id, positions=list(dead)) == [(len(dead),)]

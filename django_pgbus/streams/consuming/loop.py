@@ -2,11 +2,12 @@
 The loop that claims ranges (batches of consecutive stream entries) for this process, in one thread on one connection.
 
 Each round writes the handlers' results, probes the streams if a probe is due, and claims for every consumer group with
-free capacity. A probe is one read-only statement for all groups. The next range is claimed while the current one is being
-handled, and each claim also commits the previous range. A busy group therefore costs one statement per range. A group
+free capacity. A probe is one read-only statement for all groups. In a backlog, the next range is claimed while one is
+being handled, and each claim also commits the previous range. A busy group thus costs one statement per range. A group
 that has caught up claims without a probe when it is notified, so an occasional entry costs one claim and one commit.
 
-`claiming.py` does the claiming and `results.py` writes the results.
+`claiming.py` does the claiming, `standby.py` decides when to leave it to another process, and `results.py` writes
+the results.
 """
 
 from __future__ import annotations
@@ -23,15 +24,17 @@ from django_pgbus import signals
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.isolation.event_loop import EventLoopThread
 from django_pgbus.isolation.thread_health import ThreadHealth
-from django_pgbus.plugins.loops import FIRST_BACKOFF_SECONDS, ConnectedLoop, LoopPlan, backoff
+from django_pgbus.plugins.loops import BLOCKED_AFTER_SECONDS, FIRST_BACKOFF_SECONDS, ConnectedLoop, LoopPlan, backoff
 from django_pgbus.postgres.own_connection import PIN_PLANS, SessionSettings
-from django_pgbus.streams import groups, logs, resuming, sql
+from django_pgbus.postgres.retrying import is_lock_timeout
+from django_pgbus.streams import groups, logs, resuming, resuming_sql, sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.claiming import StreamClaimer, StreamLoopState
 from django_pgbus.streams.consuming.fence import check_session
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from django_pgbus.streams.consuming.results import ResultWriter
+from django_pgbus.streams.consuming.standby import seconds_until_poll
 
 # How long to keep checking for new entries after a notification from a busy producer, which suppresses its next ones.
 FAST_POLL_SECONDS: Final = 0.055
@@ -45,6 +48,7 @@ LOG_CHECK_SECONDS: Final = 60.0  # seconds between checks that the stream tables
 DECLARE_RETRY_SECONDS: Final = 15.0
 RESUME_RETRY_SECONDS: Final = 15.0  # seconds between checks of whether a halted group's stream is intact
 MAX_GROUP_BACKOFF_SECONDS: Final = 15.0  # the longest wait for a consumer group whose statements keep failing
+MAX_LOCKED_BACKOFF_SECONDS: Final = 1.0  # the longest wait for a consumer group whose rows are locked
 
 # Commit without waiting for the WAL flush. A PostgreSQL crash can then lose the latest claims and completions, and those
 # entries are handled again, as after a worker crash.
@@ -74,12 +78,17 @@ class StreamLoop(ConnectedLoop):
         self._results = ResultWriter(self._shared)
         event_loop = event_loop or EventLoopThread("streams")
         self._runners = [
-            GroupRunner(consumer.decorated(), watch, on_deadline_set, self.wake, event_loop) for consumer in consumers
+            GroupRunner(
+                consumer.decorated(), watch, on_deadline_set, self.wake, event_loop, may_stand_by=not plan.burst
+            )
+            for consumer in consumers
         ]
         self.thread_health: list[ThreadHealth] = [event_loop.health, *(runner.health for runner in self._runners)]
         self._on_lease_lost = on_lease_lost
         self._notifications: deque[tuple[int, bool]] = deque()  # (stream id, whether to keep polling)
         self._probed_at = 0.0
+        self._poll_at = 0.0  # the next poll, which all processes make at the same time
+        self._unblocked_at = time.monotonic()  # when the last round ended without a lock timeout
         self._next_check = 0.0
         self._declare_at = 0.0
         self._draining = False
@@ -103,6 +112,7 @@ class StreamLoop(ConnectedLoop):
 
     def catch_up(self) -> None:
         """Check all consumer groups for new entries now, because notifications may have been missed."""
+        self._poll_at = 0.0
         self._shared.next_probe = 0.0
         self.wake()
 
@@ -179,6 +189,7 @@ class StreamLoop(ConnectedLoop):
         self._shared.system = check_session()
         PIN_PLANS.hold()
         ASYNC_COMMIT.hold()
+        sql.SHORT_LOCK_WAITS.hold()
         if self._shared.server not in {None, server}:
             self._forget_server()
         self._shared.server = server
@@ -187,7 +198,10 @@ class StreamLoop(ConnectedLoop):
             runner.fence.server = server
             runner.may_have_work = True
             runner.backoff_until = 0.0
-        # The connection was lost before the ids of all consumer groups had been looked up.
+        self._repeat_periodic_steps()
+
+    def _repeat_periodic_steps(self) -> None:
+        # An error came before the ids of all consumer groups had been looked up.
         if self._declare_at < float("inf"):
             self._declare_at = 0.0
         # Run all periodic steps at once. That includes writing each group's progress, because a killed worker may have
@@ -218,7 +232,18 @@ class StreamLoop(ConnectedLoop):
 
     def step(self) -> float:
         """Call `work()`, unless this process has no consumer groups. In that case, do not open a connection."""
-        return super().step() if self._runners else 3600.0
+        if not self._runners:
+            return 3600.0
+        try:
+            wait = super().step()
+        except Exception as error:
+            # A migration can briefly lock a table that all groups need.
+            if not is_lock_timeout(error) or time.monotonic() - self._unblocked_at > BLOCKED_AFTER_SECONDS:
+                raise
+            self._repeat_periodic_steps()
+            return FIRST_BACKOFF_SECONDS
+        self._unblocked_at = time.monotonic()
+        return wait
 
     def work(self) -> float:
         """Store the handlers' results and claim more stream entries. Return the seconds to wait before doing so again."""
@@ -249,14 +274,18 @@ class StreamLoop(ConnectedLoop):
         except Exception as error:
             if self.is_loss(error):
                 raise
-            runner.failures += 1
-            runner.backoff_until = time.monotonic() + backoff(
-                runner.failures, first=FIRST_BACKOFF_SECONDS, longest=MAX_GROUP_BACKOFF_SECONDS
-            )
+            if is_lock_timeout(error):
+                self._back_off(runner, MAX_LOCKED_BACKOFF_SECONDS)
+                return False
+            self._back_off(runner, MAX_GROUP_BACKOFF_SECONDS)
             signals.loop_failed.send_robust(
                 sender=type(self), part=f"{self.part} of {runner.consumer.name}", exception=error
             )
             return False
+
+    def _back_off(self, runner: GroupRunner, longest: float) -> None:
+        runner.failures += 1
+        runner.backoff_until = time.monotonic() + backoff(runner.failures, first=FIRST_BACKOFF_SECONDS, longest=longest)
 
     def _settle(self, runner: GroupRunner) -> bool:
         self._claimer.find_lost_claim(runner)
@@ -280,6 +309,10 @@ class StreamLoop(ConnectedLoop):
         # the statement that fails.
         if runner.failures:
             self._results.commit_done(runner)
+            # Do not wait for the same lock again, because the timeouts of many groups would add up.
+            if runner.group is not None and not resuming_sql.TRY_LOCK_CURSOR.tuples(group=runner.group.id):
+                self._back_off(runner, MAX_LOCKED_BACKOFF_SECONDS)
+                return False
         claims = self.may_claim and runner.group is not None and not runner.refused and not runner.paused
         claims = claims and not runner.backs_off
         was_notified, runner.notified = runner.notified, False
@@ -307,11 +340,12 @@ class StreamLoop(ConnectedLoop):
                 continue
             # After a notification, keep checking for entries until one check has started after `fast_poll_until`.
             if runner.capacity and self._probed_at < runner.fast_poll_until:
-                waits.append(FAST_POLL_PAUSE_SECONDS)
+                waits.append(runner.fast_poll_until - now if runner.standby.is_active else FAST_POLL_PAUSE_SECONDS)
             if runner.capacity:
                 waits.append(runner.gap_probe_interval(now))
             if self.may_claim and runner.capacity and runner.group is not None:
                 waits.append(runner.due_at - now)
+                waits.append(runner.standby.takes_over_at - now)
         wait = max(0.0, min(waits))
         # Make sure that the streams are checked for new entries when this wait ends, whichever of the timers above is the
         # shortest.
@@ -365,11 +399,15 @@ class StreamLoop(ConnectedLoop):
                     continue
                 if runner.backs_off:
                     continue
+                if runner.standby.is_active:  # One late probe shows whether the other process has taken the entries.
+                    runner.fast_poll_until = time.monotonic() + FAST_POLL_SECONDS
+                    self._shared.next_probe = min(self._shared.next_probe, runner.fast_poll_until)
+                    continue
                 if keep_polling:
                     runner.fast_poll_until = time.monotonic() + FAST_POLL_SECONDS
                 elif runner.consumer.route_to is None:  # A routing group needs a probe after each of its transactions.
                     runner.notified = True
-                if not keep_polling and runner.may_claim_without_probe:
+                if not keep_polling and runner.notified and runner.may_claim_without_probe:
                     runner.may_have_work = True
                 else:
                     self._shared.next_probe = 0.0
@@ -379,8 +417,11 @@ class StreamLoop(ConnectedLoop):
     def _probe(self) -> bool:
         """Read the state of all consumer groups, and return whether there may be stream entries to claim."""
         runners = {runner.group.id: runner for runner in self._runners if runner.group is not None}
+        previous = self._probed_at
         self._probed_at = now = time.monotonic()
-        self._shared.next_probe = now + self._shared.plan.poll * IDLE_POLL_FACTOR
+        is_poll = now >= self._poll_at
+        self._poll_at = now + seconds_until_poll(self._shared.plan.poll * IDLE_POLL_FACTOR)
+        self._shared.next_probe = self._poll_at
         rows = groups.probe(list(runners), self._shared.system)
         # The server has changed. A connection pooler kept this connection open during a failover.
         if rows and rows[0].server != self._shared.server:
@@ -390,6 +431,8 @@ class StreamLoop(ConnectedLoop):
             runner = runners[row.id]
             if runner.group is not None and runner.group.stream == row.stream_id:
                 del runners[row.id]
+                if is_poll or previous < runner.fast_poll_until or runner.has_backlog or not runner.standby.is_active:
+                    runner.standby.announce(row.head)
                 self._run_isolated(runner, partial(self._apply_probe, row=row, now=now))
         # These consumer groups were deleted from the database. If one is recreated, it may read a different stream table.
         for runner in runners.values():
@@ -447,13 +490,17 @@ class StreamLoop(ConnectedLoop):
         """Keep committing results during shutdown, and set `drained` once no handler is running."""
         flushes = len(self._flushes)
         for runner in self._runners:
+            if flushes:  # This is the last chance.
+                runner.backoff_until = 0.0
             self._run_isolated(runner, self._settle)
             self._run_isolated(runner, self._results.commit_done)
         for _ in range(flushes):
             self._flushes.popleft().set()
-        if not self.busy and not self.drained:
+        if self.busy or any(runner.done for runner in self._runners):
+            return 0.1
+        if not self.drained:
             self._shared.next_progress_write = 0.0
             self._roll_forward()
             self.drained = True
             self._shared.on_progress()
-        return 0.1 if self.busy else 3600.0
+        return 3600.0

@@ -12,7 +12,7 @@ from __future__ import annotations
 import json
 import uuid
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from django.db import transaction
 
@@ -21,6 +21,7 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.formats import payload
 from django_pgbus.postgres.cleanup import savepoint_per_query
+from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
@@ -39,15 +40,22 @@ MAX_SCANNED_ENTRIES: Final = 5000
 MAX_ROUTED_ENTRIES: Final = 1000
 
 
-def route(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system: str) -> tuple[int, bool] | None:
+class RoutingStep(NamedTuple):
+    """The result of one routing transaction."""
+
+    claimed: int  # the cursor's position afterwards
+    has_more: bool  # More entries may be ready.
+    has_advanced: bool  # This step has routed an entry or moved the cursor.
+
+
+def route(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system: str) -> RoutingStep | None:
     """
     Enqueue jobs for the visible entries after the group's cursor, and advance the cursor.
 
     The cursor stops at a missing position that a running transaction may still commit.
 
-    Return the cursor's position and whether more entries may be ready. Return None if the group is paused, if its
-    cursor does not match the stream, or if the server has changed. Raises ConsumeRefused inside a transaction. Locks:
-    stream_cursors, stream_routed.
+    Return None if the group is paused, if its cursor does not match the stream, or if the server has changed. Raises
+    ConsumeRefused inside a transaction. Locks: stream_cursors, stream_routed.
     """
     if not in_autocommit():
         raise ConsumeRefused(
@@ -85,7 +93,7 @@ def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, leas
 
 def route_in_transaction(
     consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system: str
-) -> tuple[int, bool] | None:
+) -> RoutingStep | None:
     """
     Like `route()`, but inside the caller's transaction.
 
@@ -146,7 +154,8 @@ def route_in_transaction(
         routing_sql.PURGE_ROUTED.count(group=group.id, mark=moved)
     fence.observe(head, xid)
     fence.head = max(fence.head, seen)
-    return moved, bool(unrouted) or (moved > mark and fence.head > moved)
+    has_more = bool(unrouted) or (moved > mark and fence.head > moved)
+    return RoutingStep(claimed=moved, has_more=has_more, has_advanced=bool(unrouted) or moved > mark)
 
 
 def _last_contiguous(mark: int, positions: Sequence[int], end: int) -> int:
@@ -189,6 +198,8 @@ def _queue(consumer: Consumer, row: Row) -> str | None:
         queue = consumer.route_to(Entry(consumer.stream, position, payload.decode_value(text), at))
         return None if queue is None else route_queue(queue)
     except BaseException as error:  # Includes SystemExit.
+        if is_lock_timeout(error):  # The stream loop has set that limit, and tries again.
+            raise
         masked = describe_failure(consumer, row, error).exc_info
         signals.route_broken.send_robust(sender=None, handler=consumer.path, position=position, exception=masked)
         return FALLBACK_QUEUE

@@ -1,0 +1,138 @@
+"""Under light load a group stays with one process. The others join in a backlog, or when the cursor stands still."""
+
+from __future__ import annotations
+
+import math
+import threading
+from contextlib import contextmanager
+
+import pytest
+
+from django_pgbus.streams.consuming import standby
+from tests.streams.producing import append, append_in_vain, cursor, followed
+from tests.support.consumer_groups import _only_these, failed, top  # noqa: F401
+from tests.support.following import a_group, a_stream
+from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
+from tests.support.sessions import execute, sessions
+from tests.support.waiting import until
+
+pytestmark = COMMITTED
+
+EVERY_KIND = pytest.mark.parametrize(
+    "options",
+    [{}, {"key": lambda entry: "key"}, {"batch_size": 1}, {"route_to": "mail"}],
+    ids=["plain", "keyed", "batches of one", "routed"],
+)
+
+
+@pytest.fixture
+def stream(monkeypatch):
+    monkeypatch.setattr(standby, "PATIENCE_SECONDS", (600.0, 600.0))
+    return a_stream()
+
+
+@contextmanager
+def fleet(stream, consumer, **plan):
+    """Yield a loop that has handled the first entry, and one that has seen it do so."""
+    with followed(consumer, **plan) as first, followed(consumer, **plan) as second:
+        second.steps()
+        append(stream)
+        first.until_handled(1)
+        second.steps()
+        yield first, second
+
+
+def lose_patience(worker):
+    assert worker.runner.standby.takes_over_at < math.inf
+    worker.runner.standby.takes_over_at = 0.0
+
+
+@EVERY_KIND
+def test_a_group_changes_hands_only_if_its_cursor_stands_still(stream, options):
+    with fleet(stream, a_group(**options)) as (first, second):
+        append(stream)
+        second.steps(2)
+        assert cursor()[0] == 1
+        lose_patience(second)
+        second.until_handled(2)
+        append(stream)
+        first.steps(2)
+        assert cursor()[0] == 2
+        second.until_handled(3)
+
+
+@EVERY_KIND
+def test_every_process_claims_in_a_backlog(stream, options):
+    with fleet(stream, a_group(**options)) as (_, second):
+        stream.append_many([{}] * 100)
+        second.until_handled(101)
+
+
+@EVERY_KIND
+def test_passing_a_gap_does_not_cost_a_process_its_group(stream, options):
+    with fleet(stream, a_group(**options)) as (first, _):
+        append_in_vain(stream)
+        first.until_handled(2)
+        append(stream)
+        first.until_handled(3)
+
+
+def test_a_burst_does_not_stand_by(stream):
+    with fleet(stream, a_group(), burst=True) as (_, second):
+        append(stream)
+        second.until_handled(2)
+
+
+def test_the_wait_begins_when_every_process_can_know_of_the_entry(stream):
+    with fleet(stream, a_group()) as (_, second):
+        append(stream)
+        second.follower._shared.next_probe = 0.0  # as for another group
+        second.session.do(second.follower.step)
+        assert second.runner.standby.takes_over_at == math.inf
+        second.follower.on_notifications([stream.id()], keep_polling=False)
+        until(lambda: second.session.do(second.follower.step) and second.runner.standby.takes_over_at < math.inf)
+
+
+def test_an_open_append_does_not_count_against_the_process_that_has_the_group(stream):
+    with fleet(stream, a_group()) as (_, second), sessions() as producer:
+        producer.open()
+        producer.do(append, stream)
+        second.steps()
+        lose_patience(second)
+        second.steps(3)
+        producer.commit()
+        second.steps(2)
+        assert cursor()[0] == 1
+
+
+def test_a_retry_is_left_to_the_process_that_has_the_group_until_it_is_overdue(stream):
+    @top
+    def fails_once(entry):
+        assert entry.attempt > 1
+
+    with fleet(stream, a_group(fails_once, backoff=3600)) as (_, second):
+        execute("UPDATE pgbus_stream_exceptions SET due_at = now()")
+        second.steps(2)
+        assert [one.status for one in failed()] == ["ready"]
+        execute("UPDATE pgbus_stream_exceptions SET due_at = now() - interval '1 hour'")
+        until(lambda: second.steps() or not failed())
+
+
+def test_a_busy_process_claims_ahead_only_in_a_backlog(stream):
+    may_end = threading.Event()
+
+    @top
+    def slow(entries):
+        may_end.wait()
+
+    with followed(a_group(slow, batch_size=3)) as worker:
+        append(stream)
+        worker.steps()
+        claimed = []
+        for _ in range(3):
+            append(stream)
+            worker.steps(2)
+            claimed.append(cursor()[0])
+        may_end.set()
+        worker.until_handled(4)
+    assert claimed == [1, 1, 4]
