@@ -62,6 +62,7 @@ PARTS = {
         "tests/live/test_nginx.py",
         "tests/live/test_restarts.py",
         "tests/live/test_servers.py",
+        "tests/migrations/test_busy_upgrade.py",
         "tests/pooler",
         "tests/processes",
         "tests/releases/test_deploys.py",
