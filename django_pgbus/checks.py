@@ -36,7 +36,7 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W005  the checks of the django-tasks backport are not loaded
     W006  the task backend's OPTIONS have no effect
     W007  a transaction pooler blocks notifications
-    W008  the connection pool is too small for the worker's threads
+    W008  the connection pool is too small for the worker's threads and consumer groups
     W009  AUTOCOMMIT is off
     W010  unapplied migrations
     W011  models in other databases do not share a transaction with pgbus
@@ -124,8 +124,8 @@ def check_project(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
             *_routing(),
             *_tenant_apps(),
             *_listening(),
-            *_connections(database()),
             *_declarations(),
+            *_connections(database()),  # It counts the consumer groups that the previous check has imported.
             *_middleware(),
         ]
     # The other checks have imported the project's tasks by now.
@@ -424,19 +424,21 @@ def _listening() -> Iterator[CheckMessage]:
 
 
 def _connections(alias: str) -> Iterator[CheckMessage]:
-    """Check that the database has autocommit on, and that its connection pool has a connection for every job thread."""
+    """Check that the database has autocommit on, and that its pool suffices for the job threads and consumer groups."""
     configured = settings.DATABASES[alias]
     pool = configured.get("OPTIONS", {}).get("pool")
-    if pool:
+    if pool and not _lacks_tasks_api():
+        from django_pgbus.worker.connection_budget import ConnectionBudget, default_streams
+
         options = pool if isinstance(pool, dict) else {}
         size = options.get("max_size") or options.get("min_size", 4)  # psycopg_pool's default
-        # Each job thread can hold one pooled connection. The worker's internal threads bypass the pool.
-        threads = get_settings().THREADS
-        if size < threads:
+        budget = ConnectionBudget(threads=get_settings().THREADS, streams=default_streams())
+        if size < budget.for_handlers:
             yield Warning(
-                f"The pool of {alias!r} has at most {size} connections, but a worker process runs {threads} job "
-                "threads. Jobs could time out waiting for a connection.",
-                hint=f"Set OPTIONS['pool'] = {{'max_size': {threads}}} or more, or lower PGBUS['THREADS'].",
+                f"The pool of {alias!r} has at most {size} connections, but a worker process runs {budget.threads} job "
+                f"threads and {budget.groups} consumer group(s). Jobs could time out waiting for a connection.",
+                hint=f"Set OPTIONS['pool'] = {{'max_size': {budget.for_handlers}}} or more, lower PGBUS['THREADS'], or "
+                "select fewer groups in PGBUS['STREAMS'].",
                 id="pgbus.W008",
             )
     if configured.get("AUTOCOMMIT") is False:

@@ -251,7 +251,8 @@ def test_listening_in_another_database_is_reported(settings, alias):
     ("pool", "complains"),
     [(None, False), (True, True), ({"max_size": 9}, True), ({"min_size": 20}, False), ({"max_size": 10}, False)],
 )
-def test_a_pool_smaller_than_the_thread_count_is_reported(alias, pool, complains):
+def test_a_pool_smaller_than_the_thread_count_is_reported(alias, pool, complains, settings):
+    settings.PGBUS = {"STREAMS": "none"}  # Other tests declare consumer groups.
     alias(OPTIONS={"pool": pool})
     assert ("pgbus.W008" in found()) is complains
 

@@ -17,13 +17,12 @@ from django_pgbus.plugins.findings import Finding, Findings, Grade
 from django_pgbus.postgres.listen import CHANNEL, SELF_TEST_SECONDS, Listener
 from django_pgbus.schedules import stats as schedule_stats
 from django_pgbus.schedules.registry import registry
+from django_pgbus.tasks.lookup import autodiscover
+from django_pgbus.worker.connection_budget import ConnectionBudget
 
 # The newest PostgreSQL version that pgbus is tested with. A system check enforces the oldest.
 NEWEST_POSTGRES: Final = 19
 MAX_CLOCK_SKEW_SECONDS: Final = 2.0
-# Connections that a worker process needs in addition to one per job thread: heartbeat, claiming, writing results,
-# LISTEN, periodic maintenance and its supervisor's. Few processes have the last two, so the total is an estimate.
-EXTRA_CONNECTIONS_PER_WORKER: Final = 6
 NEARLY_FULL: Final = 0.9  # A connection limit counts as nearly reached at this fraction.
 
 
@@ -69,7 +68,7 @@ def server() -> Findings:
 
 
 def connection_limits() -> Findings:
-    """Check that the connection limits suffice when every thread of every running worker is busy."""
+    """Check that the connection limits suffice when every thread and consumer group of every running worker is busy."""
     row = sql.CONNECTION_LIMITS.row()
     every = [
         ("max_connections", row.server_limit, row.server_used),
@@ -79,20 +78,17 @@ def connection_limits() -> Findings:
     limits = [limit for limit in every if limit[1] >= 0]
     cause, lowest_limit, _ = min(limits, key=lambda limit: limit[1])
     fullest, allowed, used = max(limits, key=lambda limit: limit[2] / max(limit[1], 1))
-    workers = sql.LIVE_WORKERS.rows()
-    scheduler = 1 if registry.declarations or schedule_stats.any_exists() else 0
-    inbox = 1 if get_settings().INBOXES else 0
-    needed = sum(worker.capacity + EXTRA_CONNECTIONS_PER_WORKER + scheduler + inbox for worker in workers)
+    workers = _budgets()
+    needed = sum(worker.total for worker in workers)
     short = needed > lowest_limit
     full = used > allowed * NEARLY_FULL
     if short:
         yield Finding(
             Grade.WARN,
             "connections",
-            f"{len(workers)} running worker(s) need up to {needed} connections when all threads are busy, but "
-            f"{cause} allows {lowest_limit}",
-            "Reduce --threads or --processes, raise the limit, or use a pooler and set "
-            "PGBUS['LISTEN_DATABASE'] to a direct connection.",
+            f"{len(workers)} running worker(s) need up to {needed} connections when all threads and consumer groups "
+            f"are busy, but {cause} allows {lowest_limit}",
+            _how_to_fit(workers, lowest_limit),
             cause,
         )
     if full:
@@ -105,6 +101,34 @@ def connection_limits() -> Findings:
         )
     if not short and not full:
         yield Finding(Grade.OK, "connections", f"{used} of {allowed} in use; running workers need up to {needed}")
+
+
+def _budgets() -> list[ConnectionBudget]:
+    """Return the budget of each running worker process."""
+    autodiscover(send_signal=False)  # Only the code says which groups are routed.
+    has_schedules = bool(registry.declarations) or schedule_stats.any_exists()
+    has_inboxes = bool(get_settings().INBOXES)
+    return [
+        ConnectionBudget(
+            threads=row.capacity, streams=row.streams, has_schedules=has_schedules, has_inboxes=has_inboxes
+        )
+        for row in sql.LIVE_WORKERS.rows()
+    ]
+
+
+def _how_to_fit(workers: list[ConnectionBudget], limit: int) -> str:
+    """Return the remedy for workers that exceed the limit. Advise dividing their groups if that can be enough."""
+    otherwise = "raise the limit, or use a pooler and set PGBUS['LISTEN_DATABASE'] to a direct connection."
+    groups = [worker.groups for worker in workers if worker.groups]
+    room = limit - sum(worker.total - worker.groups for worker in workers)
+    per_process = room // len(groups) if groups else 0
+    if not groups or per_process * len(groups) < max(groups):
+        return f"Reduce --threads or --processes, {otherwise}"
+    return (
+        f"Divide the consumer groups among the workers, so that a process runs at most {per_process}, and fewer to "
+        "leave connections for web requests: give each worker its own --streams STREAM/GROUP,... "
+        f"(with --queues if it also runs jobs). Or reduce --threads or --processes, {otherwise}"
+    )
 
 
 def notifications() -> Findings:

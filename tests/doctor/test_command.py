@@ -20,6 +20,7 @@ from django_pgbus.doctor import checklist as doctor
 from django_pgbus.doctor import project as doctor_project
 from django_pgbus.doctor import server, workload
 from django_pgbus.plugins.findings import Finding, Grade, as_document
+from django_pgbus.worker.connection_budget import EXTRA_CONNECTIONS_PER_WORKER
 from django_pgbus.worker.models import Worker
 from tests.doctor.support import complaint, complaints, findings
 from tests.doctor.support import healthy as healthy
@@ -279,7 +280,7 @@ def test_workers_that_need_more_connections_than_allowed_are_reported(healthy):
     IdleWorkerFactory(name="greedy", capacity=100_000)
 
     found = complaint("connections", "max_connections")
-    assert found.text.startswith(f"2 running worker(s) need up to {100_001 + 2 * server.EXTRA_CONNECTIONS_PER_WORKER}")
+    assert found.text.startswith(f"2 running worker(s) need up to {100_001 + 2 * EXTRA_CONNECTIONS_PER_WORKER}")
 
 
 def test_nearly_exhausted_connections_are_reported(healthy, monkeypatch):
