@@ -164,6 +164,15 @@ def test_bench_disk_counts_what_each_kind_of_work_keeps(postgres_programs):
 @pytest.mark.release
 @pytest.mark.processes
 @pytest.mark.timeout(300)
+def test_bench_fleet_measures_each_number_of_processes(postgres_programs):
+    median = dev_json("bench", "fleet", "--runs=1", "--jobs=10", "--parts=1,2")["median"]
+    assert list(median) == [f"{name}_{size}" for size in (1, 2) for name in ("commits", "connections", "lag_ms")]
+    assert min(median.values()) > 0
+
+
+@pytest.mark.release
+@pytest.mark.processes
+@pytest.mark.timeout(300)
 def test_bench_heldkey_counts_the_buffers_of_each_round(postgres_programs):
     median = dev_json("bench", "heldkey", "--runs=1", "--jobs=10", "--parts=limited_held")["median"]
     assert list(median) == [f"limited_held_{name}" for name in (1, 2, 3, 4, "after")]

@@ -53,6 +53,7 @@ MAX_RUNS: Final = {
     "burst": None,
     "hotkey": None,
     "streams": None,
+    "fleet": SOME,
     "schedules": SOME,
     "rates": SOME,
     "options": SOME,
@@ -68,7 +69,7 @@ MAX_RUNS: Final = {
 BENCHES: Final = tuple(MAX_RUNS)
 BUSY: Final = 1.0
 # These ignore --peers, and default to 3 runs.
-OWN_PEERS: Final = ("everyday", "drain", "keys", "heldkey", "network", "pool", "shop", "workflows")
+OWN_PEERS: Final = ("everyday", "drain", "keys", "heldkey", "fleet", "network", "pool", "shop", "workflows")
 
 
 def main(arguments: list[str] | None = None) -> int:

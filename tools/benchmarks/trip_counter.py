@@ -33,10 +33,11 @@ class Trip:
     application: str
     began: float
     commits: int = 0
+    transactions: int = 0  # that ended, including those that wrote nothing
 
 
 @contextlib.contextmanager
-def counted(server: Server, database: Database) -> Iterator[tuple[Database, list[Trip]]]:
+def counted(server: Server, database: Database, *, has_standby: bool = True) -> Iterator[tuple[Database, list[Trip]]]:
     """Yield the database's address at the relay, and a list that receives the trips. Logins are not counted."""
     trips: list[Trip] = []
 
@@ -45,10 +46,11 @@ def counted(server: Server, database: Database) -> Iterator[tuple[Database, list
             self.request.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             with socket.socket(socket.AF_UNIX) as backend, contextlib.suppress(ConnectionError):
                 backend.connect(socket_path(server.admin))
-                _Session(server, self.request, backend, trips).run()
+                _Session(server, self.request, backend, trips).run(POLL_SECONDS if has_standby else None)
 
     server.admin.execute(f"ALTER DATABASE {database.name} SET synchronous_commit = on")
     with socketserver.ThreadingTCPServer((HOST, 0), Handler) as relay:
+        relay.socket.listen(socket.SOMAXCONN)  # Many workers connect at once.
         threading.Thread(target=relay.serve_forever, args=[0.05]).start()
         try:
             yield (
@@ -65,12 +67,12 @@ class _Session:
         self.application, self.pid = "", 0
         self.trip, self.unanswered = Trip("", 0), 1  # the login
 
-    def run(self) -> None:
+    def run(self, poll_seconds: float | None) -> None:
         while len(startup := _read_sized(self.client)) == 8:  # a request for encryption
             self.client.sendall(b"N")
         self.backend.sendall(startup)
         while True:
-            ready = select.select([self.client, self.backend], [], [], POLL_SECONDS if self.unanswered else None)[0]
+            ready = select.select([self.client, self.backend], [], [], poll_seconds if self.unanswered else None)[0]
             if self.client in ready:
                 self.pass_request()
             elif ready:
@@ -93,6 +95,7 @@ class _Session:
         kind, body = _read(self.backend, 1), _read_sized(self.backend)
         if kind == b"Z":  # ReadyForQuery
             self.unanswered -= 1
+            self.trip.transactions += body[4:] == b"I"
         elif kind == b"K":  # BackendKeyData
             self.pid = int.from_bytes(body[4:8])
         elif kind == b"S" and body[4:].startswith(b"application_name\0"):  # ParameterStatus

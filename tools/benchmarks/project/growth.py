@@ -7,6 +7,7 @@ import time
 
 from django.db import transaction
 
+from django_pgbus import Stream
 from tools.benchmarks import turns
 from tools.benchmarks.project import (
     driver,  # imported before the tasks, because it sets Django up
@@ -34,5 +35,13 @@ def send_backlog(count: int) -> float:
         return time.time()
 
 
+def append(stream: str) -> tuple[int, float]:
+    """Append a numbered entry. Return its number and the time of the call."""
+    number = next(_numbers)
+    called = time.time()
+    Stream(stream).append(number)
+    return number, called
+
+
 def serve() -> None:
-    turns.serve(send, send_backlog, driver.package_folder)
+    turns.serve(send, send_backlog, append, driver.package_folder)

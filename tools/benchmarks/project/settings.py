@@ -19,6 +19,7 @@ INSTALLED_APPS = [
     *(["django_tasks"] if django.VERSION < (6,) else []),
     "django_pgbus",
     *(["tools.benchmarks.project.followed"] if "BENCH_STREAMS" in os.environ else []),
+    *(["tools.benchmarks.project.fleet"] if "BENCH_GROUPS" in os.environ else []),
 ]
 DATABASES = {
     "default": {
