@@ -17,7 +17,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Sequence
 from dataclasses import astuple, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Final
 
 from django.db import OperationalError, transaction
@@ -25,7 +25,7 @@ from django.db import OperationalError, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.execution.failures import describe
-from django_pgbus.postgres import is_conflict, is_connection_loss
+from django_pgbus.postgres import is_conflict, is_connection_loss, retrying
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.schedules import sql, store
 from django_pgbus.schedules.declarations import counts_from, stored_name
@@ -55,19 +55,17 @@ class CodeVersion:
         Return False if a schedule was left out because its row was locked. Pass may_roll_back=False after a lost
         connection, so that the definitions of newer code are kept: its workers may look stopped only because of the outage.
 
-        Locks: schedule_versions, then schedules, one row per transaction.
+        Locks: schedule_versions, then schedules: the unchanged ones in one statement (skipping), and each other one in
+        its own transaction.
         """
         self.awaits_roll_back = False
         if not self.definitions:
             return True
         if sql.RENEW_VERSION.row(version=self.fingerprint, lease=self._lease).declared == len(self.definitions):
             return True
-        definitions = self._under_first_names()
-        stored = store.find(definition.name for definition in definitions)
-        complete = True
-        for definition in definitions:
-            if (row := stored.get(definition.name)) is not None and self._is_current(row, definition):
-                continue
+        unchanged, changed = self._compare()
+        complete = retrying(lambda: store.add_version(unchanged, self.fingerprint))
+        for definition in changed:
             try:
                 with transaction.atomic(using=database()):
                     set_lock_timeout(lock_timeout)
@@ -80,6 +78,25 @@ class CodeVersion:
                 else:
                     _report_failure(definition, error)
         return complete
+
+    def _compare(self) -> tuple[list[StoredSchedule], list[Definition]]:
+        """Return the rows that only need to list this version, and the definitions that must be written."""
+        definitions = self._under_first_names()
+        stored = store.find(definition.name for definition in definitions)
+        now = store.database_now()
+        unchanged = []
+        changed = []
+        for definition in definitions:
+            row = stored.get(definition.name)
+            if row is None or not self._continues(row, definition, now):
+                changed.append(definition)
+            elif not self._is_current(row, definition):
+                unchanged.append(row)
+        return unchanged, changed
+
+    def _continues(self, row: StoredSchedule, definition: Definition, now: datetime) -> bool:
+        """Return whether the row is this @recurring schedule, and keeps its next run time."""
+        return bool(row.declared_by) and row.definition == definition and not self._was_removed_on_purpose(row, now)
 
     def _under_first_names(self) -> list[Definition]:
         """Return the definitions with the names of their rows. Two that descend from one schedule cannot share its row."""
@@ -108,7 +125,7 @@ class CodeVersion:
         if row.declared_by is None:
             signals.schedule_replaced.send_robust(sender=None, name=row.name, task=row.definition.target.path)
 
-    def _was_removed_on_purpose(self, row: StoredSchedule) -> bool:
+    def _was_removed_on_purpose(self, row: StoredSchedule, now: datetime | None = None) -> bool:
         """
         Return whether the schedule was taken out of the code, and more than MAX_DEPLOY_GAP ago.
 
@@ -117,7 +134,7 @@ class CodeVersion:
         """
         if row.removed_at is None or self.fingerprint in (row.declared_by or ()):
             return False
-        return store.database_now() - row.removed_at > MAX_DEPLOY_GAP
+        return (now or store.database_now()) - row.removed_at > MAX_DEPLOY_GAP
 
 
 def _report_failure(definition: Definition, error: Exception) -> None:

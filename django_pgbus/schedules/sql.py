@@ -402,6 +402,36 @@ VERSIONS = Statement(
     """
 )
 
+# Add a version to schedules whose definition it shares, and drop the versions that have been deleted. The other columns
+# change as in UPDATE. A new definition replaces `declared_by`, so a row that still lists what the caller has read (`seen`)
+# still has the definition that the caller has compared.
+ADD_VERSION = Statement(
+    sql="""
+    UPDATE pgbus_schedules AS schedule
+    SET declared_by = (
+            SELECT jsonb_agg(listed.fingerprint ORDER BY listed.fingerprint COLLATE "C")
+            FROM (
+                SELECT fingerprint::text FROM pgbus_schedule_versions WHERE schedule.declared_by ? fingerprint
+                UNION
+                SELECT %(version)s::text
+            ) AS listed
+        ),
+        removed_at = NULL,
+        due_at = schedule.next_slot,
+        error = '',
+        error_at = NULL
+    WHERE schedule.id = ANY (ARRAY(
+        SELECT stored.id
+        FROM pgbus_schedules AS stored
+        JOIN unnest(%(ids)s::bigint[], %(seen)s::text[]) AS seen (id, declared_by) ON seen.id = stored.id
+        WHERE stored.id = ANY (%(ids)s::bigint[])
+          AND stored.declared_by = seen.declared_by::jsonb
+        FOR UPDATE OF stored SKIP LOCKED
+    ))
+    """,
+    locks=("schedules",),
+)
+
 # --- sweeps ---------------------------------------------------------------------------------------------
 
 # Mark as removed the @recurring schedules that no running worker's code declares. If a worker that declares one starts

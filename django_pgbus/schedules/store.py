@@ -1,14 +1,14 @@
-"""Read and write single rows of pgbus_schedules."""
+"""Read and write rows of pgbus_schedules."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from django.db import connections
+from django.db import connections, transaction
 
 from django_pgbus.conf import database
 from django_pgbus.postgres.after_commit import CommitHook, shared_hook
@@ -126,6 +126,22 @@ def update(
         # already enqueued.
         next_slot = definition.timing.next_slot(database_now())
     _write(sql.UPDATE.count, definition, declared_by, next_slot)
+
+
+def add_version(rows: Sequence[StoredSchedule], version: str) -> bool:
+    """
+    Record that a code version declares these schedules as they are. Return False if one was locked or has changed since.
+
+    The statement opens no transaction, so a frozen worker cannot keep all schedules locked. Locks: schedules (skipping).
+    """
+    if not rows:
+        return True
+    seen = [json.dumps(row.declared_by) for row in rows]
+    added = sql.ADD_VERSION.count(version=version, ids=[row.id for row in rows], seen=seen)
+    if added:
+        with transaction.atomic(using=database()):
+            notify_workers()
+    return added == len(rows)
 
 
 def notify_workers() -> None:

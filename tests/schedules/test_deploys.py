@@ -7,8 +7,10 @@ from datetime import timedelta
 from itertools import permutations
 
 import pytest
+from django.db import connection
 from django.db.models import F
 from django.db.models.functions import Now
+from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import (
     InvalidPayload,
@@ -22,7 +24,7 @@ from django_pgbus import (
     unschedule,
 )
 from django_pgbus.models import Schedule, ScheduleVersion, UniquenessKey
-from django_pgbus.schedules import stats, sweeps
+from django_pgbus.schedules import stats, store, sweeps
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.loop import Scheduler
 from django_pgbus.schedules.registry import registry
@@ -60,6 +62,30 @@ def fired(version, hour):
 
 def job_function():
     pass
+
+
+@pytest.mark.parametrize("was_down", [False, True])
+def test_unchanged_schedules_add_no_statements_to_a_deploy(was_down):
+    def statements(count):
+        Schedule.objects.all().delete()
+        kept = {f"kept{number}": number for number in range(count)}
+        old = start(**kept)
+        Schedule.objects.update(removed_at=store.database_now() if was_down else None)
+        with CaptureQueriesContext(connection) as queries:
+            new = start(**kept, added=-1)
+        both = sorted([old.fingerprint, new.fingerprint])
+        assert Schedule.objects.filter(declared_by=both, removed_at=None).count() == count
+        return len(queries)
+
+    assert statements(2) == statements(20)
+
+
+def test_version_is_not_added_to_a_schedule_that_changed_after_it_was_read():
+    start(report=1)
+    read = store.find(["report"])["report"]
+    newer = start(report=2)
+    assert not store.add_version([read], "late")
+    assert Schedule.objects.get().declared_by == [newer.fingerprint]
 
 
 class TestDecorator:
