@@ -502,7 +502,7 @@ COLUMNS = {
         "handler": "The dotted path of the consumer function.",
         "keyed": "Whether entries with the same key are handled in order.",
         "routes": "Whether the group routes entries into queues.",
-        "declared_at": "When `migrate` or a starting worker last declared the group.",
+        "declared_at": "When `migrate` or a starting worker last declared the group. A locked row may be skipped.",
         "awaited_at": "Equal to `declared_at` while only `migrate` has declared the group.",
     },
     "pgbus_stream_cursors": {

@@ -30,7 +30,7 @@ def after_migrate(using: str, *, is_flush: bool) -> None:
     if is_flush:
         stream.declare_after_flush()
     else:
-        for name in sorted(stream.streams):
+        for name in declarations.changed_streams(list(stream.streams), migrates=True):
             ensure = partial(stream.ensure, name, keeps_retention=declarations.is_retained_longer(name, migrates=True))
             run_with_retries(connections[using], f"Declaring the stream {name!r}", ensure)
         if not is_test_run():  # Each test creates the groups that it runs, whether or not a `flush` came before it.

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Collection
 from datetime import timedelta
 from typing import Final
 
 from django_pgbus.releases import known, own
 from django_pgbus.releases.kinds import Declaration, Kind, Terms
-from django_pgbus.streams import group_sql
+from django_pgbus.streams import group_sql, logs_sql
 from django_pgbus.streams.consumers import Consumer, consumer_of, consumers
 from django_pgbus.streams.stream import UNSET, streams
 from django_pgbus.tasks.declarations import all_kinds
@@ -59,6 +60,20 @@ def is_retained_longer(name: str, *, migrates: bool = False) -> bool:
         return False
     longest = _first_in_use(known.view() if migrates else _view_of_worker(), STREAMS, name)
     return longest is not None and _seconds_kept(longest.declaration) > _seconds_kept(mine)
+
+
+def changed_streams(names: Collection[str], *, migrates: bool = False) -> list[str]:
+    """Return, in order, those of these streams that are missing or need their declared retention stored. Locks: none."""
+    stored = {row.name: row.retention for row in logs_sql.CREATED.rows(names=list(names))} if names else {}
+
+    def is_changed(name: str) -> bool:
+        if name not in stored:
+            return True
+        if name not in streams or streams[name].retention in {UNSET, stored[name]}:
+            return False
+        return not is_retained_longer(name, migrates=migrates)
+
+    return sorted(filter(is_changed, names))
 
 
 def _view_of_worker() -> known.View:

@@ -30,6 +30,36 @@ DECLARE_GROUP = Statement(
     """,
     locks=("stream_groups",),
 )
+# List the groups that are stored with these options, and set their times as DECLARE_GROUP does. A locked row keeps its
+# times. That matters only for a group that no worker has run yet, which is returned with `is_postponed`.
+CONFIRM_GROUPS = Statement(
+    sql="""
+    WITH unchanged AS MATERIALIZED (
+        SELECT stored.id, wanted.stream, wanted.name, (stored.awaited_at = stored.declared_at) IS TRUE AS is_awaited
+        FROM jsonb_to_recordset(%(groups)s::text::jsonb)
+             AS wanted (stream text, name text, handler text, keyed boolean, routes boolean)
+        JOIN pgbus_streams AS streams ON streams.name = wanted.stream
+        JOIN pgbus_stream_groups AS stored ON stored.stream_id = streams.id AND stored.name = wanted.name
+        JOIN pgbus_stream_cursors AS cursors ON cursors.group_id = stored.id
+        WHERE (stored.handler, stored.keyed, stored.routes) = (wanted.handler, wanted.keyed, wanted.routes)
+    ), confirmed AS (
+        UPDATE pgbus_stream_groups AS groups
+        SET declared_at = statement_timestamp(),
+            awaited_at = CASE WHEN %(migrates)s::boolean AND groups.awaited_at = groups.declared_at
+                              THEN statement_timestamp() END
+        WHERE groups.id = ANY (ARRAY(
+            SELECT free.id
+            FROM pgbus_stream_groups AS free
+            WHERE free.id = ANY (ARRAY(SELECT id FROM unchanged))
+            FOR NO KEY UPDATE OF free SKIP LOCKED
+        ))
+        RETURNING groups.id
+    )
+    SELECT stream, name, is_awaited AND id NOT IN (SELECT id FROM confirmed) AS is_postponed
+    FROM unchanged
+    """,
+    locks=("stream_groups",),
+)
 # Give existing groups the options of the release in force.
 SET_GROUP_OPTIONS = Statement(
     sql="""

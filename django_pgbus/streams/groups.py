@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import json
 import sys
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from django.db import connections, transaction
 
@@ -17,6 +18,8 @@ from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.log import logger
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.schema_changes import run_with_retries
+from django_pgbus.postgres.timeouts import set_lock_timeout
+from django_pgbus.releases.kinds import Terms
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams import (
     browsing,
@@ -47,30 +50,74 @@ RELAY_HANDLER: Final = "relay()"
 RESEND_SHARE: Final = 0.9
 
 
+class Unconfirmed(NamedTuple):
+    """The consumers whose declaration `confirm()` did not complete."""
+
+    changed: list[Consumer]  # The group or its stream is missing, or is stored with other options.
+    postponed: list[Consumer]  # The group can run, but its row is locked and still says that no worker has run it.
+
+
 def declare(declared: Iterable[Consumer]) -> int:
     """
     Store the groups of these consumers, save a start position for each new group, and return the number of groups.
 
     Missing streams are created too. A worker keeps the options of a newer release. Locks: stream_groups.
     """
-    count = 0
-    for consumer in sorted(declared, key=lambda consumer: (consumer.stream, consumer.group)):
-        ensure(consumer.stream, keeps_retention=declarations.is_retained_longer(consumer.stream))
-        retrying(partial(_declare, consumer))
-        count += 1
-    return count
+    ordered = sorted(declared, key=lambda consumer: (consumer.stream, consumer.group))
+    left = retrying(partial(confirm, ordered))
+    for consumer in left.changed + left.postponed:
+        retrying(partial(declare_one, consumer))
+    return len(ordered)
 
 
 def declare_for_migrate(using: str) -> None:
     """Store every declared group, so that it gets the entries that are appended before its first worker starts."""
-    for _, consumer in sorted(consumers.items()):
+    if not consumers:
+        return
+    connection = connections[using]
+    ordered = [consumer for _, consumer in sorted(consumers.items())]
+    left = run_with_retries(connection, "Declaring the consumer groups", partial(confirm, ordered, migrates=True))
+    for consumer in left.changed + left.postponed:
         store = partial(_declare, consumer, migrates=True)
-        run_with_retries(connections[using], f"Declaring the consumer group {consumer.name!r}", store)
+        run_with_retries(connection, f"Declaring the consumer group {consumer.name!r}", store)
 
 
-def _declare(consumer: Consumer, *, migrates: bool = False) -> None:
-    terms = declarations.newer_terms(declarations.GROUPS, consumer.name) or declarations.terms_of(consumer)
+def confirm(declared: Sequence[Consumer], *, migrates: bool = False) -> Unconfirmed:
+    """Declare the unchanged groups in two statements, and return the others in order. Locks: stream_groups (skipping)."""
+    streams = declarations.changed_streams({one.stream for one in declared}, migrates=migrates)
+    wanted = [{"stream": one.stream, "name": one.group, **_terms(one)} for one in declared]
+    rows = group_sql.CONFIRM_GROUPS.rows(groups=json.dumps(wanted), migrates=migrates)
+    unchanged = {(row.stream, row.name): row for row in rows}
+    left = Unconfirmed(changed=[], postponed=[])
+    for consumer in declared:
+        row = unchanged.get((consumer.stream, consumer.group))
+        if consumer.stream in streams:
+            streams.remove(consumer.stream)  # Declaring one of its groups stores the stream.
+            left.changed.append(consumer)
+        elif row is None:
+            left.changed.append(consumer)
+        elif row.is_postponed:
+            left.postponed.append(consumer)
+    return left
+
+
+def declare_one(consumer: Consumer, *, lock_timeout: str | None = None) -> None:
+    """Store a consumer's stream and then its group, without retrying after a conflict. Locks: streams, stream_groups."""
+    keeps_retention = declarations.is_retained_longer(consumer.stream)
     with transaction.atomic(using=database()):
+        set_lock_timeout(lock_timeout)
+        ensure(consumer.stream, keeps_retention=keeps_retention)
+    _declare(consumer, lock_timeout=lock_timeout)
+
+
+def _terms(consumer: Consumer) -> Terms:
+    return declarations.newer_terms(declarations.GROUPS, consumer.name) or declarations.terms_of(consumer)
+
+
+def _declare(consumer: Consumer, *, migrates: bool = False, lock_timeout: str | None = None) -> None:
+    terms = _terms(consumer)
+    with transaction.atomic(using=database()):
+        set_lock_timeout(lock_timeout)
         log = logs.find(consumer.stream)
         stream = log.id
         [(group, is_new)] = group_sql.DECLARE_GROUP.tuples(

@@ -247,14 +247,15 @@ def drop_orphaned_tables(wanted: Iterable[StreamSpec] = ()) -> int:
     return len(tables)
 
 
-def faults(stream: int | None = None) -> dict[str, list[str]]:
+def faults(*streams: int) -> dict[str, list[str]]:
     """
-    Check the table, sequence and triggers of one stream, or of all streams if `stream` is None.
+    Check the table, sequence and triggers of the streams with these ids, or of all streams if none is given.
 
     Return a list of problem descriptions for each stream name. Healthy streams are omitted. Each problem can make
     groups skip entries or make appends fail.
     """
-    return {row.name: found for row in logs_sql.FAULTS.rows(stream=stream) if (found := list(_faults(row)))}
+    rows = logs_sql.FAULTS.rows(streams=list(streams) or None)
+    return {row.name: found for row in rows if (found := list(_faults(row)))}
 
 
 def _faults(row: Any) -> Iterable[str]:

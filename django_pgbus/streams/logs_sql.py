@@ -72,6 +72,15 @@ INSERT_STREAM = Statement(
 RETENTIONS = Statement(
     sql="SELECT name, retention FROM pgbus_streams WHERE name = ANY (%(names)s::text[]) ORDER BY name"
 )
+# Lists those of the named streams that have both a row and a table.
+CREATED = Statement(
+    sql="""
+    SELECT name, retention
+    FROM pgbus_streams
+    WHERE name = ANY (%(names)s::text[])
+      AND to_regclass('pgbus_stream_' || id) IS NOT NULL
+    """
+)
 SET_RETENTION = Statement(
     sql="""
     UPDATE pgbus_streams
@@ -229,7 +238,7 @@ FAULTS = Statement(
         FROM pgbus_streams
     ) AS log
     LEFT JOIN pg_sequence AS sequence ON sequence.seqrelid = log.sequence
-    WHERE log.id = %(stream)s::bigint OR %(stream)s::bigint IS NULL
+    WHERE log.id = ANY (%(streams)s::bigint[]) OR %(streams)s::bigint[] IS NULL
     ORDER BY log.id
     """
 )

@@ -31,6 +31,7 @@ from django_pgbus.streams import groups, logs, resuming, resuming_sql, sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.claiming import StreamClaimer, StreamLoopState
+from django_pgbus.streams.consuming.declaring import GroupDeclarer
 from django_pgbus.streams.consuming.fence import check_session
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from django_pgbus.streams.consuming.results import ResultWriter
@@ -91,6 +92,7 @@ class StreamLoop(ConnectedLoop):
         self._unblocked_at = time.monotonic()  # when the last round ended without a lock timeout
         self._next_check = 0.0
         self._declare_at = 0.0
+        self._declarer = GroupDeclarer(self._report_undeclared)
         self._draining = False
         self._flushes: deque[threading.Event] = deque()
         self.drained = not consumers
@@ -259,7 +261,7 @@ class StreamLoop(ConnectedLoop):
         claimed = False
         for runner in self._runners:
             claimed |= self._run_isolated(runner, self._advance)
-        if found_nothing and not claimed:
+        if found_nothing and not claimed and not self._declarer.is_waiting:
             self._shared.idle = not any(runner.busy or runner.done for runner in self._runners)
             self.empty_at = began
         self._roll_forward()
@@ -328,7 +330,7 @@ class StreamLoop(ConnectedLoop):
     def _seconds_until_work(self) -> float:
         """Return the seconds until any consumer group needs attention."""
         now = time.monotonic()
-        waits = [self._shared.next_probe - now, self._shared.next_progress_write - now]
+        waits = [self._shared.next_probe - now, self._shared.next_progress_write - now, self._declarer.due_at - now]
         for runner in self._runners:
             if now < runner.backoff_until:
                 waits.append(runner.backoff_until - now)
@@ -354,30 +356,39 @@ class StreamLoop(ConnectedLoop):
 
     def _find_groups(self) -> None:
         """Store the consumer groups that the project declares, and look up their ids. Retry later until all are found."""
-        if time.monotonic() < self._declare_at:
+        if time.monotonic() >= self._declare_at:
+            self._declare_at = time.monotonic() + DECLARE_RETRY_SECONDS
+            self._declarer.start(runner.consumer for runner in self._runners)
+        if time.monotonic() < self._declarer.due_at:
             return
-        self._declare_at = time.monotonic() + DECLARE_RETRY_SECONDS
-        for runner in self._runners:
-            try:
-                groups.declare([runner.consumer])
-            except Exception as error:
-                if self.is_loss(error):
-                    raise
-                signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
+        self._declarer.run_round()
         found = groups.stored([(runner.consumer.stream, runner.consumer.group) for runner in self._runners])
         for runner in self._runners:
-            runner.group = found.get((runner.consumer.stream, runner.consumer.group))
+            group = found.get((runner.consumer.stream, runner.consumer.group))
+            if group != runner.group:  # Check its stream and its cursor before the first claim.
+                self._next_check = 0.0
+                self._shared.next_probe = 0.0
+            runner.group = group
         if all(runner.group is not None for runner in self._runners):
             self._declare_at = float("inf")
+        else:
+            self._declare_at = min(self._declare_at, time.monotonic() + DECLARE_RETRY_SECONDS)
+
+    def _report_undeclared(self, error: Exception) -> None:
+        if self.is_loss(error):
+            raise error
+        signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
 
     def _check_logs(self) -> None:
         """Halt the consumer groups whose stream table is misconfigured in a way that could make them skip entries."""
         if time.monotonic() < self._next_check:
             return
         self._next_check = time.monotonic() + LOG_CHECK_SECONDS
+        streams = {runner.group.stream for runner in self._runners if runner.group is not None}
+        found = logs.faults(*streams) if streams else {}
         for runner in self._runners:
             if runner.group is not None:
-                faults = logs.faults(runner.group.stream).get(runner.consumer.stream, [])
+                faults = found.get(runner.consumer.stream, [])
                 if faults or runner.refused in runner.log_faults:
                     runner.log_faults = faults
                     self._set_halted(runner, faults[0] if faults else None)
