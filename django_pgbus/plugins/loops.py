@@ -243,10 +243,14 @@ class ConnectedLoop(Loop):
         A long-running statement counts as a problem, except in the loop that runs the maintenance sweeps, because no
         job waits for that loop.
         """
-        answers = getattr(self._connection, "pgbus_answers", None)
-        if answers is not None and (waited := answers.silent_for) > BLOCKED_AFTER_SECONDS and self.part != "dispatcher":
+        if (waited := self.silent_for()) > BLOCKED_AFTER_SECONDS and self.part != "dispatcher":
             return f"{self.part} has waited {waited:.0f} s for a statement"
         return super().trouble()
+
+    def silent_for(self) -> float:
+        """Return for how many seconds the running statement has had no response. Thread-safe."""
+        answers = getattr(self._connection, "pgbus_answers", None)
+        return 0.0 if answers is None else float(answers.silent_for)
 
     def is_loss(self, error: BaseException) -> bool:
         """Return whether `error` was caused by a lost connection rather than by the statement."""

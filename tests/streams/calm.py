@@ -22,9 +22,6 @@ class Calm:
             self.meanwhile = None
         return True
 
-    def await_checkpoint(self, held):
-        pass
-
     def clean_up(self) -> None:
         pass
 

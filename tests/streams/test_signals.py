@@ -7,9 +7,12 @@ import pytest
 from django_pgbus import signals
 from django_pgbus.streams.consuming.loop import StreamLoop
 from django_pgbus.testing import consume_stream
+from tests.streams.producing import followed
 from tests.support.consumer_groups import COMMITTED_WITH_AUTH, _only_these, at_once, follow  # noqa: F401
 from tests.support.following import a_group, a_stream
+from tests.support.sessions import execute
 from tests.support.signals import heard
+from tests.support.waiting import until
 
 pytestmark = COMMITTED_WITH_AUTH
 
@@ -48,3 +51,14 @@ def test_a_single_retry_is_not_signalled_as_a_range():
     a_group(fails, max_attempts=3, backoff=at_once)
     follow()
     assert [(one["entries"], one["failed"]) for one in ranges] == [(0, 1)]
+
+
+def test_a_retry_is_signalled_before_the_next_call_which_may_end_the_process():
+    dead, _receiver = heard(signals.entry_dead_lettered)
+    a_stream(entries=1)
+    with followed(a_group(fails, max_attempts=2, backoff=3600)) as worker:
+        worker.until_handled(1)
+        execute("UPDATE pgbus_stream_exceptions SET due_at = now()")
+        worker.steps()
+        until(lambda: worker.runner.ended)
+        assert len(dead) == 1

@@ -198,6 +198,7 @@ class StreamLoopState:
     worker: uuid.UUID
     sender: type  # the sender of the stream signals
     on_progress: Callable[[], None]  # called after a handler's result was written or entries were enqueued as jobs
+    server_silence: Callable[[], float]
     idle: bool
     system: str = ""  # the identifier of the PostgreSQL cluster
     server: str | None = None  # `sql.SERVER`
@@ -214,6 +215,7 @@ class StreamLoopState:
         """Record that a lease began at `sent`, the monotonic time at which the claim was sent."""
         lease.confirmed_at, lease.lasts = sent, self.plan.lease
         lease.server = self.server
+        lease.server_silence = self.server_silence
 
     def resume(self, runner: GroupRunner, found: Range, confirmed_at: float) -> None:
         """Pass previously claimed stream entries to the handler. If they keep crashing workers, retry them one by one."""

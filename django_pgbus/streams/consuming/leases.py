@@ -79,6 +79,8 @@ class StreamLease:
     group: GroupId
     token: uuid.UUID
     server: str | None = None  # `sql.SERVER`, as read before the claim
+    # Returns for how many seconds the stream loop, which stores the checkpoints, has been waiting for the server.
+    server_silence: Callable[[], float] = lambda: 0.0
     # The monotonic time just before the worker sent the last statement that created or renewed the lease.
     confirmed_at: float = 0.0
     lasts: float = float("inf")  # How many seconds the lease lasts after `confirmed_at`.
@@ -98,6 +100,11 @@ class StreamLease:
     def span(self) -> tuple[int, int]:
         """Return the positions (low, high] that the lease covers."""
         raise NotImplementedError
+
+    @property
+    def is_single(self) -> bool:
+        """Return whether the lease covers one retry entry."""
+        return False
 
     def needs_any(self, missing: set[LeaseId]) -> bool:
         """Return whether this lease is lost, given that the rows `missing` no longer have their tokens."""

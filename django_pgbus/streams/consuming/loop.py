@@ -74,7 +74,7 @@ class StreamLoop(ConnectedLoop):
         event_loop: EventLoopThread | None = None,
     ) -> None:
         super().__init__()
-        self._shared = StreamLoopState(plan, worker, type(self), on_progress, idle=not consumers)
+        self._shared = StreamLoopState(plan, worker, type(self), on_progress, self.silent_for, idle=not consumers)
         self._claimer = StreamClaimer(self._shared)
         self._results = ResultWriter(self._shared)
         event_loop = event_loop or EventLoopThread("streams")

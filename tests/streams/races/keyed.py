@@ -63,9 +63,6 @@ class Around:
             self.meanwhile = None
         return self.patience >= 0
 
-    def await_checkpoint(self, held: Any) -> None:
-        pass
-
     def clean_up(self) -> None:
         pass
 
