@@ -14,14 +14,14 @@ from functools import partial
 from typing import Any, Final, TypeVar
 
 from django.utils.formats import number_format
-from django.utils.translation import gettext
+from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.reporting.job_status import StatusKind, SystemSnapshot, Text
-from django_pgbus.reporting.masking import Code, Contents
+from django_pgbus.reporting.masking import Code, Contents, exception_class
 from django_pgbus.reprs import escaped
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.streams.stalls import Stall, StallCause
+from django_pgbus.streams.stalls import FailingEntry, Stall, StallCause
 from django_pgbus.streams.stats import (
     FailedEntrySummary,
     GroupState,
@@ -131,9 +131,10 @@ STALL_TEXTS: Final[dict[StallCause, Text]] = {
     StallCause.HANGING_CALL: _("A call of its handler hangs. Restart the worker, and give the handler a timeout."),
     StallCause.NO_WORKER: _("No worker runs it. A worker that is started with --queues also needs --streams."),
     StallCause.CRASHES: _("Its workers exit or lose their leases before a call ends. See their logs."),
+    StallCause.FAILING_ENTRY: _("Fix the cause of the failure, or discard the entry."),
     StallCause.OPEN_TRANSACTION: _("It waits for the open transaction of database process %(name)s."),
     StallCause.PREPARED_TRANSACTION: _("It waits for the prepared transaction %(name)s."),
-    StallCause.UNKNOWN: _("It has a worker, and the cause is unknown. See the worker's log, and run pgbus_doctor."),
+    StallCause.UNKNOWN: _("It has a worker, and the cause is unknown. See the worker's log."),
 }
 
 BLOCKER_TEXTS: Final[dict[Blocker, Text]] = {
@@ -204,7 +205,23 @@ def explain_stall(stall: Stall, age: Callable[[float], str]) -> str:
     text = gettext("Consumer group %(name)s has been stalled for %(age)s.")
     text %= {"name": escaped(stall.name), "age": age(stall.seconds)}
     cause = str(STALL_TEXTS[stall.cause]) % {"name": escaped(stall.transaction)}
+    if stall.entry is not None:
+        text += " " + _explain_failures(stall.entry)
     return f"{text} {cause}"
+
+
+def _explain_failures(entry: FailingEntry) -> str:
+    """Name only the error's class, because its message may contain a secret."""
+    number = partial(number_format, use_l10n=True, force_grouping=True)
+    text = ngettext(
+        "Entry %(position)s has failed %(number)s time.",
+        "Entry %(position)s has failed %(number)s times.",
+        entry.failures,
+    )
+    text %= {"position": number(entry.position), "number": number(entry.failures)}
+    if error := exception_class(entry.exception).rpartition(".")[2]:
+        text += " " + gettext("Its last error was %(error)s.") % {"error": error}
+    return text
 
 
 def blockers(group: GroupState) -> list[tuple[Blocker, Hold]]:

@@ -3,24 +3,33 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import timedelta
-from typing import Any, Final
+from datetime import datetime, timedelta
+from functools import partial
+from typing import Final
+
+from django.utils.translation import override
 
 from django_pgbus.brokers.remote import GROUP, STREAM
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.plugins.findings import Finding, Grade
+from django_pgbus.reporting.health import age
+from django_pgbus.reporting.job_status import SystemSnapshot, read_snapshot
+from django_pgbus.reporting.streams import explain_blockers
 from django_pgbus.reprs import first_few
 from django_pgbus.streams import declarations, group_sql, groups, logs, logs_sql, partitions, range_sql, sql, stats
 from django_pgbus.streams.consumers import consumers
-from django_pgbus.streams.stats import GroupState, HeldByEntry, HeldByGap, HeldByLease, Hold, StreamState, Writer
+from django_pgbus.streams.stalls import StallCause
+from django_pgbus.streams.stats import GroupState, StreamState
 from django_pgbus.streams.stream import streams
 from django_pgbus.tasks.lookup import autodiscover
 
 MAX_STREAMS: Final = 200
 MAX_NAMES: Final = 5  # in one finding
-MAX_LAG_SECONDS: Final = 300.0  # Warn if a group's oldest unhandled entry is older than this.
-# Warn if a consumer group waits for an uncommitted append whose transaction is older than this.
-MAX_WRITER_AGE_SECONDS: Final = 60.0
+STALL_REMEDIES: Final = {
+    StallCause.FAILING_ENTRY: "The stream's admin page leads to the entry and its traceback.",
+    StallCause.OPEN_TRANSACTION: "End that transaction. To keep such waits short, append to streams just before committing.",
+    StallCause.PREPARED_TRANSACTION: "End it with COMMIT PREPARED or ROLLBACK PREPARED.",
+}
 
 
 def check() -> Iterator[Finding]:
@@ -28,14 +37,16 @@ def check() -> Iterator[Finding]:
     # Import the modules that declare streams and consumers. Import errors are left to the system checks.
     autodiscover(send_signal=False)
     known = stats.overview(MAX_STREAMS)
+    situation = read_snapshot()
     found = [
         *_logs(known),
         *_partitions(),
         *_outdated(),
         *_publications(),
         *_halted_groups(known),
-        *_groups(known),
-        *_never_followed(known),
+        *_groups(known, situation),
+        *_stalled_groups(known, situation),
+        *_never_followed(known, situation),
         *_never_declared(),
         *_pinned(known),
     ]
@@ -128,9 +139,8 @@ def _halted_groups(known: list[StreamState]) -> Iterator[Finding]:
             yield Finding(Grade.FAIL, "streams", f"{names[row.id]} is halted: {problem}", remedy, names[row.id])
 
 
-def _groups(known: list[StreamState]) -> Iterator[Finding]:
-    """Report consumer groups that are not declared in code, are paused, have no worker, back off, or are far behind."""
-    workers = group_sql.FOLLOWERS.rows()
+def _groups(known: list[StreamState], situation: SystemSnapshot) -> Iterator[Finding]:
+    """Report consumer groups that are not declared in code, are paused, have no worker, or back off."""
     awaited = _awaited()
     for stream in known:
         if stream.more_groups:
@@ -141,6 +151,7 @@ def _groups(known: list[StreamState]) -> Iterator[Finding]:
             )
         for group in stream.groups:
             name = f"{stream.name}/{group.name}"
+            has_worker = any(worker.runs(name) for worker in situation.workers)
             if (stream.name, group.name) not in consumers:
                 yield Finding(
                     Grade.WARN,
@@ -159,7 +170,7 @@ def _groups(known: list[StreamState]) -> Iterator[Finding]:
                 )
             elif name in awaited:
                 continue  # `_never_followed()` reports it.
-            elif group.lag and group.refusal is None and not _followers(name, workers):
+            elif (group.lag or group.stall) and group.refusal is None and not has_worker:
                 yield Finding(
                     Grade.FAIL,
                     "streams",
@@ -176,8 +187,6 @@ def _groups(known: list[StreamState]) -> Iterator[Finding]:
                     "Restore the service that its handler needs. The group then continues by itself.",
                     name,
                 )
-            elif group.refusal is None:
-                yield from _late(name, group)
 
 
 def _undeclared_remedy(stream: str, group: GroupState, *, is_awaited: bool) -> str:
@@ -208,18 +217,17 @@ def _has_failures(group: GroupState) -> bool:
     return any(count.number for count in (group.dead, group.ready, group.running))
 
 
-def _never_followed(known: list[StreamState]) -> Iterator[Finding]:
+def _never_followed(known: list[StreamState], situation: SystemSnapshot) -> Iterator[Finding]:
     """Report declared consumer groups that have no database row, or only the one that `migrate` created."""
     existing = {stream.name for stream in known}
     pairs = sorted(pair for pair in consumers if pair[0] in existing)
     if not pairs:
         return
     stored = groups.stored(pairs)
-    workers = group_sql.FOLLOWERS.rows()
     awaited = _awaited()
     for pair in pairs:
         name = "/".join(pair)
-        if (pair not in stored or name in awaited) and not _followers(name, workers):
+        if (pair not in stored or name in awaited) and not any(worker.runs(name) for worker in situation.workers):
             yield Finding(
                 Grade.WARN,
                 "streams",
@@ -252,68 +260,20 @@ def _awaited() -> set[str]:
     return {row.name for row in group_sql.AWAITED_GROUPS.rows(age=timedelta(0))}
 
 
-def _followers(group: str, workers: list[Any]) -> list[str]:
-    """Return the names of the workers that run a group. Its name may contain a comma, so their lists cannot be split."""
-    return [worker.name for worker in workers if f", {group}, " in f", {worker.streams}, "]
-
-
-def _late(name: str, group: GroupState) -> Iterator[Finding]:
-    """Report a consumer group that waits for an old open transaction, or whose oldest entry has waited too long."""
-    hold = next(iter(group.holds), None)
-    writer = hold.writer if isinstance(hold, HeldByGap) and not hold.proven else None
-    if isinstance(hold, HeldByGap) and writer is not None and (writer.seconds or 0.0) > MAX_WRITER_AGE_SECONDS:
-        yield Finding(
-            Grade.WARN,
-            "streams",
-            f"{name} waits for position {hold.position:,}: the oldest transaction that may have it is "
-            f"{_describe_writer(writer)}, {writer.seconds:.0f} s old",
-            "End it with COMMIT PREPARED or ROLLBACK PREPARED."
-            if writer.gid
-            else "End that transaction. To keep such waits short, append to streams just before committing.",
-            name,
-        )
-    elif (group.lag_seconds or 0.0) > MAX_LAG_SECONDS:
-        yield Finding(
-            Grade.WARN,
-            "streams",
-            f"{name} is {group.lag:,} positions behind, the oldest entry has waited {group.lag_seconds:.0f} s"
-            + (f": {_held_by(hold)}" if hold is not None else ""),
-            "If this wait is not intended, check why the handler raises Snooze."
-            if isinstance(hold, HeldByEntry) and hold.snoozed
-            else "Add worker processes for the group, or check why its handler is slow.",
-            name,
-        )
-
-
-def _describe_writer(writer: Writer) -> str:
-    if writer.gid:
-        return f"the prepared transaction {writer.gid!r} of the database {writer.database!r}"
-    details = [word for word in (writer.application, writer.role, writer.state) if word]
-    return f"that of process {writer.pid} of the database {writer.database!r} ({', '.join(details)})"
-
-
-def _held_by(hold: Hold) -> str:
-    match hold:
-        case HeldByLease(low=low, high=high, handed_back=True):
-            return f"entries {low + 1:,} to {high:,} were handed back and wait to be claimed again"
-        case HeldByLease(low=low, high=high, expired=True):
-            return f"entries {low + 1:,} to {high:,} were claimed by a worker that is now unresponsive"
-        case HeldByLease(low=low, high=high, worker=worker):
-            return f"entries {low + 1:,} to {high:,} are being handled by worker {worker}"
-        case HeldByEntry(position=position, snoozed=True, due_at=due_at):
-            return f"the entry at {position:,} is snoozed until {due_at.isoformat(timespec='seconds')}"
-        case HeldByEntry(position=position, attempts=0):
-            return f"the entry at {position:,} was postponed and is now due"
-        case HeldByEntry(position=position, attempts=attempts):
-            return f"the entry at {position:,} has failed {attempts} times and will be retried"
-        case HeldByGap(position=position, proven=False, writer=Writer() as writer):
-            return (
-                f"position {position:,} is missing, and the oldest transaction that may have it is "
-                f"{_describe_writer(writer)}"
+def _stalled_groups(known: list[StreamState], situation: SystemSnapshot) -> Iterator[Finding]:
+    """Explain the stalls that `pgbus status` reports. A group without a worker already has a finding."""
+    clock = partial(datetime.isoformat, timespec="seconds")
+    for group in (group for stream in known for group in stream.groups):
+        if group.stall is None or group.stall.cause is StallCause.NO_WORKER:
+            continue
+        with override(None):
+            text = " ".join(explain_blockers(group, situation, clock, age))
+        if group.lag_seconds is not None:
+            text += (
+                f" The group is {group.lag:,} positions behind, the oldest entry has waited {age(group.lag_seconds)}."
             )
-        case HeldByGap(position=position):
-            return f"position {position:,} is missing"
-    raise AssertionError("unreachable")
+        remedy = STALL_REMEDIES.get(group.stall.cause, 'See "Stalled groups" in the streams reference.')
+        yield Finding(Grade.WARN, "streams", text.removesuffix("."), remedy, group.stall.name)
 
 
 def _pinned(known: list[StreamState]) -> Iterator[Finding]:
@@ -370,7 +330,7 @@ def _require_no_workers(name: str, group: int) -> None:
         "Stop the worker first, because its cached state could make it skip entries. If it has already exited, "
         "wait for its lease to expire or use --force."
     )
-    if followers := _followers(name, group_sql.FOLLOWERS.rows()):
+    if followers := [worker.name for worker in read_snapshot().workers if worker.runs(name)]:
         raise CannotRepair(f"{name} is being consumed by {', '.join(followers)}. {stop}")
     if held := range_sql.HELD_RANGES.rows(group=group):
         raise CannotRepair(f"The worker {held[0].worker} holds an unexpired lease on a range of {name}. {stop}")

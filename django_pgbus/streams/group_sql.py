@@ -304,14 +304,3 @@ REPAIR = Statement(
     """,
     locks=("stream_cursors",),
 )
-
-# The responsive workers, each with the consumer groups that it runs.
-FOLLOWERS = Statement(
-    sql="""
-    SELECT name, streams
-    FROM pgbus_workers
-    WHERE beat_at > statement_timestamp() - lease
-    ORDER BY name
-    LIMIT 1000
-    """
-)

@@ -66,6 +66,12 @@ OF_GROUPS: Final = (
         value=lambda group: group.dead,
     ),
     Metric(
+        "pgbus_stream_group_stalled",
+        "1 if the consumer group makes no progress, or has a hanging call or an entry that keeps failing, otherwise 0.",
+        GROUP,
+        value=lambda group: group.stall is not None,
+    ),
+    Metric(
         "pgbus_stream_group_paused",
         "1 if the consumer group is paused, otherwise 0.",
         GROUP,

@@ -187,6 +187,7 @@ class EntryException(models.Model):
     exception = models.TextField(_("exception"), db_default="")
     traceback = models.TextField(_("traceback"), db_default="")
     failed_at = models.DateTimeField(_("failed at"), null=True)
+    # When the entry was postponed or, once it has failed, when its first attempt did.
     created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
     # Copied from the stream when the entry fails permanently (becomes a dead letter), so that the original can be deleted
     # when it expires.

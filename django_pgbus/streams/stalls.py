@@ -7,12 +7,15 @@ for that long and beyond its `timeout`. Lag alone proves nothing, because a repl
 Progress is a claim or the end of a call. The heartbeat records the latter on the group's cursor, and on every lease that
 the process holds for the group. Those leases share one thread, so one without recent progress shows that a call hangs,
 even while other processes advance.
+
+A call that fails also ends. So a group is stalled as well, whatever its other entries do, while one entry has failed more
+than `TOLERATED_FAILURES` times over more than `STALLED_AFTER`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from enum import StrEnum
 from typing import Any, Final
@@ -24,6 +27,8 @@ from django_pgbus.streams.logs_sql import log_table
 
 STALLED_AFTER: Final = timedelta(minutes=5)
 MAX_SAMPLED_RETRIES: Final = 200  # per group and sample
+MAX_SEARCHED_RETRIES: Final = 5_000  # per group and sample, in the search for an entry that keeps failing
+TOLERATED_FAILURES: Final = 5  # With the default `max_attempts`, the entry is then reported as a dead letter.
 
 
 class StallCause(StrEnum):
@@ -32,9 +37,19 @@ class StallCause(StrEnum):
     HANGING_CALL = "hanging_call"
     NO_WORKER = "no_worker"
     CRASHES = "crashes"
+    FAILING_ENTRY = "failing_entry"
     OPEN_TRANSACTION = "open_transaction"
     PREPARED_TRANSACTION = "prepared_transaction"
     UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FailingEntry:
+    """An entry that keeps failing. `exception` is the class path of its last error, if one was stored."""
+
+    position: int
+    failures: int
+    exception: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,6 +62,7 @@ class Stall:
     cause: StallCause
     seconds: float
     transaction: str = ""
+    entry: FailingEntry | None = None
 
     @property
     def name(self) -> str:
@@ -56,7 +72,7 @@ class Stall:
 
 def find_stalls(ids: Sequence[int]) -> dict[int, Stall]:
     """
-    Return the stalls of these groups by id, in at most five queries. Do not pass a halted group.
+    Return the stalls of these groups by id, in at most six queries. Do not pass a halted group.
 
     Groups that are paused or backing off have their own alarms, and one that was removed from the code needs no worker.
     """
@@ -75,11 +91,35 @@ def _page_verdicts() -> dict[int, Stall | None]:
 
 def _read_stalls(ids: Sequence[int]) -> dict[int, Stall]:
     rows = stalls_sql.ACTIVITY.rows(groups=list(ids), limit=MAX_SAMPLED_RETRIES) if ids else []
+    stalls = _without_progress(rows)
+    unexplained = [row for row in rows if row.id not in stalls or stalls[row.id].cause is StallCause.UNKNOWN]
+    return stalls | _with_failing_entry(unexplained)
+
+
+def _with_failing_entry(rows: Sequence[Any]) -> dict[int, Stall]:
+    """Return the stalls of those rows of `ACTIVITY` in which an entry keeps failing."""
+    groups = {row.id: row for row in rows if row.has_retries}
+    if not groups:
+        return {}
+    failing = stalls_sql.FIRST_FAILING.rows(
+        groups=list(groups), failures=TOLERATED_FAILURES, period=STALLED_AFTER, limit=MAX_SEARCHED_RETRIES
+    )
+    _import_handlers([groups[row.group_id] for row in failing])
+    stalls = {}
+    for row in failing:
+        group = groups[row.group_id]
+        if group.has_worker or declarations.is_declared(group.stream, group.name, group.handler):
+            entry = FailingEntry(position=row.position, failures=row.failures, exception=row.exception)
+            stalls[group.id] = replace(_stall(group, StallCause.FAILING_ENTRY, row.duration), entry=entry)
+    return stalls
+
+
+def _without_progress(rows: Sequence[Any]) -> dict[int, Stall]:
+    """Return the stalls of those rows of `ACTIVITY` in which no call ends, or one hangs."""
     quiet = [row for row in rows if _is_too_long(row.since_progress, row) or _is_too_long(row.longest_call, row)]
     if not quiet:
         return {}
-    if not all(consumer_of(row.stream, row.name, row.handler) for row in quiet):
-        declarations.import_groups()
+    _import_handlers(quiet)
     groups = [row.id for row in quiet]
     streams = sorted({row.stream_id for row in quiet})
     appenders = {row.stream: row for row in stats_sql.OLDEST_APPENDERS.rows(streams=streams)}
@@ -93,6 +133,11 @@ def _read_stalls(ids: Sequence[int]) -> dict[int, Stall]:
         for row in quiet
         if (stall := _judge(row, entries.get(row.id), retries.get(row.id), appenders.get(row.stream_id)))
     }
+
+
+def _import_handlers(groups: Sequence[Any]) -> None:
+    if not all(consumer_of(group.stream, group.name, group.handler) for group in groups):
+        declarations.import_groups()
 
 
 def _judge(group: Any, entry: Any, retry: Any, appender: Any) -> Stall | None:

@@ -40,6 +40,9 @@ RECORD_PROGRESS = Statement(
 
 # Workers before 0.7.0 record their claims of ranges, but not their calls.
 _IS_OLD_WORKER = "worker.version ~ '^0[.][0-6][.]'"
+_HAS_RETRIES = """EXISTS (
+    SELECT FROM pgbus_stream_exceptions WHERE group_id = groups.id AND status IN ('ready', 'running') OFFSET 0
+)"""
 
 # Reads when each unfinished group last advanced, and who works on it. `anchored_at` is the time of the last claim, unless
 # the cursor is beyond its anchor: a sweep then keeps renewing it.
@@ -55,7 +58,7 @@ ACTIVITY = Statement(
            statement_timestamp() - least(
                ranges.advanced_at, CASE WHEN workers.has_old IS NOT TRUE THEN retries.advanced_at END
            ) AS longest_call,
-           ranges.low IS NOT NULL AS has_range, ranges.has_crashed,
+           ranges.low IS NOT NULL AS has_range, ranges.has_crashed, {_HAS_RETRIES} AS has_retries,
            workers.has_worker, workers.has_old AS has_old_worker, workers.lease
     FROM pgbus_stream_groups AS groups
     JOIN pgbus_streams AS stream ON stream.id = groups.stream_id
@@ -92,9 +95,7 @@ ACTIVITY = Statement(
       AND (
           least(cursors.claimed, ranges.low)
               < pg_sequence_last_value(to_regclass('pgbus_stream_' || groups.stream_id || '_position'))
-          OR EXISTS (
-              SELECT FROM pgbus_stream_exceptions WHERE group_id = groups.id AND status IN ('ready', 'running') OFFSET 0
-          )
+          OR {_HAS_RETRIES}
       )
       AND has_table_privilege(to_regclass('pgbus_stream_' || groups.stream_id), 'SELECT')
     ORDER BY stream.name, groups.name
@@ -165,5 +166,47 @@ FIRST_DUE = Statement(
         ORDER BY sample.due_at
         LIMIT 1
     ) AS due
+    """
+)
+
+# For each group that has one, the first entry that has failed more than `failures` times over more than `period`.
+# Entries that snooze or wait for a key can fill the first sample, so the others follow a retry until and while it runs.
+# `attempts` includes a running call. A crash stores no `failed_at`, so the next claim stands in for it.
+_FAILURE_COLUMNS = """position, exception, created_at, attempts - (status = 'running')::int AS failures,
+    greatest(failed_at, CASE WHEN suspect OR failed_at IS NULL THEN advanced_at END) AS failed_at"""
+FIRST_FAILING = Statement(
+    sql=f"""
+    SELECT asked.group_id, failing.position, failing.failures, failing.exception,
+           statement_timestamp() - failing.created_at AS duration
+    FROM unnest(%(groups)s::bigint[]) AS asked (group_id)
+    CROSS JOIN LATERAL (
+        SELECT sample.position, sample.failures, sample.exception, sample.created_at
+        FROM (
+            (
+                SELECT {_FAILURE_COLUMNS}
+                FROM pgbus_stream_exceptions
+                WHERE group_id = asked.group_id AND status IN ('ready', 'running')
+                ORDER BY position
+                LIMIT %(limit)s::int
+            ) UNION ALL (
+                SELECT {_FAILURE_COLUMNS}
+                FROM pgbus_stream_exceptions
+                WHERE group_id = asked.group_id AND status = 'ready'
+                  AND due_at > statement_timestamp() - interval '10 seconds' -- time for a worker to claim it
+                ORDER BY due_at
+                LIMIT %(limit)s::int
+            ) UNION ALL (
+                SELECT {_FAILURE_COLUMNS}
+                FROM pgbus_stream_exceptions
+                WHERE group_id = asked.group_id AND status = 'running'
+                ORDER BY due_at
+                LIMIT %(limit)s::int
+            )
+        ) AS sample
+        WHERE sample.failures > %(failures)s::int
+          AND sample.failed_at > sample.created_at + %(period)s::interval
+        ORDER BY sample.position
+        LIMIT 1
+    ) AS failing
     """
 )

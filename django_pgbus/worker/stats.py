@@ -77,6 +77,11 @@ class WorkerStats:
         groups = _parse_groups(self.queues)
         return groups is None or any(group.serves(queue) for group in groups)
 
+    def runs(self, group: str) -> bool:
+        """Return whether the worker is responsive and runs the consumer group STREAM/GROUP, even if it is draining."""
+        # A name may contain a comma, so the list cannot be split.
+        return self.health is not Health.SILENT and f", {group}, " in f", {self.streams}, "
+
 
 def workers() -> list[WorkerStats]:
     """Return the worker processes, sorted by name. Unresponsive workers stay listed for an hour."""
@@ -111,7 +116,7 @@ def serving(queue: str, among: Iterable[WorkerStats]) -> list[WorkerStats]:
 
 def is_consumed(group: str, among: Iterable[WorkerStats]) -> bool:
     """Return whether one of the given workers is claiming entries for a consumer group, given as STREAM/GROUP."""
-    return any(worker.takes_jobs and f", {group}, " in f", {worker.streams}, " for worker in among)
+    return any(worker.takes_jobs and worker.runs(group) for worker in among)
 
 
 @lru_cache(maxsize=256)

@@ -13,8 +13,7 @@ from django.utils import timezone
 from django_pgbus import Stream, consume
 from django_pgbus.models import Cursor, RangeLease, Worker
 from django_pgbus.plugins.findings import Grade
-from django_pgbus.streams import doctor as doctor_streams
-from django_pgbus.streams import groups
+from django_pgbus.streams import groups, stalls, stats
 from tests.doctor.support import findings
 from tests.support.factories import EntryExceptionFactory, IdleWorkerFactory
 from tests.support.following import Claimer, a_group, a_stream, empty_registries, nothing
@@ -174,13 +173,13 @@ def test_a_paused_group_is_named(look: Look) -> None:
     assert "ledger/totals is paused, 2 positions behind" in only(look(), "paused")[1]
 
 
-class TestLate:
-    """A group is late when its oldest entry waits for long; the line says what it waits for."""
+class TestStalled:
+    """The finding for a stalled group says what the group waits for."""
 
     @pytest.fixture(autouse=True)
     def at_once(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(doctor_streams, "MAX_LAG_SECONDS", -1.0)
-        monkeypatch.setattr(doctor_streams, "MAX_WRITER_AGE_SECONDS", -1.0)
+        monkeypatch.setattr(stats, "STALLED_AFTER", timedelta(0))
+        monkeypatch.setattr(stalls, "_is_too_long", lambda duration, group: duration is not None)
 
     def test_a_group_that_has_claimed_nothing_is_explained(self, look: Look) -> None:
         a_stream(entries=2)
@@ -188,15 +187,17 @@ class TestLate:
         grade, said = only(look(), "ledger/totals")
         assert grade == Grade.WARN
         assert "is 2 positions behind, the oldest entry has waited " in said
-        assert "Add worker processes" in said
+        assert "stalled" in said
 
     def test_a_running_range_and_one_with_an_unresponsive_worker_are_explained(self, look: Look) -> None:
         a_stream(entries=2)
         a_group()
         worker = claim().worker
-        assert f"1 to 2 are being handled by worker {worker}" in only(look(), "ledger/totals")[1]
+        said = only(look(), "ledger/totals")[1]
+        assert "handling the entries after 0 up to 2" in said
+        assert worker.hex[:8] in said
         RangeLease.objects.update(until=timezone.now() - timedelta(seconds=1))
-        assert "1 to 2 were claimed by a worker that is now unresponsive" in only(look(), "ledger/totals")[1]
+        assert "after 0 up to 2 expired" in only(look(), "ledger/totals")[1]
 
     def test_a_range_that_was_handed_back_is_explained(self, look: Look) -> None:
         a_stream(entries=2)
@@ -205,7 +206,7 @@ class TestLate:
         RangeLease.objects.update(until=timezone.now() - timedelta(seconds=1), reclaims=-1)
         assert "handed back" in only(look(), "ledger/totals")[1]
 
-    @pytest.mark.parametrize(("hours", "expected"), [(1, "snoozed until"), (-1, "now due")])
+    @pytest.mark.parametrize(("hours", "expected"), [(1, "snoozed until"), (-1, "waiting for its turn")])
     def test_a_snoozed_entry_is_not_reported_as_failed(self, look: Look, hours: int, expected: str) -> None:
         a_stream(entries=2)
         a_group()
@@ -221,7 +222,7 @@ class TestLate:
         claim()
         EntryExceptionFactory(group_id=groups.find("ledger", "totals").id, position=1, attempts=2)
         RangeLease.objects.all().delete()
-        assert "the entry at 1 has failed 2 times and will be retried" in only(look(), "ledger/totals")[1]
+        assert "Entry 1 failed" in only(look(), "ledger/totals")[1]
 
     def test_a_prepared_transaction_that_blocks_a_position_is_named(self, look: Look) -> None:
         ledger = a_stream()
@@ -231,8 +232,8 @@ class TestLate:
         try:
             ledger.append(2)
             said = only(look(), "ledger/totals")[1]
-            assert "waits for position 1: the oldest transaction that may have it is the prepared transaction" in said
-            assert "'left behind' of the database" in said
+            assert "position 1 is not committed" in said
+            assert "prepared transaction left behind in database" in said
             assert "ROLLBACK PREPARED" in said
         finally:
             execute("ROLLBACK PREPARED 'left behind'")
@@ -288,9 +289,10 @@ def test_a_repair_is_refused_while_a_worker_holds_a_range(refusing: Claimer) -> 
     assert "Repaired the cursor" in repair("ledger/totals", "--force")
 
 
-def test_a_repair_is_refused_while_a_worker_consumes_the_group(refusing: Claimer) -> None:
+@pytest.mark.parametrize("state", ["running", "draining"])
+def test_a_repair_is_refused_while_a_worker_consumes_the_group(refusing: Claimer, state: str) -> None:
     RangeLease.objects.all().delete()
-    worker = IdleWorkerFactory(version="0", queues="", capacity=0, streams="ledger/mail, ledger/totals")
+    worker = IdleWorkerFactory(version="0", queues="", capacity=0, streams="ledger/mail, ledger/totals", state=state)
     with pytest.raises(CommandError, match=r"ledger/totals .*consumed by w\."):
         repair("ledger/totals")
     Worker.objects.filter(pk=worker.pk).update(beat_at=timezone.now() - timedelta(minutes=1))

@@ -21,7 +21,7 @@ from django_pgbus.postgres.shared_reads import shared_reads
 from django_pgbus.reporting.health import health_report
 from django_pgbus.reporting.job_status import read_snapshot
 from django_pgbus.reporting.streams import STALL_TEXTS, GroupStatus, status_of
-from django_pgbus.streams import doctor, groups, resuming, retry_entries, stats
+from django_pgbus.streams import doctor, groups, metrics, resuming, retry_entries, stalls, stats
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.stalls import StallCause, find_stalls
@@ -48,7 +48,7 @@ TIMESTAMPS = {
     "groups": ("created_at", "resumed_at"),
     "cursors": ("anchored_at", "advanced_at"),
     "leases": ("claimed_at", "advanced_at"),
-    "exceptions": ("due_at", "advanced_at"),
+    "exceptions": ("due_at", "advanced_at", "created_at", "failed_at"),
 }
 
 
@@ -73,6 +73,29 @@ def follower(version=__version__, **fields):
 
 def cause():
     return next((stall.cause for stall in stats.alarms().stalled), None)
+
+
+def failing(group, *, minutes=6, **fields):
+    """Create an entry that failed for `minutes`, until now."""
+    now = rows.now()
+    defaults = {"position": 7, "attempts": 6, "failed_at": now, "created_at": now - timedelta(minutes=minutes)}
+    return FailedEntryFactory(group=group, **defaults | fields)
+
+
+def advancing_group(handler=None, *, claimed=10, **options):
+    group = declared(handler, claimed=claimed, **options)
+    let_pass()
+    Cursor.objects.update(advanced_at=rows.now())
+    return group
+
+
+def doctors_findings():
+    return [finding.text for finding in doctor.check() if finding.where == "ledger/totals"]
+
+
+def gauge():
+    (metric,) = [one for one in metrics.OF_GROUPS if one.name == "pgbus_stream_group_stalled"]
+    return metric.value(stats.overview()[0].groups[0])
 
 
 def test_every_cause_has_a_text():
@@ -382,3 +405,86 @@ def test_the_query_count_does_not_grow_with_the_stalled_groups():
             assert len(stats.alarms().stalled) == number
         counts.add(len(queries))
     assert len(counts) == 1
+
+
+def test_an_entry_that_keeps_failing_is_named_everywhere_while_others_advance(admin_client):
+    entry = failing(advancing_group())
+    follower()
+    (problem,) = [one for one in health_report().problems if one.code == "stalled_group"]
+    assert all(part in problem.text for part in ("ledger/totals", "Entry 7", "BrokenRow"))
+    (finding,) = doctors_findings()
+    assert "BrokenRow" in finding
+    assert "BrokenRow" in mcp_streams.holds(stats.named("ledger").groups[0], read_snapshot())[0]
+    (alarm,) = [one for one in admin_client.get("/admin/pgbus/").context["warnings"] if one["code"] == problem.code]
+    assert "BrokenRow" in admin_client.get(alarm["url"]).content.decode()
+    assert gauge() == 1
+    entry.delete()
+    assert gauge() == 0
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [{"attempts": 5}, {"status": "running"}, {"minutes": 4}, {"attempts": 0, "failed_at": None}, {"status": "dead"}],
+    ids=["five failures", "sixth call runs", "four minutes", "snoozed", "dead"],
+)
+def test_other_retry_entries_raise_no_alarm(fields):
+    failing(advancing_group(), **fields)
+    follower()
+    let_pass(timedelta(minutes=2))
+    assert (cause(), doctors_findings(), gauge()) == (None, [], 0)
+
+
+def test_a_replay_raises_no_alarm_in_the_doctor_or_the_gauge():
+    advancing_group(claimed=2)
+    follower()
+    assert (cause(), doctors_findings(), gauge()) == (None, [], 0)
+
+
+@pytest.mark.parametrize("status", ["ready", "running"])
+def test_entries_that_wait_do_not_hide_a_failing_one(monkeypatch, status):
+    monkeypatch.setattr(stalls, "MAX_SEARCHED_RETRIES", 2)
+    group = advancing_group()
+    for position in range(1, 7):
+        due_at = rows.now() + (HOUR if position <= 3 else -HOUR)
+        EntryExceptionFactory(group=group, position=position, key=str(position % 3), due_at=due_at)
+    failing(group, attempts=7, status=status)
+    assert cause() is StallCause.FAILING_ENTRY
+
+
+def test_an_entry_that_keeps_crashing_is_reported_while_others_advance():
+    failing(advancing_group(), attempts=7, status="running", failed_at=None, exception="", advanced_at=rows.now())
+    assert cause() is StallCause.FAILING_ENTRY
+
+
+def test_a_failing_entry_hides_no_missing_worker_and_needs_a_declared_group():
+    failing(advancing_group())
+    let_pass()
+    assert cause() is StallCause.NO_WORKER
+    consumers.clear()
+    Release.objects.all().delete()
+    assert cause() is None
+
+
+def test_the_alarm_shows_no_stored_text_but_a_class():
+    failing(advancing_group(), exception="the password is hunter2")
+    (problem,) = [one for one in health_report().problems if one.code == "stalled_group"]
+    assert "hunter2" not in problem.text
+
+
+@pytest.mark.parametrize("transactional", [False, True])
+def test_the_wait_before_the_first_failure_does_not_count(transactional):
+    def fail(entry):
+        raise KeyError("status")
+
+    def fail_until(attempts):
+        while EntryException.objects.get().attempts < attempts:
+            EntryException.objects.update(due_at=rows.now())
+            follow()
+
+    group = advancing_group(top(fail), max_attempts=1000, transactional=transactional)
+    EntryExceptionFactory(group=group, position=1, created_at=rows.now() - HOUR)
+    fail_until(6)
+    assert cause() is None
+    let_pass()
+    fail_until(EntryException.objects.get().attempts + 1)
+    assert cause() is StallCause.FAILING_ENTRY
