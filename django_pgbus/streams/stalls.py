@@ -27,7 +27,7 @@ from django_pgbus.streams.logs_sql import log_table
 
 STALLED_AFTER: Final = timedelta(minutes=5)
 MAX_SAMPLED_RETRIES: Final = 200  # per group and sample
-MAX_SEARCHED_RETRIES: Final = 5_000  # per group and sample, in the search for an entry that keeps failing
+MAX_SEARCHED_RETRIES: Final = 1_000  # per group and sample, in the search for an entry that keeps failing
 TOLERATED_FAILURES: Final = 5  # With the default `max_attempts`, the entry is then reported as a dead letter.
 
 

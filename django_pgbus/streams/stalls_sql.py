@@ -40,9 +40,13 @@ RECORD_PROGRESS = Statement(
 
 # Workers before 0.7.0 record their claims of ranges, but not their calls.
 _IS_OLD_WORKER = "worker.version ~ '^0[.][0-6][.]'"
-_HAS_RETRIES = """EXISTS (
-    SELECT FROM pgbus_stream_exceptions WHERE group_id = groups.id AND status IN ('ready', 'running') OFFSET 0
-)"""
+# If one group has most of the rows, EXISTS would scan the whole table for each of the others.
+_HAS_RETRIES = """(
+    SELECT position FROM pgbus_stream_exceptions
+    WHERE group_id = groups.id AND status IN ('ready', 'running')
+    ORDER BY position
+    LIMIT 1
+) IS NOT NULL"""
 
 # Reads when each unfinished group last advanced, and who works on it. `anchored_at` is the time of the last claim, unless
 # the cursor is beyond its anchor: a sweep then keeps renewing it.
