@@ -132,8 +132,8 @@ class Claims:
         claimed = self._claim_from_queues({group: Wanted(group.suspect_levels, limit=1)})[group]
         if not claimed.deliveries:  # A suspect that needs a child process stays queued while none is free.
             return _SuspectClaim(capacity_used=0, has_more=claimed.ran_out_of_children)
-        # The intake may already have parked, discarded or requeued the job, which then needs no thread.
-        is_held = self.demand.suspect_gate.occupy_if_held(claimed.deliveries[0])
+        # The job may already have been parked, discarded or requeued, and then needs no thread.
+        is_held = self.intake.held.has(claimed.deliveries[0])
         return _SuspectClaim(capacity_used=1 if is_held else 0, has_more=True)
 
     def _claim_rate_limited(self, group: QueueGroup, levels: list[Level], limit: int) -> int:
@@ -256,6 +256,10 @@ class Claims:
             self.idleness.found_nothing = False
             other_groups_jobs = [job for jobs in claimed.values() for job in jobs]
             with self.requeuer.on_error(other_groups_jobs):
+                first = deliveries[0]  # A suspect is always claimed alone.
+                if first.level.suspect and not self.demand.suspect_gate.admit(first):
+                    self.requeuer.requeue(deliveries)
+                    continue
                 admitted = self.intake.admit(group, deliveries)
                 self.demand.on_claimed(admitted)
         self.idleness.end_claim()

@@ -8,9 +8,15 @@ would still be unknown which of them was the cause.
 from __future__ import annotations
 
 import time
+from typing import Final
 
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
+
+# Up to this attempt, a suspect keeps the next one out for only a lease period, because most crashes do not recur.
+SHARED_ATTEMPTS: Final = 2
+# On later attempts it runs without other suspects. It may never end, so they wait for at most this long.
+MAX_ALONE_SECONDS: Final = 3600.0
 
 
 class SuspectGate:
@@ -20,24 +26,38 @@ class SuspectGate:
         self.waiting = False  # suspects may be waiting in the queues
         self._held = held
         self._lease_seconds = lease_seconds
-        self._current: Delivery | None = None
+        # For each admitted suspect: for how many seconds from its start it keeps other suspects out.
+        self._alone_for: dict[Delivery, float] = {}
 
     def may_claim(self) -> bool:
-        """Return whether to claim a suspect. The previous one must have ended, or have run for a whole lease period."""
+        """Return whether to claim a suspect. Each earlier one must have ended, or have had its time alone."""
         return self.waiting and not self._is_occupied()
 
-    def occupy_if_held(self, suspect: Delivery) -> bool:
-        """Make the next suspect wait for this newly claimed one. Return False if the process no longer holds it."""
-        if not self._held.has(suspect):
+    def admit(self, suspect: Delivery) -> bool:
+        """
+        Return whether a newly claimed suspect may start. If not, the caller must requeue it.
+
+        Only the claim reveals that a suspect must run alone. If others are still running, the gate then closes until they end.
+        """
+        # Decide now, because a workflow resets `attempts` when it finishes a step.
+        if suspect.attempts <= SHARED_ATTEMPTS:
+            self._alone_for[suspect] = self._lease_seconds
+            return True
+        seconds = max(MAX_ALONE_SECONDS, self._lease_seconds)
+        self._alone_for = dict.fromkeys(self._alone_for, seconds)
+        if self._is_occupied():
             return False
-        self._current = suspect
+        self._alone_for[suspect] = seconds
         return True
 
     def _is_occupied(self) -> bool:
-        """Return whether the last claimed suspect has yet to start, or has been running for less than a lease period."""
-        suspect = self._current
-        if suspect is None or suspect.ended or not self._held.has(suspect):
-            return False
-        started_at = suspect.started_at
-        running_seconds = time.monotonic() - started_at if started_at else 0.0
-        return running_seconds < self._lease_seconds
+        """Forget the suspects that have ended. Return whether another has yet to start, or is within its time alone."""
+        self._alone_for = {
+            suspect: seconds
+            for suspect, seconds in self._alone_for.items()
+            if self._held.has(suspect) and not suspect.ended
+        }
+        now = time.monotonic()
+        return any(
+            not suspect.started_at or now - suspect.started_at < seconds for suspect, seconds in self._alone_for.items()
+        )
