@@ -339,7 +339,8 @@ group_paused = Signal()  # stream, group, paused, by
 # A consumer group was rewound, and will handle `positions` positions again. Sent by the process that rewound it.
 group_rewound = Signal()  # stream, group, position, positions, by
 
-# A handler raised TryLater, and its consumer group waits `delay` seconds. Sent once, not for the tries that follow.
+# A consumer group waits `delay` seconds, because its handler raised TryLater or cannot run for now, as `reason` says.
+# Sent once, not for the tries that follow.
 group_backoff_started = Signal()  # stream, group, reason, delay
 
 # A consumer group stopped backing off after `seconds`: it succeeded, has no entry left, or was resumed or rewound.

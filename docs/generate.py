@@ -122,9 +122,11 @@ def _log_lines() -> dict[str, str]:
 
 
 def _log_line(receiver: Callable[..., Any]) -> str:
+    from django_pgbus.log import inflect
+
     if isinstance(receiver, partial):  # declared with log_line()
         level, message, *_ = receiver.args
-        return f"{logging.getLevelName(level)}: `{_text(ast.Constant(message))}`"
+        return f"{logging.getLevelName(level)}: `{_text(ast.Constant(inflect(message, 2)))}`"
     tree = ast.parse(inspect.getsource(receiver))
     for call in ast.walk(tree):
         if isinstance(call, ast.Call) and isinstance(call.func, ast.Attribute) and _is_name(call.func.value, "logger"):
@@ -136,7 +138,9 @@ def _log_line(receiver: Callable[..., Any]) -> str:
                 text = call.args[1]
             else:
                 level, text = call.func.attr.upper(), call.args[0]
-            return f"{level}: `{_text(text)}`"
+            if isinstance(text, ast.Call) and _is_name(text.func, "inflect"):
+                text = text.args[0]
+            return f"{level}: `{inflect(_text(text), 2)}`"
     return ""
 
 

@@ -151,3 +151,24 @@ def test_a_nested_log_call_keeps_its_own_fields(caplog):
         signals.sweep_done.disconnect(swept)
     log.logger.error("of nobody")
     assert fields(caplog)[-1] == {"signal": ""}
+
+
+@pytest.mark.parametrize("count", [1, 2])
+@pytest.mark.parametrize(
+    ("signal", "argument", "noun"),
+    [
+        (signals.subscriptions_declared, "count", "subscription"),
+        (signals.leases_released, "count", "job"),
+        (signals.event_published, "handlers", "handler"),
+    ],
+)
+def test_a_noun_agrees_with_its_count(caplog, signal, argument, noun, count):
+    caplog.set_level(logging.DEBUG, "django_pgbus")
+    log.RECEIVERS[signal](event_id=EVENT, topic="orders", **{argument: count})
+    assert re.findall(rf"{count} {noun}(s?)", caplog.text) == ["" if count == 1 else "s"]
+
+
+def test_a_backoff_is_not_blamed_on_the_handler(caplog):
+    signals.group_backoff_started.send(None, stream="ledger", group="totals", reason="read-only", delay=1.0)
+    assert "read-only" in caplog.text
+    assert "TryLater" not in caplog.text

@@ -7,10 +7,11 @@ from logging import ERROR, INFO
 from django_pgbus import signals
 from django_pgbus.log import log_line
 
-log_line(signals.batch_finished, INFO, "Batch %(id)d finished: %(total)d jobs, %(failed)d failed.")
+log_line(signals.batch_finished, INFO, "Batch %(id)d finished: %(total)d {job|jobs}, %(failed)d failed.", counts="total")
 log_line(signals.batch_not_finished, ERROR, "Could not finish batch %(id)d; it will be tried again.", exc_info=True)
 log_line(
     signals.batch_repaired,
     ERROR,
-    "Batch %(id)d: %(count)d member jobs no longer exist and were counted as failed. Were they deleted manually?",
+    "Batch %(id)d: %(count)d member {job no longer exists and was|jobs no longer exist and were} counted as failed. "
+    "{Was it|Were they} deleted manually?",
 )

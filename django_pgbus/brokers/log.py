@@ -16,7 +16,8 @@ log_line(
 log_line(
     signals.messages_dropped,
     WARNING,
-    "Inbox %(inbox)s may have missed up to %(count)s messages, which its broker deleted before the inbox reached them. "
+    "Inbox %(inbox)s may have missed up to %(count)s {message|messages}, which its broker deleted before the inbox "
+    "reached {it|them}. "
     "The number includes messages for other databases. If any are missing here, rewind the senders' relays and raise the "
     "broker's retention.",
 )

@@ -114,7 +114,7 @@ def _come_back_later(request: HttpRequest, limit: int) -> HttpResponse:
     if time.monotonic() - _warned_at >= WARNING_SECONDS:
         _warned_at = time.monotonic()
         logger.warning(
-            "Told a live client to try again later, because this process already has %d clients. "
+            "Told a live client to try again later, because this process has reached its client limit of %d. "
             "Add processes, or raise PGBUS['LIVE_MAX_CLIENTS'].",
             limit,
         )

@@ -120,28 +120,36 @@ def log_without_signal(name: str, level: int, message: str, **named: Any) -> Non
     """Write a line as `log_line()` would for a signal called `name`. Use it where sending one would slow every job down."""
     token = _current_signal.set((name, named))
     try:
-        _write_line(level, _PLACEHOLDER.sub("%", message), _PLACEHOLDER.findall(message), False, **named)
+        _write_line(level, _PLACEHOLDER.sub("%", message), _PLACEHOLDER.findall(message), False, "count", **named)
     finally:
         _current_signal.reset(token)
 
 
-def log_line(signal: Signal, level: int, message: str, *, exc_info: bool = False) -> None:
+def log_line(signal: Signal, level: int, message: str, *, exc_info: bool = False, counts: str = "count") -> None:
     """
     Log `message` for each `signal`. Its placeholders, such as `%(count)d`, name the signal's arguments.
 
     `delivery` is shown as the job's label, and an empty `by` as "code". `exc_info` adds the traceback of `exception`.
+    `counts` names the argument that chooses between forms such as `{job|jobs}`.
     """
     logs_signal(signal)(
-        partial(_write_line, level, _PLACEHOLDER.sub("%", message), _PLACEHOLDER.findall(message), exc_info)
+        partial(_write_line, level, _PLACEHOLDER.sub("%", message), _PLACEHOLDER.findall(message), exc_info, counts)
     )
 
 
-def _write_line(level: int, message: str, arguments: list[str], exc_info: bool, /, **named: Any) -> None:  # noqa: FBT001
+def inflect(message: str, count: int | None) -> str:
+    """Replace each `{singular|plural}` in a message with the form for `count`."""
+    return _FORMS.sub(r"\1" if count == 1 else r"\2", message)
+
+
+def _write_line(level: int, message: str, arguments: list[str], exc_info: bool, counts: str, /, **named: Any) -> None:  # noqa: FBT001
     values = (_SHOWN_AS[name](named[name]) if name in _SHOWN_AS else named[name] for name in arguments)
+    message = inflect(message, named.get(counts))
     logger.log(level, message, *values, exc_info=named["exception"] if exc_info else None)
 
 
 _PLACEHOLDER: Final = re.compile(r"%\((\w+)\)")
+_FORMS: Final = re.compile(r"\{([^{|}]*)\|([^{|}]*)\}")
 _SHOWN_AS: Final[dict[str, Callable[[Any], str]]] = {"delivery": job_label, "by": lambda by: by or "code"}
 _SIGNAL_NAMES: Final = {value: name for name, value in vars(signals).items() if isinstance(value, Signal)}
 

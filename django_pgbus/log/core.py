@@ -11,6 +11,7 @@ from django.db import DEFAULT_DB_ALIAS
 from django_pgbus import features, signals
 from django_pgbus.compat import task_signals
 from django_pgbus.conf import get_settings
+from django_pgbus.log import inflect
 from django_pgbus.log import (
     attempts_run,
     django_reaches_our_handlers,
@@ -42,9 +43,9 @@ log_line(
     "Could not import the tasks of %(module)s (%(error)s). Their jobs wait, and this worker is not ready. "
     "Fix the error and restart the worker.",
 )
-log_line(signals.leases_released, WARNING, "Requeued %(count)d jobs whose leases expired.")
+log_line(signals.leases_released, WARNING, "Requeued %(count)d {job whose lease|jobs whose leases} expired.")
 log_line(signals.server_changed, INFO, "The database server was restarted or replaced; rescanning all queues.")
-log_line(signals.jobs_handed_back, INFO, "Requeued %(count)d jobs without counting an attempt.")
+log_line(signals.jobs_handed_back, INFO, "Requeued %(count)d {job|jobs} without counting an attempt.")
 log_line(
     signals.wake_failed, ERROR, "Could not notify workers; they will find the jobs at their next poll.", exc_info=True
 )
@@ -228,7 +229,7 @@ def _worker_started(
 @logs_signal(signals.sweep_done)
 def _sweep_done(*, name: str, count: int, **kwargs: Any) -> None:
     if count:  # The dozens of idle sweeps would bury the lines of jobs.
-        logger.debug("Maintenance sweep '%s' processed %d items.", name, count)
+        logger.debug(inflect("Maintenance sweep '%s' processed %d {item|items}.", count), name, count)
 
 
 @logs_signal(signals.code_loaded)
@@ -264,7 +265,8 @@ def _process_ended(
 def _repair_failed(*, worker: Any, count: int, exception: BaseException | None, **kwargs: Any) -> None:
     reason = str(exception or "the supervisor ran out of time").strip()
     logger.error(
-        "Could not requeue %d jobs of worker %s; they will run again after their leases expire: %s",
+        inflect("Could not requeue %d {job|jobs} of worker %s; {it|they} will run again after "
+"{its lease expires|their leases expire}: %s", count),
         count,
         worker,
         reason,

@@ -6,14 +6,14 @@ from logging import DEBUG, ERROR, INFO, WARNING
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log import log_line, logger, logs_signal, with_traceback
+from django_pgbus.log import inflect, log_line, logger, logs_signal, with_traceback
 
 log_line(signals.stream_created, INFO, "Created stream %(stream)s.")
-log_line(signals.partitions_made, INFO, "Created %(count)d partitions for stream %(stream)s.")
+log_line(signals.partitions_made, INFO, "Created %(count)d {partition|partitions} for stream %(stream)s.")
 log_line(
     signals.partitions_dropped,
     INFO,
-    "Dropped %(count)d partitions of stream %(stream)s that were past their retention.",
+    "Dropped %(count)d {partition|partitions} of stream %(stream)s that {was past its|were past their} retention.",
 )
 log_line(
     signals.group_created, INFO, "Created consumer group %(stream)s/%(group)s, starting after position %(position)d."
@@ -22,8 +22,9 @@ log_line(signals.groups_followed, INFO, "Running consumer groups: %(groups)s.")
 log_line(
     signals.group_rewound,
     WARNING,
-    "Consumer group %(stream)s/%(group)s was rewound to position %(position)d by %(by)s; %(positions)d positions will be "
-    "handled again.",
+    "Consumer group %(stream)s/%(group)s was rewound to position %(position)d by %(by)s; %(positions)d "
+    "{position|positions} will be handled again.",
+    counts="positions",
 )
 log_line(
     signals.group_backoff_ended, INFO, "Consumer group %(stream)s/%(group)s stopped backing off after %(seconds).1f s."
@@ -39,10 +40,11 @@ log_line(
 log_line(
     signals.range_handled,
     DEBUG,
-    "%(stream)s/%(group)s: handled %(entries)d entries in %(seconds).3f s, %(failed)d failed.",
+    "%(stream)s/%(group)s: handled %(entries)d {entry|entries} in %(seconds).3f s, %(failed)d failed.",
+    counts="entries",
 )
-log_line(signals.entries_redriven, INFO, "%(count)d dead-lettered stream entries were retried by %(by)s.")
-log_line(signals.entries_discarded, INFO, "%(count)d failed stream entries were discarded by %(by)s.")
+log_line(signals.entries_redriven, INFO, "%(count)d dead-lettered stream {entry was|entries were} retried by %(by)s.")
+log_line(signals.entries_discarded, INFO, "%(count)d failed stream {entry was|entries were} discarded by %(by)s.")
 log_line(
     signals.route_broken,
     ERROR,
@@ -67,8 +69,8 @@ def _group_paused(*, stream: str, group: str, paused: bool, by: str, **kwargs: A
 @logs_signal(signals.group_backoff_started)
 def _group_backoff_started(*, stream: str, group: str, reason: str, delay: float, **kwargs: Any) -> None:
     logger.warning(
-        "Consumer group %s/%s is backing off because its handler raised TryLater (%s). Next try in %.1f s.",
-        *(stream, group, reason or "no reason given", delay),
+        "Consumer group %s/%s is backing off (%s). Next try in %.1f s.",
+        *(stream, group, reason.removesuffix(".") or "its handler raised TryLater", delay),
     )
 
 
@@ -90,7 +92,7 @@ def _range_reclaimed(*, stream: str, group: str, low: int, high: int, reclaims: 
 @logs_signal(signals.range_taken_apart)
 def _range_taken_apart(*, stream: str, group: str, low: int, high: int, count: int, **kwargs: Any) -> None:
     logger.error(
-        "%s/%s: workers crashed repeatedly on entries %d-%d; retrying these %d entries one at a time.",
+        inflect("%s/%s: workers crashed repeatedly on entries %d-%d; retrying %d {entry alone|entries one at a time}.", count),
         *(stream, group, low + 1, high, count),
     )
 

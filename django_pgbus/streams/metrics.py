@@ -79,7 +79,7 @@ OF_GROUPS: Final = (
     ),
     Metric(
         "pgbus_stream_group_backoff_seconds",
-        "Time for which the consumer group has been backing off because its handler raised TryLater; 0 if it is not.",
+        "Time for which the consumer group has been backing off, for example after TryLater; 0 if it is not.",
         GROUP,
         value=lambda group: group.backoff.seconds if group.backoff else 0.0,
     ),

@@ -10,5 +10,5 @@ from django_pgbus.log import log_line
 log_line(
     signals.workflow_messages_expired,
     WARNING,
-    "Deleted %(count)d workflow messages that expired before any job received them.",
+    "Deleted %(count)d workflow {message|messages} that expired before any job received {it|them}.",
 )

@@ -38,7 +38,7 @@ class GroupInfo:
     `standing` is the group's status. `lag` is the number of positions between `committed` and the stream's head, and
     `lag_seconds` is the age of the oldest unfinished entry. `holds` lists what blocks the group, lowest position first.
     `followed` is true if a running worker consumes for this group. The `backoff_` fields are set while the group waits
-    because its handler raised TryLater: since when, the time of the next try, and the handler's reason.
+    because its handler raised TryLater or cannot run for now: since when, the time of the next try, and the reason.
     """
 
     name: str
