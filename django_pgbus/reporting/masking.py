@@ -9,6 +9,7 @@ Stored data is untrusted and may have any structure.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -23,6 +24,7 @@ from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.execution.runnable import kind_of
 from django_pgbus.formats.document import options_in
 from django_pgbus.formats.payload import decode, decode_leniently
+from django_pgbus.queues.queue import WORKER_LOST_MESSAGE
 from django_pgbus.reporting import external, sql
 from django_pgbus.reporting.filters import aware
 from django_pgbus.reprs import escaped
@@ -38,6 +40,14 @@ UNREADABLE: Final = (InvalidPayload, TypeError, ValueError, RecursionError)
 MAX_PREVIEW_CHARACTERS: Final = 200
 MAX_PREVIEWED_BYTES: Final = 256 * 1024  # Larger payloads are not loaded for a list.
 ELLIPSIS: Final = "…"
+# The errors with which a worker explains that it could not run a job. They quote names from the code, and never a payload.
+OWN_EXPLANATIONS: Final = (
+    r"ImportError: The (task|handler) [\w.]+ cannot be imported: ([\w.]+ has no|no module named) '[\w.…]+'\.",
+    r"ImportError: The task [\w.]+ cannot be run: expected a task at that path, got \w+\.",
+    r"ImportError: The handler [\w.]+ cannot be run: the \w+ at that path is not subscribed to any topic\.",
+    r"ImportError: [\w.]+ is not a stream handler\.",
+    re.escape(WORKER_LOST_MESSAGE),
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,7 +202,9 @@ class Contents:
 
     def text(self, text: str) -> str:
         """Return a traceback or a message without the secrets. Call this before shortening the text."""
-        return MASK if text and self.secrets is None else self._scrubber(text)
+        if text and self.secrets is None:
+            return _own_explanation(text) or MASK
+        return self._scrubber(text)
 
     @cached_property
     def attempts(self) -> list[AttemptInfo]:
@@ -228,6 +240,13 @@ class Contents:
         parts = [*map(as_json, args[:most]), *(f"{name}={as_json(kwargs[name])}" for name in list(kwargs)[:most])]
         line = escaped(", ".join(parts)[: most + 1])
         return line if len(line) <= most else line[: most - 1] + ELLIPSIS
+
+
+def _own_explanation(traceback: str) -> str:
+    """Return the one of `OWN_EXPLANATIONS` that starts the last line of a traceback, or "" if there is none."""
+    last_line = traceback.rstrip().rpartition("\n")[2]
+    match = re.match("|".join(OWN_EXPLANATIONS), last_line)
+    return match[0] if match else ""
 
 
 def stored_attempts(errors: Any) -> list[dict[str, Any]]:

@@ -13,6 +13,7 @@ from django.urls import reverse
 
 from django_pgbus.admin.errors import page
 from django_pgbus.admin.jobs import selection
+from django_pgbus.execution.runnable import load_path
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.reporting import errors, search
 from django_pgbus.reporting.errors import error_groups
@@ -110,6 +111,24 @@ def test_sensitive_values_affect_neither_message_nor_grouping():
     dead(task=rows.GONE, message="refused tok_third_secret")
     found = error_groups(JobFilter()).groups
     assert [(group.count, group.message) for group in found] == [(2, f"refused {MASK}"), (1, MASK)]
+
+
+@pytest.mark.parametrize("kind", ["task", "handler", "entry"])
+@pytest.mark.parametrize("path", ["tests.admin.tasks.renamed", "nowhere.tasks.run", "os.getcwd"])
+def test_the_explanation_of_missing_code_is_not_masked(kind, path):
+    with pytest.raises(ImportError) as raised:
+        load_path(path, kind)
+    traceback = f"ValueError: tok_secret\nImportError: {raised.value} tok_secret\n"
+    DeadLetterFactory(task=path, errors=failure(exception="builtins.ImportError", traceback=traceback))
+    (group,) = error_groups(JobFilter()).groups
+    assert path in group.message
+    assert str(raised.value).startswith(group.message)
+
+
+def test_another_import_error_of_missing_code_is_masked():
+    stored = failure(exception="builtins.ImportError", traceback="ImportError: tok_secret")
+    DeadLetterFactory(task=rows.GONE, errors=stored)
+    assert [group.message for group in error_groups(JobFilter()).groups] == [MASK]
 
 
 def test_filters_are_exact():
