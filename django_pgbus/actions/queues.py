@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -216,8 +217,10 @@ class Purge(QueueAction):
         if not done:
             text = gettext("Nothing was changed: queue %(queue)s had no ready or delayed jobs.")
         left = ngettext(
-            "%(number)s job was added or changed its state after you confirmed, and is still in the queue.",
-            "%(number)s jobs were added or changed their state after you confirmed, and are still in the queue.",
+            "%(number)s job is still in the queue. A purge leaves jobs that are new or have changed their state, "
+            "such as a parked job that took over the slot or key of a purged one.",
+            "%(number)s jobs are still in the queue. A purge leaves jobs that are new or have changed their state, "
+            "such as a parked job that took over the slot or key of a purged one.",
             now.purgeable.number,
         )
         running = ngettext(
@@ -240,14 +243,16 @@ class Purge(QueueAction):
 
     def parked_note(self, found: QueueContents, *, counted: bool = True) -> str:
         """Return how many parked jobs a purge leaves, or "" if there are none."""
+        command = f"pgbus cancel --queue {shlex.quote(found.queue)}"
+        advice = gettext("To cancel all unfinished jobs of the queue, run “%(command)s”.") % {"command": command}
         if not counted or (found.parked.more and not found.parked.number):  # The number is hidden or unknown.
-            return gettext("A purge leaves parked jobs. Discard them by key.")
+            return gettext("A purge leaves parked jobs.") + " " + advice
         text = ngettext(
-            "%(number)s parked job remains in this queue and can still run. Discard it by key.",
-            "%(number)s parked jobs remain in this queue and can still run. Discard them by key.",
+            "%(number)s parked job remains in this queue and can still run.",
+            "%(number)s parked jobs remain in this queue and can still run.",
             found.parked.number,
         )
-        return text % {"number": formatting.count(found.parked)} if found.parked else ""
+        return text % {"number": formatting.count(found.parked)} + " " + advice if found.parked else ""
 
 
 PAUSE: Final = Pause()

@@ -247,7 +247,12 @@ class EventsAdmin(ObjectActionAdmin):
                 "url": "#unhandled" if counters.unrouted else "",
                 "alarm": bool(counters.unrouted),
             },
-            card(ngettext("processed", "processed", counts.processed.number), counts.processed, Archived),
+            card(
+                ngettext("processed", "processed", counts.succeeded.number),
+                counts.succeeded,
+                Archived,
+                state="succeeded",
+            ),
             {
                 "label": ngettext("skipped", "skipped", total.number),
                 "number": formatting.count(total),

@@ -6,9 +6,14 @@ from logging import DEBUG, ERROR, INFO, WARNING
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log import inflect, error_label, job_label, log_line, logger, logs_signal, with_traceback
+from django_pgbus.log import error_label, inflect, job_label, log_line, logger, logs_signal, with_traceback
 
-log_line(signals.event_published, DEBUG, "Event %(event_id)s on %(topic)s was published to %(handlers)d {handler|handlers}.", counts="handlers")
+log_line(
+    signals.event_published,
+    DEBUG,
+    "Event %(event_id)s on %(topic)s was published to %(handlers)d {handler|handlers}.",
+    counts="handlers",
+)
 log_line(signals.event_processed, DEBUG, "%(delivery)s succeeded in %(seconds).3f s.")
 log_line(
     signals.event_waits, INFO, "%(delivery)s was delayed by %(delay).1f s: an earlier delivery may still be running."

@@ -36,6 +36,7 @@ class Counts:
     delayed: Count
     dead: Count
     processed: Count
+    succeeded: Count
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -106,6 +107,7 @@ def counts() -> Counts:
         delayed=Count.capped(row.delayed, MAX_COUNT),
         dead=Count.capped(row.dead, MAX_COUNT),
         processed=Count.capped(row.processed, MAX_COUNT),
+        succeeded=Count.capped(row.succeeded, MAX_COUNT, more=row.processed > MAX_COUNT),
     )
 
 

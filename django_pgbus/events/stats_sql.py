@@ -72,16 +72,8 @@ COUNTS = Statement(
                    LIMIT %(limit)s::int + 1
                ) AS counted
            ) AS dead,
-           (
-               SELECT count(*)
-               FROM (
-                   SELECT archived.id
-                   FROM pgbus_archive AS archived
-                   WHERE archived.event_id IS NOT NULL
-                   ORDER BY archived.event_id, archived.id
-                   LIMIT %(limit)s::int + 1
-               ) AS counted
-           ) AS processed
+           finished.number AS processed,
+           finished.succeeded
     FROM (
         SELECT count(*) AS number, count(first.leased_until) AS running
         FROM (
@@ -91,7 +83,16 @@ COUNTS = Statement(
             ORDER BY message.event_id, message.id
             LIMIT %(limit)s::int + 1
         ) AS first
-    ) AS line
+    ) AS line, (
+        SELECT count(*) AS number, count(*) FILTER (WHERE counted.outcome = 'succeeded') AS succeeded
+        FROM (
+            SELECT archived.outcome
+            FROM pgbus_archive AS archived
+            WHERE archived.event_id IS NOT NULL
+            ORDER BY archived.event_id, archived.id
+            LIMIT %(limit)s::int + 1
+        ) AS counted
+    ) AS finished
     """
 )
 

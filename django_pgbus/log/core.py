@@ -11,11 +11,11 @@ from django.db import DEFAULT_DB_ALIAS
 from django_pgbus import features, signals
 from django_pgbus.compat import task_signals
 from django_pgbus.conf import get_settings
-from django_pgbus.log import inflect
 from django_pgbus.log import (
     attempts_run,
     django_reaches_our_handlers,
     error_label,
+    inflect,
     job_label,
     log_line,
     log_without_signal,
@@ -265,8 +265,11 @@ def _process_ended(
 def _repair_failed(*, worker: Any, count: int, exception: BaseException | None, **kwargs: Any) -> None:
     reason = str(exception or "the supervisor ran out of time").strip()
     logger.error(
-        inflect("Could not requeue %d {job|jobs} of worker %s; {it|they} will run again after "
-"{its lease expires|their leases expire}: %s", count),
+        inflect(
+            "Could not requeue %d {job|jobs} of worker %s; {it|they} will run again after "
+            "{its lease expires|their leases expire}: %s",
+            count,
+        ),
         count,
         worker,
         reason,

@@ -61,6 +61,7 @@ class QueueStats:
     running: Count
     delayed: Count
     parked: Count
+    is_held_up: bool  # no job is ready or running, and a parked job may be due
     dead: Count
     oldest_ready: float | None
     next_due: float | None
@@ -118,7 +119,12 @@ def percent_done(done: int, total: int) -> int:
 
 def queues() -> list[QueueStats]:
     """Return the statistics of every queue that holds jobs, was used recently or was ever paused, sorted by name."""
-    return [_queue_stats(row) for row in stats_sql.QUEUES.rows(limit=MAX_COUNT, budget=ROW_BUDGET, most=MAX_QUEUES)]
+    rows = stats_sql.QUEUES.rows(limit=MAX_COUNT, budget=ROW_BUDGET, most=MAX_QUEUES)
+    for_later: dict[str, int] = {}
+    # A queue with ready or running jobs is working, whatever its parked jobs wait for.
+    if only_parked := [row.queue for row in rows if row.parked and not row.total]:
+        for_later = dict(stats_sql.PARKED_FOR_LATER.tuples(queues=only_parked, limit=rows[0].of_queue))
+    return [_queue_stats(row, for_later.get(row.queue, 0)) for row in rows]
 
 
 def totals(per_queue: Iterable[QueueStats]) -> QueueTotals:
@@ -198,7 +204,7 @@ def ids_by_due_time(offset: int, limit: int, *, queue: str | None = None) -> lis
     return [row.id for row in stats_sql.DUE_FIRST.rows(queue=queue, offset=offset, limit=limit)]
 
 
-def _queue_stats(row: Any) -> QueueStats:
+def _queue_stats(row: Any, parked_for_later: int) -> QueueStats:
     """Convert a row of `stats_sql.QUEUES`, whose counts stop at a cap."""
     cap_per_level = row.of_level
     cap_per_queue = row.of_queue
@@ -209,6 +215,7 @@ def _queue_stats(row: Any) -> QueueStats:
         running=Count(row.running, more=row.more_running),
         delayed=Count.capped(row.delayed, cap_per_queue),
         parked=Count.capped(row.parked, cap_per_queue),
+        is_held_up=not ready_or_running and row.parked > parked_for_later,
         dead=Count.capped(row.dead, cap_per_queue),
         oldest_ready=row.oldest_ready,
         next_due=row.next_due,

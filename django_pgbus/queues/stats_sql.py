@@ -427,3 +427,21 @@ DELAYS = Statement(
     ORDER BY known.queue
     """
 )
+
+# Counts the parked jobs of each queue that are scheduled for later, reading at most `limit` rows for each. For a released
+# job, and in other waits such as that for new code, `due_at` is only the time of the next check.
+PARKED_FOR_LATER = Statement(
+    sql="""
+    SELECT wanted.queue, count(*) AS number
+    FROM unnest(%(queues)s::text[]) AS wanted (queue)
+    CROSS JOIN LATERAL (
+        SELECT waits_for, released
+        FROM pgbus_blocked_executions
+        WHERE queue = wanted.queue AND due_at > statement_timestamp()
+        ORDER BY due_at
+        LIMIT %(limit)s::int
+    ) AS job
+    WHERE job.waits_for IN ('semaphore', 'key', 'rate') AND job.released IS NOT TRUE
+    GROUP BY wanted.queue
+    """
+)

@@ -156,7 +156,8 @@ DISCARD_REQUESTED: Final = _(
 PAUSED: Final = _("Queue %(queue)s is paused. Workers will not take its jobs until the pause ends.")
 NOT_SERVED: Final = _("No running worker serves queue %(queue)s.")
 RERUN_IN_ISOLATION: Final = _(
-    "The process running this job exited or stopped responding. The job will be rerun in isolation."
+    "The process running this job exited or stopped responding. The job will be rerun in isolation, so it may "
+    "wait up to an hour for each interrupted job ahead of it."
 )
 WAITING_FOR_WORKER: Final = _("The job is waiting for the next free worker.")
 

@@ -33,7 +33,7 @@ class QueueView:
             return "no_worker" if self.has_jobs else "empty_no_worker"
         if self.stats.ready or self.stats.running:
             return "working"
-        return "parked" if self.stats.parked else "idle"
+        return "parked" if self.stats.is_held_up else "idle"
 
     def drain_seconds(self, rates: Mapping[str, float]) -> float | None:
         """Return how long the jobs that are ready now will take at the current rate, or None if none is being run."""

@@ -92,7 +92,10 @@ def _range_reclaimed(*, stream: str, group: str, low: int, high: int, reclaims: 
 @logs_signal(signals.range_taken_apart)
 def _range_taken_apart(*, stream: str, group: str, low: int, high: int, count: int, **kwargs: Any) -> None:
     logger.error(
-        inflect("%s/%s: workers crashed repeatedly on entries %d-%d; retrying %d {entry alone|entries one at a time}.", count),
+        inflect(
+            "%s/%s: workers crashed repeatedly on entries %d-%d; retrying %d {entry alone|entries one at a time}.",
+            count,
+        ),
         *(stream, group, low + 1, high, count),
     )
 

@@ -263,6 +263,8 @@ def test_the_cards_show_counts_and_link_to_the_lists(admin_client: Client) -> No
     for _ in range(2):
         made = a_copy_everywhere()
     MessageFactory()
+    for outcome in ("skipped", "discarded"):
+        ArchivedFactory(event_id=made["done"].event_id, topic=made["done"].topic, outcome=outcome)
     EventCountFactory(name=rows.HANDLER, amount=3, status="skipped", reason="owned")
     cards = {str(card["label"]): card for card in shown(admin_client)["cards"]}
     assert {label: card["number"] for label, card in cards.items()} == {

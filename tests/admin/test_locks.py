@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -10,6 +11,7 @@ from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
+from django.utils import timezone
 
 from django_pgbus import set_concurrency_limit
 from django_pgbus.actions.keys import DISCARD_LOCK
@@ -53,6 +55,12 @@ def cut(key: str) -> str:
 
 
 # --- the page -----------------------------------------------------------------------------------------
+
+
+def test_a_key_whose_only_job_is_due_tomorrow_shows_its_limit(admin_client: Client) -> None:
+    enqueue(two.using(run_after=timezone.now() + timedelta(days=1)), "a")
+    row = limited(admin_client)["a"]
+    assert (row["slots"], row["capacity"], row["not_due"]) == ("0", "2", "1")
 
 
 def test_the_concurrency_section_shows_holders_and_parked_jobs(admin_client: Client) -> None:

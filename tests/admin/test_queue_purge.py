@@ -36,6 +36,7 @@ def test_one_confirmation_purges_logs_and_counts_the_parked_jobs(admin_client, a
     assert list(LogEntry.objects.values_list("user", "object_id")) == [(admin_user.pk, "default")]
     assert told[-1] == page.context["aside"]
     assert told[-1].startswith("7 ")
+    assert "pgbus cancel --queue default" in told[-1]
     assert reverse("admin:pgbus_semaphore_changelist") in told[-1]
 
 

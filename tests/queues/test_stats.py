@@ -11,16 +11,20 @@ from django_pgbus.jobs import recover
 from django_pgbus.models import Delayed
 from django_pgbus.queues import stats
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting.queues import queue_views
 from django_pgbus.tasks import lifecycle
+from django_pgbus.worker.stats import workers
 from tests.support import rows
 from tests.support.factories import (
     ArchivedFactory,
+    BlockedExecutionFactory,
     DeadLetterFactory,
     DelayedFactory,
     LevelFactory,
     MessageFactory,
     QueueStateFactory,
     RunningMessageFactory,
+    WorkerFactory,
 )
 
 pytestmark = [pytest.mark.django_db]
@@ -207,3 +211,14 @@ def test_a_page_by_due_time_is_exact_without_reading_every_queue_to_its_depth(se
     assert [keys[id] for id in ids] == [*keys.values()][:100]
     last = stats.ids_by_due_time(5990, 20)
     assert [keys[id] for id in last] == [*keys.values()][5990:]
+
+
+@pytest.mark.parametrize(
+    ("waits_for", "days", "status"),
+    [("rate", 1, "idle"), ("semaphore", None, "parked"), ("semaphore", -1, "parked"), ("feature", 1, "parked")],
+)
+def test_jobs_that_are_only_scheduled_for_later_leave_a_queue_idle(waits_for, days, status) -> None:
+    WorkerFactory()
+    BlockedExecutionFactory(due_at=rows.now() + timedelta(days=1))
+    BlockedExecutionFactory(waits_for=waits_for, due_at=days and rows.now() + timedelta(days=days))
+    assert [view.status for view in queue_views(stats.queues(), workers())] == [status]

@@ -37,7 +37,7 @@ class SuspectGate:
         """
         Return whether a newly claimed suspect may start. If not, the caller must requeue it.
 
-        Only the claim reveals that a suspect must run alone. If others are still running, the gate then closes until they end.
+        Only the claim reveals that a suspect must run alone. If others are running, the gate closes until they end.
         """
         # Decide now, because a workflow resets `attempts` when it finishes a step.
         if suspect.attempts <= SHARED_ATTEMPTS:
