@@ -251,7 +251,7 @@ class EventsAdmin(ObjectActionAdmin):
                 ngettext("processed", "processed", counts.succeeded.number),
                 counts.succeeded,
                 Archived,
-                state="succeeded",
+                outcome="succeeded",
             ),
             {
                 "label": ngettext("skipped", "skipped", total.number),

@@ -42,7 +42,8 @@ MAX_PREVIEWED_BYTES: Final = 256 * 1024  # Larger payloads are not loaded for a 
 ELLIPSIS: Final = "…"
 # The errors with which a worker explains that it could not run a job. They quote names from the code, and never a payload.
 OWN_EXPLANATIONS: Final = (
-    r"ImportError: The (task|handler) [\w.]+ cannot be imported: ([\w.]+ has no|no module named) '[\w.…]+'\.",
+    r"ImportError: The (task|handler( of a stream)?) [\w.]+ cannot be imported: "
+    r"([\w.]+ has no|no module named) '[\w.…]+'\.",
     r"ImportError: The task [\w.]+ cannot be run: expected a task at that path, got \w+\.",
     r"ImportError: The handler [\w.]+ cannot be run: the \w+ at that path is not subscribed to any topic\.",
     r"ImportError: [\w.]+ is not a stream handler\.",
