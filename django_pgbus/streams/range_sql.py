@@ -162,6 +162,17 @@ _LOCK_LEASE = f"""
         ORDER BY token
         FOR UPDATE
     """
+# The usual checkpoint of a transactional call, for the range's first entry. The stored `low` shows that this server has all
+# earlier calls, which is quicker to plan than IS_SAME_SERVER.
+PASS_FIRST_ENTRY = Statement(
+    sql="""
+    UPDATE pgbus_stream_leases
+    SET low = %(low)s::bigint,
+        until = greatest(until, statement_timestamp() + %(lease)s::interval)
+    WHERE token = %(token)s::uuid AND low = %(low)s::bigint - 1
+    """,
+    locks=("stream_leases",),
+)
 # The next three statements store a checkpoint: the range then begins after `low`. They renew its lease unless `lease` is
 # NULL. This one is for entries that have all succeeded, in order.
 SHORTEN_RANGE = Statement(

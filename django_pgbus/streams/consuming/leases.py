@@ -328,19 +328,21 @@ def commit(token: uuid.UUID, failures: Sequence[EntryFailure] = (), *, server: s
     return bool(range_sql.COMMIT.tuples(token=token, server=server, **columns(failures)))
 
 
-def advance(held: Range, checkpoint: Checkpoint, *, renews: bool) -> bool:
+def advance(held: Range, checkpoint: Checkpoint, *, transactional: bool) -> bool:
     """
     Store a checkpoint of a range that has unsettled entries left. Return False if the lease was lost.
 
     Runs in the caller's transaction if there is one. Locks: stream_leases.
     """
-    lease = f"{held.lasts} seconds" if renews and math.isfinite(held.lasts) else None
+    lease = f"{held.lasts} seconds" if transactional and math.isfinite(held.lasts) else None
     named = {"token": held.token, "server": held.server, "low": checkpoint.upto, "lease": lease}
     if checkpoint.failures:
         return bool(range_sql.ADVANCE_RANGE.tuples(**named, ahead=checkpoint.ahead, **columns(checkpoint.failures)))
     # A transactional handler sends a checkpoint for each entry, unprepared, so the usual ones have short statements.
     if ahead := checkpoint.ahead:
         return bool(range_sql.SHORTEN_OUT_OF_ORDER.tuples(**named, ahead=ahead))
+    if transactional and checkpoint.positions == [checkpoint.upto] and range_sql.PASS_FIRST_ENTRY.count(**named):
+        return True
     return bool(range_sql.SHORTEN_RANGE.count(**named))
 
 

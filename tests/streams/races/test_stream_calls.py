@@ -43,7 +43,7 @@ def take_over(worker):
 
 def store_without_reply(held):
     """Store a checkpoint as the stream loop does, but do not let the worker learn that it is stored."""
-    assert handling.store_checkpoint(held, held.progress.interim_checkpoint(), renews=False)
+    assert handling.store_checkpoint(held, held.progress.interim_checkpoint(), transactional=False)
 
 
 def make_due():
