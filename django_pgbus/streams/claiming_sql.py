@@ -102,6 +102,7 @@ IS_REPARTITIONED = LogStatement(
     """
 )
 # Claims the next range of entries for a group, and deletes the lease of the finished range `done`.
+# - It does neither unless the cursor and the server are as expected.
 # - It must be the first statement of its transaction. Its transaction id is then newer than `head`, which an earlier
 #   statement read. consuming/fence.py needs that order to tell when a missing position can be skipped.
 # - `settled` is the position up to which the worker already knew that all appends have ended. Another worker may have
@@ -132,8 +133,7 @@ CLAIM = LogStatement(
     ), freed AS (
         DELETE FROM pgbus_stream_leases
         WHERE token = %(done)s::uuid
-          AND {IS_SAME_SERVER}
-          AND (SELECT count(*) FROM cursor) >= 0
+          AND EXISTS (SELECT FROM cursor)
         RETURNING token
     ), proof AS MATERIALIZED (
         SELECT cursor.claimed, %(settled)s::bigint AS settled,

@@ -19,6 +19,7 @@ from django_pgbus.execution import backoff, shortages
 from django_pgbus.postgres.values import storable
 from django_pgbus.streams import backoff_sql
 from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.consuming import lock_waits
 from django_pgbus.streams.consuming.calling import scrub_of
 from django_pgbus.streams.consuming.leases import Range, Row, position_of
 from django_pgbus.streams.retry_entries import RetryEntry
@@ -80,8 +81,13 @@ def begin(consumer: Consumer, held: Range | RetryEntry, request: BackoffRequest)
     )
     for is_new, seconds in found:
         if is_new:
-            signals.group_backoff_started.send_robust(
-                sender=None, stream=consumer.stream, group=consumer.group, reason=request.reason, delay=seconds
+            lock_waits.unlimited(
+                signals.group_backoff_started.send_robust,
+                sender=None,
+                stream=consumer.stream,
+                group=consumer.group,
+                reason=request.reason,
+                delay=seconds,
             )
 
 
@@ -93,5 +99,7 @@ def end(stream: str, group: str, id: int, *, force: bool = False) -> bool:
     """
     found = backoff_sql.END_BACKOFF.tuples(group=id, force=force)
     for (seconds,) in found:
-        signals.group_backoff_ended.send_robust(sender=None, stream=stream, group=group, seconds=seconds)
+        lock_waits.unlimited(
+            signals.group_backoff_ended.send_robust, sender=None, stream=stream, group=group, seconds=seconds
+        )
     return bool(found)

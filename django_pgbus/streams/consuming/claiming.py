@@ -13,7 +13,7 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.plugins.loops import LoopPlan
-from django_pgbus.streams.consuming import handling, keys, leases, routing
+from django_pgbus.streams.consuming import handling, keys, leases, lock_waits, routing
 from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkItem
 from django_pgbus.streams.consuming.leases import SPLIT_AFTER_CLAIMS, Range, StreamLease
 from django_pgbus.streams.retry_entries import RetryEntry
@@ -123,8 +123,11 @@ class StreamClaimer:
         if found is None:
             return False
         if found.reclaims > 0:
-            signals.range_reclaimed.send_robust(
-                sender=self._shared.sender, **self._shared.signal_args(runner, found), reclaims=found.reclaims
+            lock_waits.unlimited(
+                signals.range_reclaimed.send_robust,
+                sender=self._shared.sender,
+                **self._shared.signal_args(runner, found),
+                reclaims=found.reclaims,
             )
         runner.has_expired_range = True  # More leases may have expired, so look again.
         self._shared.resume(runner, found, sent)
@@ -220,13 +223,20 @@ class StreamLoopState:
     def resume(self, runner: GroupRunner, found: Range, confirmed_at: float) -> None:
         """Pass previously claimed stream entries to the handler. If they keep crashing workers, retry them one by one."""
         self.start_lease(found, confirmed_at)
-        runner.pending_token = found.token  # If the key function meets a lock, the next round finds the range again.
-        known = keys.keys_of(runner.consumer, found.rows) if runner.consumer.key is not None else {}
-        runner.pending_token = None
+        try:
+            known = keys.keys_of(runner.consumer, found.rows) if runner.consumer.key is not None else {}
+        except Exception:  # The key function has met a lock, and nothing would renew the lease meanwhile.
+            leases.requeue(found.token, found.low)
+            raise
         if found.reclaims >= SPLIT_AFTER_CLAIMS:
             held = {position: key for position, key in known.items() if key is not None}
             count = leases.split(found, held, "")
-            signals.range_taken_apart.send_robust(sender=self.sender, **self.signal_args(runner, found), count=count)
+            lock_waits.unlimited(
+                signals.range_taken_apart.send_robust,
+                sender=self.sender,
+                **self.signal_args(runner, found),
+                count=count,
+            )
             runner.on_range_split()
         else:
             runner.put(WorkItem(found, known))
@@ -240,7 +250,7 @@ class StreamLoopState:
         if lease.recalled or not ended:
             self.next_probe = 0.0
         if not ended:
-            signals.range_lost.send_robust(sender=self.sender, **self.signal_args(runner, lease))
+            lock_waits.unlimited(signals.range_lost.send_robust, sender=self.sender, **self.signal_args(runner, lease))
         self.schedule_progress_write(time.monotonic())
 
     @staticmethod

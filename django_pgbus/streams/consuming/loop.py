@@ -29,7 +29,7 @@ from django_pgbus.postgres.own_connection import PIN_PLANS, SessionSettings
 from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.streams import groups, logs, resuming, resuming_sql, sql
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.streams.consuming import leases
+from django_pgbus.streams.consuming import leases, lock_waits
 from django_pgbus.streams.consuming.claiming import StreamClaimer, StreamLoopState
 from django_pgbus.streams.consuming.declaring import GroupDeclarer
 from django_pgbus.streams.consuming.fence import check_session
@@ -50,6 +50,9 @@ DECLARE_RETRY_SECONDS: Final = 15.0
 RESUME_RETRY_SECONDS: Final = 15.0  # seconds between checks of whether a halted group's stream is intact
 MAX_GROUP_BACKOFF_SECONDS: Final = 15.0  # the longest wait for a consumer group whose statements keep failing
 MAX_LOCKED_BACKOFF_SECONDS: Final = 1.0  # the longest wait for a consumer group whose rows are locked
+LOCK_RETRY_GAP_SECONDS: Final = (
+    0.3  # between the retries of groups that timed out, so that they leave time for the others
+)
 
 # Commit without waiting for the WAL flush. A PostgreSQL crash can then lose the latest claims and completions, and those
 # entries are handled again, as after a worker crash.
@@ -90,6 +93,7 @@ class StreamLoop(ConnectedLoop):
         self._probed_at = 0.0
         self._poll_at = 0.0  # the next poll, which all processes make at the same time
         self._unblocked_at = time.monotonic()  # when the last round ended without a lock timeout
+        self._last_lock_retry_at = 0.0
         self._next_check = 0.0
         self._declare_at = 0.0
         self._declarer = GroupDeclarer(self._report_undeclared)
@@ -191,7 +195,7 @@ class StreamLoop(ConnectedLoop):
         self._shared.system = check_session()
         PIN_PLANS.hold()
         ASYNC_COMMIT.hold()
-        sql.SHORT_LOCK_WAITS.hold()
+        lock_waits.limit()
         if self._shared.server not in {None, server}:
             self._forget_server()
         self._shared.server = server
@@ -278,6 +282,8 @@ class StreamLoop(ConnectedLoop):
                 raise
             if is_lock_timeout(error):
                 self._back_off(runner, MAX_LOCKED_BACKOFF_SECONDS)
+                runner.backoff_until = max(runner.backoff_until, self._last_lock_retry_at + LOCK_RETRY_GAP_SECONDS)
+                self._last_lock_retry_at = runner.backoff_until
                 return False
             self._back_off(runner, MAX_GROUP_BACKOFF_SECONDS)
             signals.loop_failed.send_robust(
@@ -313,7 +319,7 @@ class StreamLoop(ConnectedLoop):
             self._results.commit_done(runner)
             # Do not wait for the same lock again, because the timeouts of many groups would add up.
             if runner.group is not None and not resuming_sql.TRY_LOCK_CURSOR.tuples(group=runner.group.id):
-                self._back_off(runner, MAX_LOCKED_BACKOFF_SECONDS)
+                self._back_off(runner, FIRST_BACKOFF_SECONDS if runner.busy else MAX_LOCKED_BACKOFF_SECONDS)
                 return False
         claims = self.may_claim and runner.group is not None and not runner.refused and not runner.paused
         claims = claims and not runner.backs_off
@@ -397,9 +403,9 @@ class StreamLoop(ConnectedLoop):
         """Halt a group for `reason`, or resume it if `reason` is None. Each change sends one signal."""
         named = {"stream": runner.consumer.stream, "group": runner.consumer.group}
         if reason is not None and reason != runner.refused:
-            signals.group_refused.send_robust(sender=type(self), reason=reason, **named)
+            lock_waits.unlimited(signals.group_refused.send_robust, sender=type(self), reason=reason, **named)
         elif reason is None and runner.refused is not None:
-            signals.group_accepted.send_robust(sender=type(self), **named)
+            lock_waits.unlimited(signals.group_accepted.send_robust, sender=type(self), **named)
         runner.refused = reason
 
     def _read_notifications(self) -> None:

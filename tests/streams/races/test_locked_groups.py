@@ -7,10 +7,12 @@ import pytest
 from django.db import connection, connections
 
 from django_pgbus import signals
+from django_pgbus.postgres import pooler
 from django_pgbus.streams import groups
+from django_pgbus.streams.consuming import loop
 from tests.streams.producing import append, cursor, followed
 from tests.streams.races.keyed import _only_these, broken, seen, takes  # noqa: F401
-from tests.support.following import a_group, a_stream
+from tests.support.following import Claimer, a_group, a_stream
 from tests.support.queueing import COMMITTED
 from tests.support.sessions import POOLED, execute, sessions
 from tests.support.signals import heard
@@ -135,3 +137,51 @@ def test_a_briefly_locked_table_is_no_error():
         migration.commit()
         worker.until_handled(1)
     assert seen == [1]
+
+
+def test_a_reclaimed_range_is_handed_back_if_its_key_function_meets_a_lock():
+    a_stream(entries=1)
+    consumer = a_group(takes, key=looks_up)
+    assert Claimer().poll() == [1]
+    execute("UPDATE pgbus_stream_leases SET until = now() - interval '1 s'")
+    with followed(consumer) as worker, sessions() as other:
+        other.open()
+        other.do(looks_up, None)
+        worker.steps(2)
+        assert execute("SELECT reclaims, until < now() FROM pgbus_stream_leases") == [(0, True)]
+        assert not worker.follower.idle
+        other.commit()
+        worker.until_handled(1)
+    assert seen == [1]
+
+
+@pytest.mark.parametrize("is_pooled", [False, True])
+def test_the_timeout_does_not_apply_to_receivers(is_pooled, monkeypatch):
+    query = "SELECT current_setting('lock_timeout')"
+    timeouts = []
+
+    def receive(**named):
+        timeouts.extend(execute(query))
+
+    monkeypatch.setattr(pooler, "is_pooled", lambda connection: is_pooled or POOLED)
+    signals.entry_failed.connect(receive)
+    signals.range_handled.connect(receive)
+    a_stream(entries=1)
+    broken.add(1)
+    try:
+        with followed(a_group(takes, backoff=3600)) as worker:
+            worker.until_handled(1)
+            assert (timeouts, worker.session.do(execute, query)) == ([("0",), ("0",)], [("100ms",)])
+    finally:
+        signals.entry_failed.disconnect(receive)
+        signals.range_handled.disconnect(receive)
+
+
+def test_groups_that_timed_out_do_not_try_again_together():
+    a_stream(entries=1)
+    with followed(*(a_group(group=name) for name in "abc")) as worker, sessions() as other:
+        other.open()
+        other.sql("SELECT 1 FROM pgbus_stream_cursors FOR UPDATE")
+        worker.steps()
+        first, _, last = (runner.backoff_until for runner in worker.follower._runners)
+    assert last >= first + loop.LOCK_RETRY_GAP_SECONDS + loop.LOCK_RETRY_GAP_SECONDS

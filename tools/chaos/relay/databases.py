@@ -11,7 +11,8 @@ import psycopg
 from tools.chaos.relay import tasks
 from tools.chaos.relay.checks import Effect
 
-# A deferred trigger runs during COMMIT. It waits there while the scenario holds the advisory lock.
+# A deferred trigger runs during COMMIT. It waits there while the scenario holds the advisory lock, whatever the
+# session's own limit.
 HOLD: Final = """
     CREATE FUNCTION chaos_hold() RETURNS trigger LANGUAGE plpgsql AS
         $$ BEGIN PERFORM pg_advisory_xact_lock_shared({lock}); RETURN NULL; END $$;
