@@ -14,7 +14,7 @@ from tools.chaos.relay.checks import Effect
 # A deferred trigger runs during COMMIT. It waits there while the scenario holds the advisory lock, whatever the
 # session's own limit.
 HOLD: Final = """
-    CREATE FUNCTION chaos_hold() RETURNS trigger LANGUAGE plpgsql AS
+    CREATE FUNCTION chaos_hold() RETURNS trigger LANGUAGE plpgsql SET lock_timeout = 0 AS
         $$ BEGIN PERFORM pg_advisory_xact_lock_shared({lock}); RETURN NULL; END $$;
     CREATE CONSTRAINT TRIGGER chaos_hold AFTER {event} ON {table} INITIALLY DEFERRED
         FOR EACH ROW EXECUTE FUNCTION chaos_hold()
