@@ -1,4 +1,4 @@
-"""Group the dead letters of streams by consumer group, exception class and failing line, as `errors.py` groups jobs."""
+"""Group failed stream entries by consumer group, exception class and failing line, as `errors.py` groups jobs."""
 
 from __future__ import annotations
 
@@ -14,9 +14,11 @@ from typing import Final
 from django_pgbus.jobs.stats import MAX_JOB_ID
 from django_pgbus.postgres.values import first_missing
 from django_pgbus.reporting import sql
-from django_pgbus.reporting.errors import message_in
+from django_pgbus.reporting.errors import JOB_STATES, GroupState, message_in
 from django_pgbus.reporting.filters import JobFilter
-from django_pgbus.reporting.masking import Code, Contents, exception_class
+from django_pgbus.reporting.masking import MAX_PREVIEWED_BYTES, Code, Contents, exception_class
+from django_pgbus.reporting.streams import sensitive_keys
+from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
 
 ROWS_PER_STATEMENT: Final = 5_000
@@ -24,9 +26,10 @@ ROWS_PER_STATEMENT: Final = 5_000
 
 @dataclass(slots=True, kw_only=True)
 class EntryGroup:
-    """The dead letters of one consumer group that have the same error. `sample_id` is the one that failed last."""
+    """The entries of one consumer group with the same state and error. `sample_id` is the one that failed last."""
 
     id: str
+    state: GroupState
     stream: str
     group: str
     handler: str
@@ -54,10 +57,11 @@ def entry_groups(filter: JobFilter, stream: str = "", *, deadline: float = math.
 
     `stream` is "name" or "name/group". The filter's task selects a handler. Entries have no queue and record no worker.
     """
+    states = [state for state, of_jobs in JOB_STATES.items() if not filter.states or of_jobs in filter.states]
     if (
         filter.queue
         or filter.worker
-        or (filter.states and "dead" not in filter.states)
+        or not states
         or (filter.error_group and not is_group_id(filter.error_group))
         or first_missing(stream + filter.task + filter.exception) is not None
     ):
@@ -68,6 +72,7 @@ def entry_groups(filter: JobFilter, stream: str = "", *, deadline: float = math.
         rows = sql.ENTRY_GROUPS.rows(
             below=below,
             limit=ROWS_PER_STATEMENT,
+            states=states,
             stream=stream,
             handler=filter.task,
             exception=filter.exception,
@@ -76,12 +81,15 @@ def entry_groups(filter: JobFilter, stream: str = "", *, deadline: float = math.
         )
         for row in rows:
             digest = hashlib.sha256(json.dumps([row.stream, row.name, row.exception, row.location]).encode())
+            if row.state == "retrying":
+                digest.update(b"retrying")
             id = f"stream-{digest.hexdigest()[:16]}"
             if not row.ids or filter.error_group not in {"", id}:
                 continue
             if id not in groups:
                 groups[id] = EntryGroup(
                     id=id,
+                    state=row.state,
                     stream=row.stream,
                     group=row.name,
                     handler=row.handler,
@@ -105,5 +113,10 @@ def sample_of(group: EntryGroup) -> tuple[int | None, str]:
     row = sql.ENTRY_SAMPLE.row(id=group.sample_id)
     if row is None:
         return None, ""
-    contents = Contents(Code("entry", consumer_of(group.stream, group.group, group.handler)), row.payload)
+    shared_keys = sensitive_keys(group.stream)
+    code = Code("entry", consumer_of(group.stream, group.group, group.handler), shared_keys)
+    payload = row.payload
+    if payload is None and code.sensitive and row.may_read_log:  # Only a dead letter has its own copy.
+        payload = stats.payloads(row.stream_id, [group.sample_id], MAX_PREVIEWED_BYTES).get(group.sample_id)
+    contents = Contents(code, payload)
     return row.position, message_in(contents.text(row.traceback), group.exception)

@@ -57,6 +57,7 @@ class Code:
 
     kind: Literal["task", "handler", "entry"]
     found: Any
+    shared_keys: tuple[str, ...] = ()  # what other readers of the same payload declare sensitive
 
     @property
     def sensitive(self) -> tuple[str, ...]:
@@ -66,7 +67,7 @@ class Code:
         if self.kind == "task":
             return policy_of(self.found).sensitive
         names: tuple[str, ...] = self.found.policy.sensitive if self.kind == "handler" else self.found.sensitive
-        return names
+        return (*names, *self.shared_keys)
 
     @property
     def parameters(self) -> list[str]:

@@ -3,6 +3,7 @@
 from django_pgbus.limits.stats_sql import COUNT_STOPPED
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import PARKED_BY_QUEUE, first_failure
+from django_pgbus.streams.stats_sql import HAS_FAILED
 
 # --- The read-only statements of the job search -------------------------------------------------------------
 # Each one reads a bounded number of rows.
@@ -456,12 +457,13 @@ SAMPLES = Statement(
     """
 )
 
-# Groups the dead letters among the next `limit` failed stream entries, by descending id. It returns at least one row.
+# Groups the dead and retrying stream entries among the next `limit` rows, by descending id. It returns at least one row.
 ENTRY_GROUPS = Statement(
     sql=f"""
     WITH page AS MATERIALIZED (
-        SELECT id, group_id, status, exception, traceback, coalesce(failed_at, created_at) AS at
-        FROM pgbus_stream_exceptions
+        SELECT id, group_id, exception.exception, traceback, coalesce(failed_at, created_at) AS at,
+               CASE WHEN status = 'dead' THEN 'dead' WHEN {HAS_FAILED} THEN 'retrying' END AS state
+        FROM pgbus_stream_exceptions AS exception
         WHERE id < %(below)s::bigint
         ORDER BY id DESC LIMIT %(limit)s::int
     )
@@ -469,22 +471,28 @@ ENTRY_GROUPS = Statement(
     FROM (SELECT min(id) AS edge, count(*) AS scanned FROM page) AS edge
     LEFT JOIN (
         SELECT log.name AS stream, groups.name, groups.handler, page.exception, coalesce(location, '') AS location,
-               min(at) AS first, max(at) AS last, array_agg(page.id ORDER BY at DESC, page.id DESC) AS ids
+               page.state, min(at) AS first, max(at) AS last, array_agg(page.id ORDER BY at DESC, page.id DESC) AS ids
         FROM page
         JOIN pgbus_stream_groups AS groups ON groups.id = page.group_id
         JOIN pgbus_streams AS log ON log.id = groups.stream_id
         LEFT JOIN LATERAL ({_LOCATION.format(traceback="page.traceback", code="groups.handler")}) AS frame ON true
-        WHERE page.status = 'dead'
+        WHERE page.state = ANY (%(states)s::text[])
           AND %(stream)s::text IN ('', log.name, log.name || '/' || groups.name)
           AND %(handler)s::text IN ('', groups.handler)
           AND %(exception)s::text IN ('', page.exception, split_part(page.exception, '.', -1))
           AND at >= coalesce(%(since)s::timestamptz, '-infinity') AND at < coalesce(%(until)s::timestamptz, 'infinity')
-        GROUP BY log.name, groups.name, groups.handler, page.exception, location
+        GROUP BY log.name, groups.name, groups.handler, page.state, page.exception, location
     ) AS found ON true
     """
 )
 ENTRY_SAMPLE = Statement(
-    sql="SELECT position, traceback, payload::text FROM pgbus_stream_exceptions WHERE id = %(id)s::bigint"
+    sql="""
+    SELECT entry.position, entry.traceback, entry.payload::text, groups.stream_id,
+           has_table_privilege(to_regclass('pgbus_stream_' || groups.stream_id), 'SELECT') AS may_read_log
+    FROM pgbus_stream_exceptions AS entry
+    JOIN pgbus_stream_groups AS groups ON groups.id = entry.group_id
+    WHERE entry.id = %(id)s::bigint
+    """
 )
 STREAM_NAMES = Statement(
     sql="""

@@ -20,7 +20,8 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.reporting.job_status import StatusKind, SystemSnapshot, Text
 from django_pgbus.reporting.masking import Code, Contents, exception_class
 from django_pgbus.reprs import escaped
-from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams import declarations
+from django_pgbus.streams.consumers import Consumer, consumers
 from django_pgbus.streams.stalls import FailingEntry, Stall, StallCause
 from django_pgbus.streams.stats import (
     FailedEntrySummary,
@@ -286,12 +287,21 @@ def _blocker(hold: Hold) -> Blocker:
             return Blocker.PREPARED_TRANSACTION if hold.writer.gid else Blocker.OPEN_TRANSACTION
 
 
-def masked_entry(entry: E, consumer: Consumer | None, payload: str | None = None) -> tuple[E, Any]:
+def sensitive_keys(stream: str) -> tuple[str, ...]:
+    """Return the payload keys that any group of the stream declares sensitive, even one that is not stored yet."""
+    declarations.import_groups()
+    return tuple(key for one in list(consumers.values()) if one.stream == stream for key in one.sensitive)
+
+
+def masked_entry(
+    entry: E, consumer: Consumer | None, payload: str | None = None, shared_keys: tuple[str, ...] = ()
+) -> tuple[E, Any]:
     """
     Return a failed entry with the consumer's sensitive values masked in its key and traceback, and its masked payload.
 
     If those values cannot be told, because the consumer or the payload is missing, all three are masked entirely.
+    `shared_keys` are masked too. They are the stream's `sensitive_keys()`.
     """
-    contents = Contents(Code("entry", consumer), payload)
+    contents = Contents(Code("entry", consumer, shared_keys), payload)
     key = entry.key and (MASK if contents.secrets is None else masked_key(entry.key, contents.secrets))
     return replace(entry, key=key, traceback=contents.text(entry.traceback)), contents.document

@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from enum import StrEnum
-from typing import Any, Final
+from enum import IntEnum, StrEnum
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from django_pgbus.queues.stats import MAX_COUNT, Count
@@ -30,9 +30,25 @@ MAX_LISTED: Final = 50
 OVERVIEW_GROUPS_PER_STREAM: Final = 20
 # The number at which overview() and alarms() stop counting a group's leases and failed entries.
 OVERVIEW_COUNT_LIMIT: Final = 1_000
-STATUSES: Final = ("dead", "running", "ready")
+MAX_SCANNED: Final = 200_000  # Retrying entries are counted among this many unfinished entries of a group.
 # The `reclaims` of a range that was handed back. A range that once lost its worker has more, and counts as expired.
 HANDED_BACK: Final = -1
+
+
+class Section(IntEnum):
+    """The parts of the list of failed entries, in their order."""
+
+    DEAD = 0
+    RETRYING = 1
+    WAITING = 2
+
+
+class Place(NamedTuple):
+    """A place in the list of failed entries. It stays valid when entries are removed."""
+
+    section: int = Section.DEAD
+    position: int = 0
+    group: int = 0
 
 
 class HaltReason(StrEnum):
@@ -265,7 +281,7 @@ class LeaseState:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FailedEntrySummary:
-    """A retry entry or dead letter as shown in lists. `traceback` holds only the end of the traceback."""
+    """A retry entry or dead letter, without its payload."""
 
     id: int
     group_id: int
@@ -287,8 +303,15 @@ class FailedEntrySummary:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ListedEntry(FailedEntrySummary):
+    """A retry entry or dead letter, with the `Section` that lists it."""
+
+    section: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class FailedEntryDetail(FailedEntrySummary):
-    """One retry entry or dead letter, with its whole traceback and its group's name, but without its payload."""
+    """One retry entry or dead letter, with its group's name, but without its payload."""
 
     group: str
     handler: str
@@ -304,13 +327,14 @@ class EntryContent:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class DeadEntries:
-    """The number of dead letters in one group."""
+class GroupFailures:
+    """The numbers of dead letters and retrying entries in one group."""
 
     stream_id: int
     stream: str
     group: str
-    count: Count
+    dead: Count
+    retrying: Count
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -323,13 +347,19 @@ class Alarms:
     backing_off: tuple[str, ...] = ()
     holding_expired: tuple[str, ...] = ()  # groups without a worker, such as removed ones, that hold back retention
     stalled: tuple[Stall, ...] = ()
+    retrying: Count | None = None  # no problem in itself, so it is counted only on request
 
 
-def alarms(dead_within: timedelta | None = None) -> Alarms:
+def alarms(dead_within: timedelta | None = None, *, count_retrying: bool = False) -> Alarms:
     """Return the problems of all streams that need attention. `dead_within` omits older dead letters."""
     rows = stats_sql.ALARMS.rows(
-        dead_within=dead_within, fence=FENCE_VERSION, most=MAX_WATCHED_GROUPS, limit=OVERVIEW_COUNT_LIMIT
+        dead_within=dead_within,
+        fence=FENCE_VERSION,
+        most=MAX_WATCHED_GROUPS,
+        limit=OVERVIEW_COUNT_LIMIT,
+        scanned=MAX_SCANNED if count_retrying else 0,
     )
+    retrying = sum((Count.capped(row.retrying, OVERVIEW_COUNT_LIMIT) for row in rows), Count(0))
     stalls = find_stalls([row.id for row in rows if row.age >= STALLED_AFTER and not row.refuses])
     return Alarms(
         refusing=tuple(f"{row.stream}/{row.group}" for row in rows if row.refuses),
@@ -338,23 +368,25 @@ def alarms(dead_within: timedelta | None = None) -> Alarms:
         backing_off=tuple(f"{row.stream}/{row.group}" for row in rows if row.backs_off),
         holding_expired=_holding_expired([row for row in rows if row.may_hold_entries]),
         stalled=tuple(stalls.values()),
+        retrying=retrying if count_retrying else None,
     )
 
 
-def dead_by_group() -> list[DeadEntries]:
-    """Return the groups that have dead letters, the one with the most first."""
+def failures_by_group() -> list[GroupFailures]:
+    """Return the groups that have dead letters or retrying entries."""
     rows = stats_sql.ALARMS.rows(
-        dead_within=None, fence=FENCE_VERSION, most=MAX_WATCHED_GROUPS, limit=OVERVIEW_COUNT_LIMIT
+        dead_within=None, fence=FENCE_VERSION, most=MAX_WATCHED_GROUPS, limit=OVERVIEW_COUNT_LIMIT, scanned=MAX_SCANNED
     )
     return [
-        DeadEntries(
+        GroupFailures(
             stream_id=row.stream_id,
             stream=row.stream,
             group=row.group,
-            count=Count.capped(row.dead, OVERVIEW_COUNT_LIMIT),
+            dead=Count.capped(row.dead, OVERVIEW_COUNT_LIMIT),
+            retrying=Count.capped(row.retrying, OVERVIEW_COUNT_LIMIT),
         )
-        for row in sorted(rows, key=lambda row: -row.dead)
-        if row.dead
+        for row in rows
+        if row.dead or row.retrying
     ]
 
 
@@ -442,12 +474,28 @@ def leases(groups: Iterable[int], limit: int = MAX_LISTED) -> list[LeaseState]:
     return [LeaseState(**row._asdict()) for row in stats_sql.LEASES.rows(groups=list(groups), most=limit)]
 
 
-def exceptions(
-    groups: Iterable[int], limit: int = MAX_LISTED, statuses: Sequence[str] = STATUSES
-) -> list[FailedEntrySummary]:
-    """Return the dead letters and retry entries of these groups, ordered by status (dead first) and then by due time."""
-    rows = stats_sql.RETRY_ENTRIES.rows(groups=list(groups), statuses=list(statuses), most=limit)
-    return [FailedEntrySummary(**row._asdict()) for row in rows]
+def exceptions(groups: Iterable[int], limit: int = MAX_LISTED, start: Place | None = None) -> list[ListedEntry]:
+    """Return the dead letters and retry entries of these groups from `start` on, ordered by section and position."""
+    rows = stats_sql.RETRY_ENTRIES.rows(groups=list(groups), most=limit, **(start or Place())._asdict())
+    return [ListedEntry(**row._asdict()) for row in rows]
+
+
+def retrying_by_group(groups: Iterable[int]) -> dict[int, Count]:
+    """Return how many entries of each group have failed and will be retried."""
+    rows = stats_sql.COUNT_RETRYING.rows(groups=list(groups), scanned=MAX_SCANNED, limit=MAX_COUNT)
+    return {row.id: Count.capped(row.number, MAX_COUNT) for row in rows}
+
+
+def waiting_behind(entries: Iterable[FailedEntrySummary]) -> dict[int, Count]:
+    """Return how many entries wait behind each failed or snoozed one, by its id. A dead letter holds back none."""
+    ids = [one.id for one in entries if one.status != "dead" and (one.attempts or one.failed_at or one.snoozed)]
+    rows = stats_sql.COUNT_BEHIND.rows(ids=ids, limit=MAX_COUNT)
+    return {row.id: Count.capped(row.number, MAX_COUNT) for row in rows if row.number}
+
+
+def payloads(stream: int, ids: Iterable[int], max_bytes: int) -> dict[int, str | None]:
+    """Return the payloads of failed entries by id. One that is gone or too large is None."""
+    return dict(stats_sql.PAYLOADS.of(stream).tuples(ids=list(ids), max_bytes=max_bytes))
 
 
 def failed(stream: int, ids: Iterable[int], limit: int = MAX_COUNT) -> list[FailedEntryDetail]:

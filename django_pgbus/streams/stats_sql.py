@@ -1,5 +1,5 @@
 """
-The read-only statements behind `stats.py`. Each reads a bounded number of rows.
+The read-only statements behind `stats.py`. Each reads a bounded number of rows, except `RETRY_ENTRIES`.
 
 Entries are always looked up by position, so the primary key serves every query on a stream's table. The number of
 entries is estimated: from planner statistics for full partitions, and from the issued positions for the current one.
@@ -250,6 +250,31 @@ GROUPS = Statement(
 RUNS_GROUP = """worker.beat_at > statement_timestamp() - worker.lease
     AND strpos(', ' || worker.streams || ', ', ', ' || stream.name || '/' || groups.name || ', ') > 0"""
 
+# Whether the unfinished entry `exception` has failed, and does not merely wait or snooze. An attempt is counted before its
+# call, and a crash stores no `failed_at`.
+HAS_FAILED = "(exception.attempts > 1 OR (exception.attempts = 1 AND exception.failed_at IS NOT NULL))"
+
+# Counts the retrying entries of `groups` among at most `scanned` unfinished ones. Running entries and the latest due times
+# come first, because an entry that waits for its key has been due since it was stored.
+_COUNT_RETRYING = f"""
+        SELECT count(*)
+        FROM (
+            SELECT
+            FROM (
+                SELECT attempts, failed_at
+                FROM pgbus_stream_exceptions
+                WHERE group_id = groups.id AND status > 'dead' -- unlike IN, keeps the order of the index
+                ORDER BY status DESC, due_at DESC
+                LIMIT (SELECT %(scanned)s::int) -- a known, large limit would make the planner sort
+            ) AS exception
+            WHERE {HAS_FAILED}
+            LIMIT %(limit)s::int + 1
+        ) AS counted
+"""
+COUNT_RETRYING = Statement(
+    sql=f"SELECT groups.id, ({_COUNT_RETRYING}) AS number FROM unnest(%(groups)s::bigint[]) AS groups (id)"
+)
+
 # Finds halted, paused and backing-off groups and dead letters without reading the stream tables, so it is cheap enough for
 # overview pages. `may_hold_entries` marks a group that retention waits for, and that no responsive worker runs.
 ALARMS = Statement(
@@ -272,7 +297,7 @@ ALARMS = Statement(
                AND coalesce(cursors.committed, 0) < pg_sequence_last_value(log.sequence)
                AND has_table_privilege(to_regclass('pgbus_stream_' || groups.stream_id), 'SELECT')
                AND NOT EXISTS (SELECT FROM pgbus_workers AS worker WHERE {RUNS_GROUP}) AS may_hold_entries,
-           dead.number AS dead
+           dead.number AS dead, CASE WHEN %(scanned)s::int > 0 THEN ({_COUNT_RETRYING}) ELSE 0 END AS retrying
     FROM (
         SELECT known.id, known.stream_id, known.name, known.paused_at, known.backoff_since, known.created_at
         FROM pgbus_stream_groups AS known
@@ -336,27 +361,67 @@ LEASES = Statement(
 
 # --- failed entries ---------------------------------------------------------------------------------------
 
-# Lists failed entries in the order of `statuses`, so that dead letters, which need an operator, can come first. Each
-# group and status is read through the index. Only the end of a traceback is read, since that names the error.
+
+def _section(number: int, condition: str) -> str:
+    """Return the query for one group's first entries in a `stats.Section`, from the page's start on."""
+    return f"""(
+            SELECT {number} AS section, exception.position, exception.id
+            FROM pgbus_stream_exceptions AS exception
+            WHERE exception.group_id = asked.group_id
+              AND {condition}
+              AND %(section)s::int <= {number}
+              AND exception.position >= CASE
+                      WHEN %(section)s::int < {number} THEN 0
+                      ELSE %(position)s::bigint + (asked.group_id < %(group)s::bigint)::int
+                  END
+            ORDER BY exception.position
+            LIMIT %(most)s::int
+        )"""
+
+
+# Lists dead letters, then retrying entries, then those that wait. No index tells the last two apart, so this may read all
+# unfinished entries of the groups, as `CLAIM_RETRY_ENTRIES` does. CASE hides how rare either kind is from the planner,
+# which would otherwise scan the whole table for each group.
 RETRY_ENTRIES = Statement(
-    sql="""
+    sql=f"""
     SELECT failed.id, failed.group_id, failed.position, failed.status, failed.attempts, failed.due_at, failed.until,
-           failed.failed_at, failed.key, failed.exception, right(failed.traceback, 2000) AS traceback,
-           failed.due_at <= statement_timestamp() AS due
-    FROM unnest(%(groups)s::bigint[]) AS asked (group_id)
-    CROSS JOIN unnest(%(statuses)s::text[]) WITH ORDINALITY AS wanted (status, place)
-    CROSS JOIN LATERAL (
-        SELECT exception.id, exception.group_id, exception.position, exception.status, exception.attempts,
-               exception.due_at, exception.until, exception.failed_at, exception.key, exception.exception,
-               exception.traceback
-        FROM pgbus_stream_exceptions AS exception
-        WHERE exception.group_id = asked.group_id
-          AND exception.status = wanted.status
-        ORDER BY exception.due_at
+           failed.failed_at, failed.key, failed.exception, failed.traceback,
+           failed.due_at <= statement_timestamp() AS due, page.section
+    FROM (
+        SELECT found.section, found.id
+        FROM unnest(%(groups)s::bigint[]) AS asked (group_id)
+        CROSS JOIN LATERAL (
+            {_section(0, "exception.status = 'dead'")}
+            UNION ALL {_section(1, f"exception.status IN ('ready', 'running') AND CASE WHEN {HAS_FAILED} THEN true END")}
+            UNION ALL {_section(2, f"exception.status IN ('ready', 'running') AND CASE WHEN NOT {HAS_FAILED} THEN true END")}
+        ) AS found
+        ORDER BY found.section, found.position, asked.group_id
         LIMIT %(most)s::int
-    ) AS failed
-    ORDER BY wanted.place, failed.due_at, failed.id
-    LIMIT %(most)s::int
+    ) AS page
+    JOIN pgbus_stream_exceptions AS failed ON failed.id = ANY (ARRAY[page.id])
+    ORDER BY page.section, failed.position, failed.group_id
+    """
+)
+
+# Counts the later entries with the same key. BETWEEN and the order leave the planner only the index on the key.
+COUNT_BEHIND = Statement(
+    sql="""
+    SELECT exception.id, behind.number
+    FROM pgbus_stream_exceptions AS exception
+    CROSS JOIN LATERAL (
+        SELECT count(*) AS number
+        FROM (
+            SELECT later.position
+            FROM pgbus_stream_exceptions AS later
+            WHERE later.group_id = exception.group_id
+              AND later.key BETWEEN exception.key AND exception.key
+              AND (later.position > exception.position) IS TRUE
+              AND later.status <> 'dead'
+            ORDER BY later.key, later.position
+            LIMIT %(limit)s::int + 1
+        ) AS counted
+    ) AS behind
+    WHERE exception.id = ANY (%(ids)s::bigint[])
     """
 )
 
@@ -384,6 +449,25 @@ CONTENT = LogStatement(
     FROM pgbus_stream_exceptions AS exception
     LEFT JOIN pgbus_stream_0 AS entry ON entry.position = %(position)s::bigint
     WHERE exception.id = %(id)s::bigint
+    """
+)
+
+# Like CONTENT, for the rows of a list. A payload that is too large is NULL.
+PAYLOADS = LogStatement(
+    sql="""
+    SELECT exception.id,
+           CASE
+               WHEN pg_column_size(found.payload) > %(max_bytes)s::int THEN NULL
+               WHEN octet_length(found.payload::text) <= %(max_bytes)s::int THEN found.payload::text
+           END AS payload
+    FROM pgbus_stream_exceptions AS exception
+    CROSS JOIN LATERAL (
+        SELECT coalesce(
+            exception.payload, (SELECT payload FROM pgbus_stream_0 WHERE position = exception.position)
+        ) AS payload
+        OFFSET 0
+    ) AS found
+    WHERE exception.id = ANY (%(ids)s::bigint[])
     """
 )
 

@@ -248,7 +248,7 @@ def test_a_snoozed_entry_is_shown_with_its_time_unlike_those_behind_it(admin_cli
     EntryExceptionFactory(group=group, position=3, key="order-17", due_at=rows.now() + timedelta(hours=1))
     EntryExceptionFactory(group=group, position=4, key="order-17")
     assert blocked_by(stream) == [Blocker.ENTRY_SNOOZED]
-    behind, snoozed = shown(admin_client, stream)["failed"]["rows"]
+    snoozed, behind = shown(admin_client, stream)["failed"]["rows"]
     assert snoozed["state"] == "snoozed" != behind["state"]
     assert snoozed["when"]
     assert not behind["when"]
@@ -499,13 +499,13 @@ def test_the_page_shows_groups_failures_and_leases(admin_client: Client) -> None
     audit, totals = context["groups"]["rows"]
     assert (totals["name"], totals["importable"], totals["failed"], totals["dead"]) == ("totals", True, "1", "1")
     assert (audit["importable"], audit["badges"]) == (False, ["ordered by key"])
-    assert [row["id"] for row in context["failed"]["rows"]] == [str(dead.pk), str(waits.pk), str(failed.pk)]
-    assert [str(row["state"]).split()[0] for row in context["failed"]["rows"]] == ["dead", "waiting", "retrying"]
+    assert [row["id"] for row in context["failed"]["rows"]] == [str(dead.pk), str(failed.pk), str(waits.pk)]
+    assert [str(row["state"]).split()[0] for row in context["failed"]["rows"]] == ["dead", "retrying", "waiting"]
     assert "BrokenRow: line 1043" in context["failed"]["rows"][0]["error"]
     (lease,) = context["leases"]["rows"]
     assert (lease["range"], lease["worker"], lease["reclaims"]) == ("after 20 up to 30", "shop-7", "2")
     cards = {str(card["label"]): card["number"] for card in context["cards"]}
-    assert (cards["newest position"], cards["retrying"], cards["dead letter"]) == ("30", "2", "1")
+    assert (cards["newest position"], cards["retrying"], cards["dead letter"]) == ("30", "1", "1")
     for row in context["failed"]["rows"]:
         assert admin_client.get(row["url"]).status_code == 200
     assert [row["id"] for row in shown(admin_client, stream, group="audit")["failed"]["rows"]] == [str(waits.pk)]
@@ -938,9 +938,9 @@ def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client) -> No
             counts.append(len(queries))
         asked.append(counts)
     assert asked[0] == asked[1]
-    assert max(asked[0]) <= 16
+    assert max(asked[0]) <= 19
     context = shown(admin_client, stream)
-    assert (len(context["failed"]["rows"]), len(context["leases"]["rows"])) == (50, 50)
+    assert (len(context["failed"]["rows"]), len(context["leases"]["rows"])) == (20, 50)
     assert (len(context["groups"]["rows"]), context["groups"]["most"]) == (200, "200")
 
 

@@ -1,4 +1,4 @@
-"""`pgbus errors` lists the dead letters of streams, and `pgbus retry` retries them."""
+"""`pgbus errors` lists the failed entries of streams, and `pgbus retry` retries the dead ones."""
 
 from __future__ import annotations
 
@@ -91,3 +91,25 @@ def test_invalid_or_unconfirmed_commands_change_nothing():
     assert pgbus("retry", "--stream=payments").code == 2
     assert pgbus("cancel", "--group", document("errors")["streams"][0]["id"], "--yes").code == 2
     assert counts() == [2, 1]
+
+
+def test_errors_lists_retrying_entries_but_not_those_behind_them():
+    stream = Stream("refunds")
+    stream.ensure()
+    consume(stream, group="books", key=lambda entry: "one", sensitive=["card"])(book)
+    stream.append_many([{"n": n, "card": "4111-2222"} for n in range(1, 5)])
+    BROKEN[1] = ValueError
+    consume_stream(stream, raise_failures=False)
+    EntryException.objects.filter(position=1).update(traceback="ValueError: stored before 4111-2222 was sensitive")
+    (group,) = document("errors", "--stream=refunds", "--state=delayed")["streams"]
+    assert (group["state"], group["count"], group["position"]) == ("retrying", 1, 1)
+    assert "stored before" in group["message"]
+    assert "4111" not in group["message"]
+    assert group["id"] in pgbus("errors").out
+
+
+def test_dead_and_retrying_entries_with_one_error_stay_apart():
+    EntryException.objects.filter(position=1).update(status="ready", payload=None)
+    assert counts() == [1, 1, 1]
+    assert counts("--state=dead") == [1, 1]
+    assert document("retry", "--stream=payments", "--yes")["matched"] == 2

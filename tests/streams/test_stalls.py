@@ -171,7 +171,7 @@ def test_the_alarms_cover_more_groups_than_a_page_lists():
     FailedEntryFactory(group=declared(claimed=5), position=1, status="dead")
     let_pass(timedelta(minutes=10))
     assert cause() is StallCause.NO_WORKER
-    assert [one.group for one in stats.dead_by_group()] == ["totals"]
+    assert [one.group for one in stats.failures_by_group()] == ["totals"]
 
 
 def test_the_worker_of_a_group_with_a_comma_is_found():

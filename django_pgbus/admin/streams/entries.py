@@ -18,9 +18,10 @@ from django_pgbus.admin.streams.rewinding import REWIND
 from django_pgbus.brokers.remote import is_outbox
 from django_pgbus.reporting.inputs import parse_time
 from django_pgbus.reporting.masking import MAX_PREVIEW_CHARACTERS, MAX_PREVIEWED_BYTES, UNREADABLE, as_json
+from django_pgbus.reporting.streams import sensitive_keys
 from django_pgbus.streams import browsing, declarations
 from django_pgbus.streams.browsing import StoredEntry
-from django_pgbus.streams.consumers import consumer_of, consumers
+from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.stats import StreamState
 from django_pgbus.tasks.masking import MASK, masked_by_key
 
@@ -31,7 +32,7 @@ MAX_LOADED_BYTES: Final = 4 * 1024 * 1024  # A payload must be loaded whole to b
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Masking:
-    """The payload keys to mask in a stream, or the reason to hide its payloads entirely."""
+    """The payload keys to mask in a stream, and any reason to hide its payloads entirely."""
 
     sensitive: tuple[str, ...] = ()
     hidden_because: str = ""
@@ -39,23 +40,19 @@ class Masking:
     @classmethod
     def of(cls, stream: StreamState) -> Masking:
         """Import the handlers of the stream's groups, and combine what they declare sensitive."""
-        if is_outbox(stream.name):
-            return cls(
-                hidden_because=gettext("Payloads are hidden because this stream holds jobs for other databases.")
-            )
-        if stream.more_groups:
-            return cls(hidden_because=gettext("Payloads are hidden because this stream has too many groups to check."))
         declarations.import_groups()
-        for group in stream.groups:
-            if consumer_of(stream.name, group.name, group.handler) is None:
-                reason = gettext(
-                    "Payloads are hidden because the handler of group %(group)s cannot be imported here, so its "
-                    "sensitive keys are unknown."
-                )
-                return cls(hidden_because=reason % {"group": formatting.printable(group.name)})
-        # This includes the groups that are declared but not yet stored.
-        declared = [consumer for consumer in list(consumers.values()) if consumer.stream == stream.name]
-        return cls(sensitive=tuple(key for consumer in declared for key in consumer.sensitive))
+        missing = [one.name for one in stream.groups if consumer_of(stream.name, one.name, one.handler) is None]
+        reason = ""
+        if is_outbox(stream.name):
+            reason = gettext("Payloads are hidden because this stream holds jobs for other databases.")
+        elif stream.more_groups:
+            reason = gettext("Payloads are hidden because this stream has too many groups to check.")
+        elif missing:
+            reason = gettext(
+                "Payloads are hidden because the handler of group %(group)s cannot be imported here, so its "
+                "sensitive keys are unknown."
+            ) % {"group": formatting.printable(missing[0])}
+        return cls(sensitive=sensitive_keys(stream.name), hidden_because=reason)
 
     def shown(self, entry: StoredEntry, render: Callable[[Any], str]) -> dict[str, str]:
         """Return the masked `payload` as `render` formats it, or the `problem` that prevents showing it."""

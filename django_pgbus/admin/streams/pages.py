@@ -1,12 +1,12 @@
 """
 The admin pages for streams: the list of streams, a page for each stream, and pages for its entries and failed entries.
 
-A stream's page shows its consumer groups, failed entries, leases, retention and partitions.
+A stream's page shows its failed entries, consumer groups, leases, retention and partitions.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import urlencode
 
@@ -21,7 +21,7 @@ from django_pgbus.actions.base import Action
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import viewing
 from django_pgbus.admin.common.objects import ObjectActionAdmin
-from django_pgbus.admin.common.params import clean_parameter
+from django_pgbus.admin.common.params import clean_parameter, parse_position
 from django_pgbus.admin.streams import entries
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.admin.streams.entry_actions import DISCARD, DISCARD_DEAD, REDRIVE, REDRIVE_DEAD
@@ -31,6 +31,7 @@ from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.formatting import MAX_CHARACTERS, error_summary, path_html, pretty
 from django_pgbus.reporting.job_status import StatusKind, SystemSnapshot, Text
+from django_pgbus.reporting.masking import MAX_PREVIEWED_BYTES
 from django_pgbus.reporting.streams import masked_entry
 from django_pgbus.streams import stats
 from django_pgbus.streams.browsing import MAX_POSITION
@@ -41,14 +42,20 @@ from django_pgbus.streams.stats import (
     FailedEntrySummary,
     GroupState,
     LeaseState,
+    ListedEntry,
     PartitionState,
+    Place,
+    Section,
     StreamState,
 )
+from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.results import parsed_id
 
 MAX_SEARCH_LENGTH: Final = 100
 MAX_PARTITIONS_SHOWN: Final = 30
 MAX_KEY_LENGTH: Final = 80
+FAILED_PER_PAGE: Final = 20
+WAITING_PREVIEWED: Final = 3  # The waiting entries that follow the failed ones. The rest begin a new page.
 ENTRY_LABELS: Final[dict[str, tuple[StatusKind, Text]]] = {
     "dead": (StatusKind.LOST, _("dead letter")),
     "running": (StatusKind.RUNNING, _("running")),
@@ -123,7 +130,8 @@ class StreamsAdmin(ObjectActionAdmin):
         groups = stream.groups if chosen is None else (chosen,)
         situation = job_status.read_snapshot()
         parts = stats.partitions(stream)
-        rows = [self._group(request, stream, group, situation) for group in stream.groups]
+        retrying = stats.retrying_by_group(group.id for group in stream.groups)
+        rows = [self._group(request, stream, group, situation, retrying[group.id]) for group in stream.groups]
         context = {
             "title": gettext("Stream %(name)s") % {"name": formatting.printable(stream.name)},
             "crumb": formatting.printable(stream.name),
@@ -131,14 +139,14 @@ class StreamsAdmin(ObjectActionAdmin):
             "entries_url": self.url("entries", stream.id) if self._may_read(request, stream) else "",
             "history_url": self.url("history", stream.id),
             "warnings": list(stream_labels.stream_warnings(stream, situation.workers)),
-            "cards": _cards(stream),
+            "cards": _cards(stream, retrying),
             "groups": {
                 "rows": rows,
                 "decides": any(row["decisions"] for row in rows),
                 "most": formatting.number(len(rows)) if stream.more_groups else "",
             },
             "chosen": formatting.printable(chosen.name) if chosen else "",
-            "failed": self._failed(request, stream, groups),
+            "failed": self._failed(request, stream, chosen),
             "leases": self._leases(groups, situation),
             "retention": self._retention(request, stream, parts),
             "partitions": _partitions(stream, parts),
@@ -146,11 +154,10 @@ class StreamsAdmin(ObjectActionAdmin):
         return self.page(request, "streams/stream.html", {**context, **(extra_context or {})})
 
     def _group(
-        self, request: HttpRequest, stream: StreamState, group: GroupState, situation: SystemSnapshot
+        self, request: HttpRequest, stream: StreamState, group: GroupState, situation: SystemSnapshot, failed: Count
     ) -> dict[str, Any]:
         """Return the template row for a consumer group: its status, lag, counts and action buttons."""
         group_url = f"{self.url('change', stream.id)}?{urlencode({'group': group.name})}"
-        failed = group.ready + group.running
         shows_next = group.lag and self._may_read(request, stream)
         return {
             "name": formatting.printable(group.name),
@@ -173,6 +180,8 @@ class StreamsAdmin(ObjectActionAdmin):
             "age": formatting.age(group.lag_seconds) if group.lag_seconds is not None else "",
             "leases": formatting.count(group.leases) if group.leases else "",
             "failed": formatting.count(failed) if failed else "",
+            "failed_url": _failed_url(group, Section.RETRYING),
+            "waiting": _waiting_note(_waiting(group, failed)),
             "dead": formatting.count(group.dead) if group.dead else "",
             "many": {"leases": group.leases.number, "failed": failed.number, "dead": group.dead.number},
             "decisions": self._group_buttons(request, stream, group),
@@ -192,28 +201,48 @@ class StreamsAdmin(ObjectActionAdmin):
             if applies[action] and self.may(request, action)
         ]
 
-    def _failed(self, request: HttpRequest, stream: StreamState, groups: Sequence[GroupState]) -> dict[str, Any]:
-        """Return the context for the table of these groups' failed entries, with the actions that the user may run."""
-        names = {group.id: group.name for group in groups}
-        consumers = {group.id: consumer_of(stream.name, group.name, group.handler) for group in groups}
-        rows = [
-            self._failed_row(stream, masked_entry(entry, consumers[entry.group_id])[0], names[entry.group_id])
-            for entry in stats.exceptions(names, stats.MAX_LISTED + 1)
-        ]
+    def _failed(self, request: HttpRequest, stream: StreamState, chosen: GroupState | None) -> dict[str, Any]:
+        """Return the context for one page of failed entries, with the actions that the user may run."""
+        start = _start(clean_parameter(request.GET, "from"))
+        groups = stream.groups if chosen is None else (chosen,)
+        found = stats.exceptions((group.id for group in groups), FAILED_PER_PAGE + 1, start)
+        size = FAILED_PER_PAGE
+        if start.section < Section.WAITING:
+            size = min(size, sum(entry.section < Section.WAITING for entry in found) + WAITING_PREVIEWED)
+        after = next(iter(found[size:]), None)
         decisions = [
             {"label": text, "url": self.url(action.name), "destroys": action is DISCARD}
             for action, text in ((REDRIVE, _("Retry selected")), (DISCARD, _("Discard selected")))
             if self.may(request, action)
         ]
         return {
-            **formatting.first_rows(rows, stats.MAX_LISTED),
+            "rows": self._failed_rows(stream, found[:size]),
+            "first_url": _failed_url(chosen) if _skips_entries(start, groups) else "",
+            "next_url": _failed_url(chosen, after.section, after.position, after.group_id) if after else "",
             "stream": stream.id,
             "decisions": decisions,
         }
 
-    def _failed_row(self, stream: StreamState, entry: FailedEntrySummary, group: str) -> dict[str, Any]:
+    def _failed_rows(self, stream: StreamState, listed: Sequence[ListedEntry]) -> list[dict[str, Any]]:
+        """Return the rows of these entries. Their payloads tell which values to mask in keys and errors."""
+        groups = {group.id: group for group in stream.groups}
+        sensitive = entries.Masking.of(stream).sensitive if listed else ()
+        ids = [entry.id for entry in listed] if sensitive else []
+        payloads = stats.payloads(stream.id, ids, MAX_PREVIEWED_BYTES) if stream.has_log else {}
+        behind = stats.waiting_behind(listed)
+        rows = []
+        for entry in listed:
+            group = groups[entry.group_id]
+            consumer = consumer_of(stream.name, group.name, group.handler)
+            masked, _document = masked_entry(entry, consumer, payloads.get(entry.id), sensitive)
+            rows.append(self._failed_row(stream, masked, group.name, behind.get(entry.id)))
+        return rows
+
+    def _failed_row(
+        self, stream: StreamState, entry: FailedEntrySummary, group: str, behind: Count | None
+    ) -> dict[str, Any]:
         return {
-            **_summary(entry),
+            **_summary(entry, behind),
             "id": str(entry.id),
             "url": self.url("entry", stream.id, entry.id),
             "group": formatting.printable(group),
@@ -319,30 +348,65 @@ class StreamsAdmin(ObjectActionAdmin):
 
     def _entry(self, stream: StreamState, entry: FailedEntryDetail) -> dict[str, Any]:
         """Return the context for a failed entry's page, with sensitive values masked in its key, payload and traceback."""
+        masking = entries.Masking.of(stream)
         consumer = consumer_of(stream.name, entry.group, entry.handler)
         content = stats.content(stream.id, entry) if stream.has_log else EntryContent(payload=None, appended_at=None)
-        entry, document = masked_entry(entry, consumer, content.payload)
+        entry, document = masked_entry(entry, consumer, content.payload, masking.sensitive)
         traceback = formatting.printable(entry.traceback, MAX_CHARACTERS)
         return {
-            **_summary(entry),
+            **_summary(entry, stats.waiting_behind([entry]).get(entry.id)),
             "path": path_html(entry.handler),
             "importable": consumer is not None,
             "key": None if entry.key is None else formatting.printable(entry.key),
             "appended": formatting.timestamp(content.appended_at),
             "since": formatting.timestamp(entry.created_at),
             "failed_at": formatting.timestamp(entry.failed_at),
-            "payload": None if content.payload is None else pretty(document),
+            "payload": None if content.payload is None else pretty(MASK if masking.hidden_because else document),
+            "hidden_because": masking.hidden_because,
             "error": error_summary(entry.exception, traceback),
             "exception": formatting.printable(entry.exception),
             "traceback": traceback,
         }
 
 
-def _cards(stream: StreamState) -> list[dict[str, Any]]:
+def _failed_url(group: GroupState | None, *start: int) -> str:
+    """Return the link to the failed entries from a `Place` on, relative to the stream's page."""
+    query = {"group": group.name if group else "", "from": "-".join(map(str, start))}
+    return f"?{urlencode({name: value for name, value in query.items() if value})}#failed"
+
+
+def _start(text: str) -> Place:
+    """Return the place that `_failed_url()` has written, or the beginning if the text is invalid."""
+    parts = text.split("-", 2)
+    numbers = [number for number in map(parse_position, parts) if number is not None]
+    return Place(*numbers) if len(numbers) == len(parts) and numbers[0] <= Section.WAITING else Place()
+
+
+def _skips_entries(start: Place, groups: Sequence[GroupState]) -> bool:
+    """Return whether entries may be listed before `start`."""
+    if start == Place(Section.RETRYING):
+        return any(group.dead for group in groups)
+    return start != Place()
+
+
+def _waiting(group: GroupState, retrying: Count) -> Count:
+    """Return how many of a group's retry entries have not failed, as far as the capped counts can tell."""
+    unfinished = group.ready + group.running
+    number = unfinished.number - retrying.number
+    return Count(number, unfinished.more) if number > 0 and not retrying.more else Count(0)
+
+
+def _waiting_note(waiting: Count) -> str:
+    text = ngettext("%(number)s entry waits", "%(number)s entries wait", waiting.number)
+    return text % {"number": formatting.count(waiting)} if waiting else ""
+
+
+def _cards(stream: StreamState, retrying: Mapping[int, Count]) -> list[dict[str, Any]]:
     """Return a stream's summary cards: newest position, entries kept, size, worst lag, retries and dead letters."""
     oldest, waited = stream.oldest_seconds, stream.worst.lag_seconds if stream.worst else None
     parts = ngettext("%(number)s partition", "%(number)s partitions", stream.partitions.number)
-    waiting = sum((group.ready + group.running for group in stream.groups), Count(0))
+    failed = sum(retrying.values(), Count(0))
+    waiting = sum((_waiting(group, retrying[group.id]) for group in stream.groups), Count(0))
     return [
         {"label": _("newest position"), "number": formatting.number(stream.head)},
         {
@@ -360,11 +424,16 @@ def _cards(stream: StreamState) -> list[dict[str, Any]]:
             "number": formatting.number(max((group.lag for group in stream.groups), default=0)),
             "note": "" if waited is None else gettext("oldest has waited %(age)s") % {"age": formatting.age(waited)},
         },
-        {"label": _("retrying"), "number": formatting.count(waiting), "url": "#failed" if waiting else ""},
+        {
+            "label": _("retrying"),
+            "number": formatting.count(failed),
+            "note": _waiting_note(waiting),
+            "url": _failed_url(None, Section.RETRYING) if failed or waiting else "",
+        },
         {
             "label": ngettext("dead letter", "dead letters", stream.dead.number),
             "number": formatting.count(stream.dead),
-            "url": "#failed" if stream.dead else "",
+            "url": _failed_url(None) if stream.dead else "",
             "alarm": bool(stream.dead),
         },
     ]
@@ -381,7 +450,7 @@ def _lease_label(lease: LeaseState) -> dict[str, str]:
     return {"kind": kind, "state": text % {"time": formatting.clock(lease.until)}}
 
 
-def _summary(entry: FailedEntrySummary) -> dict[str, Any]:
+def _summary(entry: FailedEntrySummary, behind: Count | None) -> dict[str, Any]:
     """Return what the table and the entry's own page both show."""
     kind, state = ENTRY_LABELS.get(entry.status, (StatusKind.WAITING, entry.status))
     if entry.snoozed:
@@ -392,6 +461,7 @@ def _summary(entry: FailedEntrySummary) -> dict[str, Any]:
         "kind": kind.value,
         "state": state,
         "when": _when(entry),
+        "behind": formatting.count(behind) if behind else "",
         "position": formatting.number(entry.position),
         "attempts": formatting.number(entry.attempts),
     }

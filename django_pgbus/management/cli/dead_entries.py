@@ -1,4 +1,4 @@
-"""The dead letters of streams in `pgbus errors` and `pgbus retry`."""
+"""The failed entries of streams in `pgbus errors` and `pgbus retry`."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ ENTRIES_PER_TRANSACTION: Final = 500
 NOUN: Final = "stream dead letter"
 
 
-def add_option(parser: ArgumentParser) -> None:
+def add_option(parser: ArgumentParser, what: str = "dead letters") -> None:
     """Add --stream."""
     parser.add_argument(
-        "--stream", metavar="NAME[/GROUP]", help="Select the dead letters of this stream or consumer group, not jobs."
+        "--stream", metavar="NAME[/GROUP]", help=f"Select the {what} of this stream or consumer group, not jobs."
     )
 
 
@@ -36,17 +36,17 @@ def are_selected(options: Options) -> bool:
     return bool(shared.string(options, "stream")) or is_group_id(shared.string(options, "group").strip())
 
 
-def selection(options: Options) -> tuple[JobFilter, str]:
-    """Return the filter and the stream of options that select entries."""
+def selection(options: Options, states: tuple[str, ...]) -> tuple[JobFilter, str]:
+    """Return the filter and the stream of options that select entries in these states."""
     if options.get("ids"):
         raise UsageError("Expected either job ids or a stream's dead letters, got both.")
     for name in ("queue", "worker", "search", "cursor"):
         if options.get(name) is not None:
-            raise UsageError(f"--{name} applies only to jobs, not to the dead letters of a stream.")
+            raise UsageError(f"--{name} applies only to jobs, not to the entries of a stream.")
     group = shared.string(options, "group").strip()
     if group and not is_group_id(group):
         raise UsageError("With --stream, --group expects an id such as 'stream-3fa85f6457174562'.")
-    filter = replace(shared.job_filter({**options, "group": None}, allowed=("dead",)), error_group=group)
+    filter = replace(shared.job_filter({**options, "group": None}, allowed=states, default=states), error_group=group)
     return filter, shared.parsed(options, "stream", lambda given: inputs.resolve_name(given, stream_names())) or ""
 
 
@@ -55,6 +55,7 @@ def described(group: EntryGroup) -> Document:
     position, message = sample_of(group)
     return {
         "id": group.id,
+        "state": group.state,
         "count": len(group.ids),
         "stream": group.stream,
         "consumer_group": group.group,
@@ -70,7 +71,7 @@ def described(group: EntryGroup) -> Document:
 
 def retry(terminal: Terminal, options: Options) -> None:
     """Retry the selected dead letters. As with jobs, they are collected before the question is asked."""
-    groups, _ = entry_groups(*selection(options))
+    groups, _ = entry_groups(*selection(options, ("dead",)))
     ids = sorted(id for group in groups for id in group.ids)
     retried = unchanged = 0
     if ids and not options["dry_run"]:

@@ -22,7 +22,7 @@ STATES: Final = ("dead", "delayed")
 
 def _declare(parser: ArgumentParser) -> None:
     shared.add_filters(parser, states=STATES, default="both; `delayed` means waiting for a retry", search=False)
-    dead_entries.add_option(parser)
+    dead_entries.add_option(parser, "failed entries")
     shared.add_limit(parser, "groups", 20)
     shared.add_scan_options(parser)
 
@@ -30,10 +30,10 @@ def _declare(parser: ArgumentParser) -> None:
 def _run(terminal: Terminal, options: Options) -> None:
     limit, deadline = shared.limit(options), shared.deadline(options)
     if dead_entries.are_selected(options):
-        entries = _entries(*dead_entries.selection(options), limit, deadline)
+        entries = _entries(*dead_entries.selection(options, STATES), limit, deadline)
         terminal.result({"breakers": [], "groups": [], "scanned": 0, "cursor": None, **entries}, _render)
         if entries["streams_complete"] and not (entries["streams"] or terminal.as_json):
-            terminal.note("No matching dead letters of streams.")
+            terminal.note("No matching failed entries of streams.")
         return
     filter = shared.job_filter(options, allowed=STATES)
     try:
@@ -115,7 +115,7 @@ def _render(terminal: Terminal, document: Document) -> None:
         if index:
             terminal.line()
         if "stream" in group:
-            what = f"dead in the stream {group['stream']}/{group['consumer_group']}: {group['handler']}"
+            what = f"{group['state']} in the stream {group['stream']}/{group['consumer_group']}: {group['handler']}"
             latest = f"position {group['position']}"
         else:
             what, latest = f"{group['state']}: {group['task']}", f"job {group['job']}"
@@ -133,7 +133,7 @@ def _render(terminal: Terminal, document: Document) -> None:
 
 ERRORS: Final = Subcommand(
     name="errors",
-    help="Group the failed jobs and the dead letters of streams by task, exception and failing line, largest group first.",
+    help="Group the failed jobs and stream entries by task, exception and failing line, largest group first.",
     declare=_declare,
     run=_run,
 )

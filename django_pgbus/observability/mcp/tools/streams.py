@@ -20,6 +20,7 @@ from django_pgbus.reporting.streams import (
     explain_blockers,
     is_followed,
     masked_entry,
+    sensitive_keys,
     status_of,
 )
 from django_pgbus.streams import stats
@@ -245,7 +246,8 @@ def _failed(
     stored = None
     if show_payload and (detail := next(iter(stats.failed(stream.id, [failed.id], 1)), None)):
         failed, stored = detail, stats.content(stream.id, detail).payload
-    failed, document = masked_entry(failed, consumer_of(stream.name, group.name, group.handler), stored)
+    consumer = consumer_of(stream.name, group.name, group.handler)
+    failed, document = masked_entry(failed, consumer, stored, sensitive_keys(stream.name) if show_payload else ())
     payload = "" if stored is None else formatting.safe_text(as_json(document))
     return FailedEntryInfo(
         id=failed.id,

@@ -1,0 +1,133 @@
+"""The admin leads to the stream entries that have failed, however many others wait."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+from urllib.parse import urljoin
+
+import pytest
+from django.test import Client
+from django.urls import reverse
+
+from django_pgbus.models import ConsumerGroup, EntryException
+from django_pgbus.streams import stats
+from tests.admin import consumers  # noqa: F401  (the consumers are declared)
+from tests.admin.conftest import Login
+from tests.support.factories import (
+    ConsumerGroupFactory,
+    DeadEntryFactory,
+    DelayedFactory,
+    EntryExceptionFactory,
+    FailedEntryFactory,
+)
+from tests.support.rows import now
+from tests.support.stream_rows import GONE_CONSUMER, a_stream, append
+
+SECRET = "tok_live_31337"
+
+
+@pytest.fixture
+def group(db: None) -> ConsumerGroup:
+    return ConsumerGroupFactory(stream=a_stream(entries=100), keyed=True, cursor__claimed=100)
+
+
+def address(group: ConsumerGroup) -> str:
+    return reverse("admin:pgbus_streamlog_change", args=[group.stream_id])
+
+
+def failed(client: Client, group: ConsumerGroup, link: str = "") -> dict[str, Any]:
+    return client.get(urljoin(address(group), link)).context["failed"]
+
+
+def wait(group: ConsumerGroup, positions: range, key: str) -> None:
+    EntryException.objects.bulk_create(EntryExceptionFactory.build(group=group, position=n, key=key) for n in positions)
+
+
+def retrying_card(client: Client) -> dict[str, Any]:
+    cards = client.get(reverse("admin:app_list", args=["pgbus"])).context["cards"]
+    return next(card for card in cards if card["label"] == "retrying")
+
+
+def test_failed_entries_come_first_and_count_those_behind_them(admin_client, group, monkeypatch):
+    monkeypatch.setattr(stats, "MAX_COUNT", 50)
+    EntryExceptionFactory(group=group, position=1, key="a", due_at=now() + timedelta(hours=1))
+    wait(group, range(2, 70), "a")
+    DeadEntryFactory(group=group, position=70, key="b")
+    FailedEntryFactory(group=group, position=71, key="b")
+    wait(group, range(72, 80), "b")
+    FailedEntryFactory(group=group, position=80)
+    wait(ConsumerGroupFactory(stream=group.stream, name="mail"), range(72, 80), "b")
+    rows = failed(admin_client, group)["rows"]
+    assert [row["position"] for row in rows] == ["70", "71", "80", "1", "2", "3"]
+    assert [row["behind"] for row in rows] == ["", "8", "", "50+", "", ""]
+    assert admin_client.get(rows[1]["url"]).context["behind"] == "8"
+
+
+@pytest.mark.parametrize("chosen", ["", "mail"])
+def test_paging_reaches_each_entry_once_while_others_go(admin_client, group, monkeypatch, chosen):
+    monkeypatch.setattr("django_pgbus.admin.streams.pages.FAILED_PER_PAGE", 3)
+    other = ConsumerGroupFactory(stream=group.stream, name="mail")
+    made = [
+        factory(group=one, position=position)
+        for factory, first in ((DeadEntryFactory, 20), (FailedEntryFactory, 10), (EntryExceptionFactory, 1))
+        for position in range(first, first + 4)
+        for one in (group, other)
+    ]
+    seen = []
+    link = f"?group={chosen}"
+    while link:
+        page = failed(admin_client, group, link)
+        assert bool(page["first_url"]) == bool(seen)
+        seen += [int(row["id"]) for row in page["rows"]]
+        EntryException.objects.filter(pk=page["rows"][0]["id"]).delete()
+        link = page["next_url"]
+    assert seen == [entry.pk for entry in made if chosen in {"", entry.group.name}]
+
+
+def test_an_invalid_start_shows_the_first_page(admin_client, group):
+    DeadEntryFactory(group=group, position=1)
+    for start in ("x", "-1", "3", "1-2-3-4", "9" * 18, "1-" + "9" * 30, "%00"):
+        assert len(failed(admin_client, group, f"?from={start}")["rows"]) == 1, start
+
+
+def test_the_overview_and_errors_lead_past_dead_letters_to_a_retrying_entry(admin_client, login: Login, group):
+    for position in range(1, 30):
+        DeadEntryFactory(group=group, position=position)
+    FailedEntryFactory(group=group, position=30, key="a")
+    wait(group, range(31, 100), "a")
+    DelayedFactory(reason="retry")
+    card = retrying_card(admin_client)
+    assert card["number"] == "2"
+    _dead, retrying = admin_client.get(card["url"]).context["stream_notes"]
+    (link,) = retrying["groups"]
+    assert link["count"] == "1"
+    assert failed(admin_client, group, link["url"])["rows"][0]["position"] == "30"
+    without_streams = login("view_delayed")
+    assert retrying_card(without_streams)["number"] == "1"
+    assert "ledger" not in without_streams.get(card["url"]).text
+
+
+def test_a_crash_counts_as_a_failure_but_a_first_call_or_a_snooze_does_not(admin_client, group):
+    EntryExceptionFactory(group=group, position=1, due_at=now() + timedelta(hours=1))
+    EntryExceptionFactory(group=group, position=2, status="running", attempts=1)
+    assert retrying_card(admin_client)["number"] == "0"
+    EntryException.objects.filter(position=2).update(attempts=2)
+    assert retrying_card(admin_client)["number"] == "1"
+
+
+def test_what_another_group_declares_sensitive_is_masked(admin_client, group):
+    append(group.stream, {"token": SECRET, "sku": "LP-17"})
+    FailedEntryFactory(group=group, position=101, key=SECRET, traceback=f"shop.rows.BrokenRow: refused {SECRET}")
+    (row,) = failed(admin_client, group)["rows"]
+    for path in (address(group), row["url"]):
+        page = admin_client.get(path).text
+        assert "refused" in page
+        assert SECRET not in page
+    assert "LP-17" in page
+
+    ConsumerGroupFactory(stream=group.stream, name="old", handler=GONE_CONSUMER)
+    page = admin_client.get(row["url"]).text
+    assert "refused" in page
+    assert "LP-17" not in page
+    assert SECRET not in page
