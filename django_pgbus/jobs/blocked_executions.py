@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from django_pgbus import signals
-from django_pgbus.jobs import hooks, sql
+from django_pgbus.jobs import hooks, parked_sql
 from django_pgbus.jobs.constraints import Bound
 from django_pgbus.jobs.outcomes import EndedJob, EndState, ReadyRow, notify_ready
 from django_pgbus.postgres import retrying
@@ -37,7 +37,7 @@ class ParkRequest:
     limit: Bound | None  # the job's concurrency limit, if any; its key is stored even if the job waits for another rule
     due_in: float | None = None  # seconds until the job may run, or None if it may run now
     fenced: bool = True  # whether to increment the delivery number, so that the current run cannot store an outcome
-    # To discard the job as a duplicate instead of parking it, give the reason here. `sql.PARK` lists two exceptions.
+    # To discard the job as a duplicate instead of parking it, give the reason here. `parked_sql.PARK` lists two exceptions.
     dropped: str = ""
     deadline: float | None = None  # the Unix time at which a sweep ends the wait, for example because the job expires
 
@@ -69,7 +69,7 @@ def park(parks: Iterable[ParkRequest]) -> dict[int, ParkResult]:
     requests = sorted(parks, key=lambda one: one.delivery.id)
     if not requests:
         return {}
-    rows = sql.PARK.rows(
+    rows = parked_sql.PARK.rows(
         **token_arrays([one.delivery for one in requests]),
         waits_for=[one.rule.waits_for for one in requests],
         keys=[one.rule.key for one in requests],
@@ -86,14 +86,14 @@ def park(parks: Iterable[ParkRequest]) -> dict[int, ParkResult]:
 
 
 def give_way_after_commit(parked: Iterable[Delivery]) -> None:
-    """After the commit, postpone the newly parked jobs that must let younger ones go first; see `sql.GIVES_WAY_FROM`."""
+    """After the commit, postpone the newly parked jobs that must let younger ones go first; see `GIVES_WAY_FROM`."""
     # Parking has added 1 to each delivery number.
-    collect(_give_way, [job.id for job in parked if job.delivery + 1 >= sql.GIVES_WAY_FROM])
+    collect(_give_way, [job.id for job in parked if job.delivery + 1 >= parked_sql.GIVES_WAY_FROM])
 
 
 def _give_way(candidates: Collection[int]) -> None:
-    for waits_for, ids in sql.FIND_GIVING_WAY.tuples(ids=list(candidates)):
-        set_due(waits_for, ids, sql.GIVE_WAY_SECONDS)
+    for waits_for, ids in parked_sql.FIND_GIVING_WAY.tuples(ids=list(candidates)):
+        set_due(waits_for, ids, parked_sql.GIVE_WAY_SECONDS)
 
 
 def make_due(queues: Sequence[str], limit: int = MAX_ROWS) -> set[Awaited]:
@@ -104,7 +104,7 @@ def make_due(queues: Sequence[str], limit: int = MAX_ROWS) -> set[Awaited]:
     """
     if not queues:
         return set()
-    return set(retrying(lambda: sql.MAKE_DUE.tuples(queues=list(queues), limit=limit)))
+    return set(retrying(lambda: parked_sql.MAKE_DUE.tuples(queues=list(queues), limit=limit)))
 
 
 def make_due_now(ids: Sequence[int]) -> dict[int, Awaited]:
@@ -115,7 +115,7 @@ def make_due_now(ids: Sequence[int]) -> dict[int, Awaited]:
     """
     if not ids:
         return {}
-    return {id: (waits_for, key) for id, waits_for, key in sql.MAKE_DUE_NOW.tuples(ids=list(ids))}
+    return {id: (waits_for, key) for id, waits_for, key in parked_sql.MAKE_DUE_NOW.tuples(ids=list(ids))}
 
 
 def promote_after_commit(awaited: Iterable[Awaited]) -> None:
@@ -145,7 +145,7 @@ def move_to_queues(ids: list[int]) -> list[ReadyRow]:
     if not ids:
         return []
     nulls: list[None] = [None] * len(ids)
-    return sql.PROMOTE.rows(ids=ids, ordinals=nulls, durations=nulls, constraints=nulls)
+    return parked_sql.PROMOTE.rows(ids=ids, ordinals=nulls, durations=nulls, constraints=nulls)
 
 
 def lock_parked(waits_for: str, key: str, limit: int) -> list[int]:
@@ -154,7 +154,7 @@ def lock_parked(waits_for: str, key: str, limit: int) -> list[int]:
 
     Locks: blocked_executions (SKIP LOCKED).
     """
-    return [id for (id,) in sql.LOCK_PARKED_OF_KEY.tuples(waits_for=waits_for, key=key, limit=limit)]
+    return [id for (id,) in parked_sql.LOCK_PARKED_OF_KEY.tuples(waits_for=waits_for, key=key, limit=limit)]
 
 
 def set_due(waits_for: str, ids: Sequence[int], seconds: float | None) -> list[int]:
@@ -170,7 +170,7 @@ def set_due(waits_for: str, ids: Sequence[int], seconds: float | None) -> list[i
     """
     rows = []
     if ids:
-        rows = sql.SET_DUE.rows(waits_for=waits_for, ids=list(ids), seconds=seconds)
+        rows = parked_sql.SET_DUE.rows(waits_for=waits_for, ids=list(ids), seconds=seconds)
     if rows and seconds is not None:
         # Tell the workers when the jobs are due. No job is ready yet, so there is no queue position to announce.
         positions = {Level(row.queue, row.priority): wake.NO_READY_JOBS for row in rows}
@@ -181,7 +181,7 @@ def set_due(waits_for: str, ids: Sequence[int], seconds: float | None) -> list[i
 
 def started_workflows(waits_for: str, key: str) -> Count:
     """Count the workflows that wait for a key and have stored a step."""
-    row = sql.STARTED_WORKFLOWS_OF_KEY.row(waits_for=waits_for, key=key, limit=MAX_COUNT + 1)
+    row = parked_sql.STARTED_WORKFLOWS_OF_KEY.row(waits_for=waits_for, key=key, limit=MAX_COUNT + 1)
     has_unread_jobs = row.scanned > MAX_COUNT
     return Count.capped(row.workflows, more=has_unread_jobs and row.workflows > 0)  # Shown as "3+", but never as "0+".
 
@@ -192,7 +192,7 @@ def preview_discard(waits_for: str, keys: Sequence[str]) -> list[int]:
 
     As in `lock_discardable()`, workflows that have stored a step are left out.
     """
-    return [id for (id,) in sql.PREVIEW_DISCARD.tuples(waits_for=waits_for, keys=list(keys), limit=MAX_COUNT)]
+    return [id for (id,) in parked_sql.PREVIEW_DISCARD.tuples(waits_for=waits_for, keys=list(keys), limit=MAX_COUNT)]
 
 
 def lock_discardable(waits_for: str, key: str, up_to: int, limit: int, seen_at: str | None = None) -> list[int]:
@@ -204,13 +204,13 @@ def lock_discardable(waits_for: str, key: str, up_to: int, limit: int, seen_at: 
 
     Locks: blocked_executions (SKIP LOCKED).
     """
-    rows = sql.LOCK_DISCARDABLE.tuples(waits_for=waits_for, key=key, up_to=up_to, seen_at=seen_at, limit=limit)
+    rows = parked_sql.LOCK_DISCARDABLE.tuples(waits_for=waits_for, key=key, up_to=up_to, seen_at=seen_at, limit=limit)
     return [id for (id,) in rows]
 
 
 def has_discardable(waits_for: str, key: str, up_to: int, seen_at: str | None) -> bool:
     """Return whether a job is left for `lock_discardable()`, even one that another transaction has locked."""
-    return bool(sql.FIND_DISCARDABLE.tuples(waits_for=waits_for, key=key, up_to=up_to, seen_at=seen_at, limit=1))
+    return bool(parked_sql.FIND_DISCARDABLE.tuples(waits_for=waits_for, key=key, up_to=up_to, seen_at=seen_at, limit=1))
 
 
 def discard(ids: Sequence[int]) -> list[EndedJob]:
@@ -221,7 +221,7 @@ def discard(ids: Sequence[int]) -> list[EndedJob]:
     """
     if not ids:
         return []
-    rows = sql.DISCARD_PARKED.rows(ids=list(ids))
+    rows = parked_sql.DISCARD_PARKED.rows(ids=list(ids))
     return [
         EndedJob(
             row.id,
@@ -238,4 +238,4 @@ def discard(ids: Sequence[int]) -> list[EndedJob]:
 
 def awaited_keys(waits_for: str, after: str, limit: int) -> list[str]:
     """Return up to `limit` keys that due jobs are waiting for, in byte order, starting after `after`."""
-    return [key for (key,) in sql.AWAITED_KEYS.tuples(waits_for=waits_for, after=after, limit=limit)]
+    return [key for (key,) in parked_sql.AWAITED_KEYS.tuples(waits_for=waits_for, after=after, limit=limit)]

@@ -7,7 +7,7 @@ from typing import Final
 
 from django.utils.translation import gettext
 
-from django_pgbus.jobs import sql
+from django_pgbus.jobs import parked_sql, sql
 
 MAX_REPLACEMENTS: Final = 10_000  # how many replacements in a row are followed
 # Both Python and PostgreSQL read this pattern.
@@ -16,7 +16,7 @@ _NAMES_JOB: Final = r"^(?:Replaced by job|Job) ([0-9]{1,18})(?: held its key)?\.
 
 def was_dropped(note: str) -> bool:
     """Return whether a worker claimed the job, and dropped it instead of running it."""
-    return note.endswith(sql.DROPPED_NOTE_END)
+    return note.endswith(parked_sql.DROPPED_NOTE_END)
 
 
 def named_job(note: str) -> int | None:

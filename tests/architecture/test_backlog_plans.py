@@ -17,7 +17,7 @@ from functools import cache
 import pytest
 from django.db import connection
 
-from django_pgbus.jobs.sql import FIND_GIVING_WAY, GIVES_WAY_FROM
+from django_pgbus.jobs.parked_sql import FIND_GIVING_WAY, GIVES_WAY_FROM
 from django_pgbus.postgres import Statement
 from tests.architecture.backlog import BACKLOG, TARGETS, Shape, copy_tables, fill, parameters
 from tests.support.plans import explained

@@ -12,8 +12,7 @@ from django_pgbus.concurrency import operations as slot_operations
 from django_pgbus.concurrency import semaphore_slots as slots_module
 from django_pgbus.concurrency import semaphore_slots as sweeps
 from django_pgbus.concurrency import sql
-from django_pgbus.jobs import operations
-from django_pgbus.jobs import sql as jobs_sql
+from django_pgbus.jobs import operations, parked_sql
 from django_pgbus.jobs.claim import claim
 from django_pgbus.limits import promoting
 from django_pgbus.limits import sweeps as tasks_sweeps
@@ -69,7 +68,7 @@ def test_a_removed_limit_promotes_all_jobs_in_bounded_steps(monkeypatch, counted
     remove_the_limit(monkeypatch)
     monkeypatch.setattr(slots_module, "MAX_JOBS_PER_KEY", 2)
     monkeypatch.setattr(slots_module, "MAX_ROUNDS", 2)
-    promoted = counted("PROMOTE", "ids", jobs_sql)
+    promoted = counted("PROMOTE", "ids", parked_sql)
     with constrained.as_first_worker_without("limit", one):
         assert promoting.promote_parked(["a"]) == 4
         assert promoted == [2, 2]
@@ -131,7 +130,7 @@ def test_discard_parked_takes_a_batch_at_a_time(monkeypatch, counted):
             ids.append(enqueue(unique_and_one, f"{number}"))
         BlockedExecution.objects.update(key="limit-a", semaphore="limit-a")
     monkeypatch.setattr(operations, "MAX_DISCARDS_PER_TRANSACTION", 2)
-    sizes = counted("DISCARD_PARKED", "ids", jobs_sql)
+    sizes = counted("DISCARD_PARKED", "ids", parked_sql)
     assert concurrency.discard_parked("limit-a") == 5
     assert sizes == [2, 2, 1]
     assert {state(id) for id in ids} == {"discarded"}

@@ -30,8 +30,7 @@ from django_pgbus.concurrency import operations as slot_operations
 from django_pgbus.exceptions import Snooze, TryLater, WorkflowError
 from django_pgbus.execution import killed
 from django_pgbus.jobs import claim as job_claim
-from django_pgbus.jobs import operations
-from django_pgbus.jobs import sql as jobs_sql
+from django_pgbus.jobs import operations, parked_sql
 from django_pgbus.jobs.outcomes import Success
 from django_pgbus.limits import checks
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
@@ -403,8 +402,8 @@ def test_a_job_that_an_older_worker_has_parked_keeps_its_slot():
 
 def test_an_older_release_can_promote_only_the_first_job():
     def promote(id):
-        unmarked = jobs_sql.PROMOTE.sql.replace(" IS TRUE", " AND false")
-        replace(jobs_sql.PROMOTE, sql=unmarked).rows(ids=[id], ordinals=[1], durations=[900.0], constraints=[None])
+        unmarked = parked_sql.PROMOTE.sql.replace(" IS TRUE", " AND false")
+        replace(parked_sql.PROMOTE, sql=unmarked).rows(ids=[id], ordinals=[1], durations=[900.0], constraints=[None])
 
     operations.pause_queue("default")
     a, b, _ = abc()

@@ -6,7 +6,7 @@ import pytest
 from django.db import connection
 
 from django_pgbus.jobs import sql as tasks_sql
-from django_pgbus.jobs.sql import AWAITED_KEYS
+from django_pgbus.jobs.parked_sql import AWAITED_KEYS
 from django_pgbus.limits import sweeps
 from django_pgbus.models import Semaphore
 from django_pgbus.postgres import Statement

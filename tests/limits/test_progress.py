@@ -36,7 +36,7 @@ from django_pgbus.breakers import hooks as breaker_hooks
 from django_pgbus.compat import InvalidTask
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
-from django_pgbus.jobs.sql import GIVES_WAY_FROM
+from django_pgbus.jobs.parked_sql import GIVES_WAY_FROM
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, Delayed, Message
 from django_pgbus.queues.message import Level
