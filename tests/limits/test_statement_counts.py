@@ -1,4 +1,4 @@
-"""A worker sends no statement for a slot or uniqueness key that a job does not have."""
+"""A worker sends no statement for a slot or uniqueness key that a job does not have, and an enqueue no needless one."""
 
 from __future__ import annotations
 
@@ -6,8 +6,10 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
+from django_pgbus.concurrency.sql import FIND_PROMOTABLE
 from django_pgbus.jobs.claim import pick_up
-from tests.support.constrained import enqueue, keys, one, run, slots, unique
+from django_pgbus.jobs.sql import FIND
+from tests.support.constrained import enqueue, keys, one, run, slots, unique, unique_or_none
 from tests.support.queueing import COMMITTED, claim, complete, long_server_uptime  # noqa: F401
 from tests.support.sessions import execute
 
@@ -47,3 +49,22 @@ def test_a_job_with_unreadable_constraints_still_frees_what_it_holds(task):
     execute("UPDATE pgbus_messages SET constraints = '[]'")
     complete(run())
     assert (slots(), keys()) == ({}, {})
+
+
+@pytest.mark.parametrize(
+    ("task", "costly"), [(one, FIND_PROMOTABLE), (unique_or_none, FIND)], ids=["full", "duplicate"]
+)
+def test_an_enqueue_for_a_taken_key_avoids_the_costly_lookup(task, costly):
+    enqueue(task, "a")
+    sent = []
+    with connection.execute_wrapper(lambda run, sql, *args: sent.append(sql) or run(sql, *args)):
+        enqueue(task, "a")
+    assert len(sent) == 2
+    assert costly.sent not in sent
+
+
+@pytest.mark.parametrize("after", [None, 60], ids=["ready", "delayed"])
+def test_a_dropped_duplicate_returns_the_holder_from_any_table(after):
+    holder = unique_or_none.get_result(str(enqueue(unique_or_none, "a", "first", after=after)))
+    duplicate = unique_or_none.enqueue("a", "second")
+    assert (duplicate.id, duplicate.args) == (holder.id, holder.args)

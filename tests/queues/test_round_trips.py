@@ -23,7 +23,6 @@ from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique
 from django_pgbus.models import BlockedExecution, Delayed, Message, RateLimit
 from django_pgbus.postgres import follow_up
 from django_pgbus.postgres.listen import CHANNEL, Calm, encode
-from django_pgbus.postgres.unpooled import unpooled
 from django_pgbus.queues import wake
 from tests.celery.conftest import celery_app  # noqa: F401
 from tests.celery.send_tasks import record
@@ -32,7 +31,7 @@ from tests.support.constrained import alone, one, one_or_error, unique, unique_a
 from tests.support.factories import RateLimitFactory
 from tests.support.mutations import fails_if, without, without_code
 from tests.support.queueing import long_server_uptime  # noqa: F401
-from tests.support.sessions import POOLED, execute, sessions
+from tests.support.sessions import POOLED, connected, execute, sessions
 from tests.support.waiting import TIMEOUT_SECONDS
 from tools.pooler.bouncer import in_front_of, is_installed
 
@@ -64,18 +63,6 @@ SENDS = {
 FOLLOW_UPS = "NOTIFY_NEW", "NOTIFY_IF_READY", "ANY_PARKED_AND_NOTIFY", "ANNOUNCE_UNLESS_PAUSED"
 ONE_EACH = dict.fromkeys(SENDS, 1)
 keys = (f"k{number} é'; %s \\" for number in count())
-
-
-@contextmanager
-def connected(**changes):
-    """Replace the default connection with a new one, which has no options unless they are given."""
-    usual = connections["default"]
-    new = connections["default"] = unpooled(type(usual), {**usual.settings_dict, "OPTIONS": {}, **changes}, "default")
-    try:
-        yield
-    finally:
-        new.close()
-        connections["default"] = usual
 
 
 @pytest.fixture(autouse=True)

@@ -14,6 +14,7 @@ import psycopg
 from django.db import connection, connections, transaction
 from django.db.backends.postgresql.psycopg_any import IsolationLevel
 
+from django_pgbus.postgres.unpooled import unpooled
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
 T = TypeVar("T")
@@ -221,3 +222,15 @@ def _execute(text: str, params: Any = ()) -> list[Any]:
 
 
 execute = _execute
+
+
+@contextmanager
+def connected(**changes: Any) -> Iterator[None]:
+    """Replace the default connection with a new one, which has no options unless they are given."""
+    usual = connections["default"]
+    new = connections["default"] = unpooled(type(usual), {**usual.settings_dict, "OPTIONS": {}, **changes}, "default")
+    try:
+        yield
+    finally:
+        new.close()
+        connections["default"] = usual

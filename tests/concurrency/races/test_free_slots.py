@@ -111,6 +111,18 @@ def test_a_full_key_parks_the_job(atomic):
     assert len(sent) == (4 if atomic else 2)
 
 
+@fails_if(without("IS_FULL", ("count(*) >=", "count(*) + 1 >=")))
+def test_a_slot_that_is_freed_while_the_job_is_being_parked_goes_to_that_job(monkeypatch):
+    running = started(one, "a")
+    with sessions() as web:
+        with stopped(("FROM held\n", f"FROM held WHERE {GATE}\n"), monkeypatch):
+            sending = web.begin(enqueue, one, "a")
+            web.wait_until_blocked()
+            complete(running)
+        id = sending.result(20)
+    assert (slots("a"), parked()) == ({id: 1}, [])
+
+
 @either_way
 @pytest.mark.parametrize("known", [False, True], ids=["new key", "known key"])
 @pytest.mark.parametrize("isolation", ["read committed", "repeatable read", "serializable"])
