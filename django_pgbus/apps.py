@@ -1,5 +1,5 @@
 """
-The Django app configuration, and its receivers for `migrate` and `loaddata`.
+The Django app configuration, and its receivers for `migrate`, `loaddata` and `runserver`.
 
 Every process of a project runs this, so the receivers import their code only when they are called. A feature's own `apps`
 module may define `ready()` and `after_migrate()`.
@@ -16,6 +16,7 @@ import django
 from django.apps import AppConfig
 from django.db import ProgrammingError, connections
 from django.db.models.signals import post_migrate, pre_migrate, pre_save
+from django.utils.autoreload import autoreload_started
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus import features
@@ -60,6 +61,7 @@ class PgbusConfig(AppConfig):
         features.modules("log")
         for ready in features.attributes("apps", "ready"):
             ready()
+        autoreload_started.connect(_watch_failed_imports, dispatch_uid="pgbus.autoreload")
         pre_migrate.connect(_before_migrate, sender=self, dispatch_uid="pgbus.migrate")
         post_migrate.connect(_after_migrate, sender=self, dispatch_uid="pgbus.migrate")
         for model in self.get_models():
@@ -75,6 +77,12 @@ def _exit_if_settings_are_unreadable() -> None:
         from django_pgbus.checks import check_settings
 
         sys.exit("\n".join(str(error) for error in check_settings()))
+
+
+def _watch_failed_imports(*, sender: Any, **kwargs: Any) -> None:
+    from django_pgbus.tasks import failed_imports
+
+    failed_imports.add_reloader(sender)
 
 
 def _before_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:

@@ -16,6 +16,7 @@ from django.utils.module_loading import module_has_submodule
 from django_pgbus import features, signals
 from django_pgbus.compat import AnyTask, InvalidTask, Task
 from django_pgbus.reprs import short_repr, shorten
+from django_pgbus.tasks import failed_imports
 
 
 def find_task(path: str) -> AnyTask:
@@ -147,6 +148,7 @@ def autodiscover(modules: Sequence[str] = MODULES, *, send_signal: bool = True) 
             except KeyboardInterrupt:
                 raise
             except BaseException as error:  # Importing runs the project's code, which may call sys.exit().
+                failed_imports.watch(error)
                 failed[name] = (
                     error if isinstance(error, Exception) else ImportError(f"Importing the module raised {error!r}.")
                 )

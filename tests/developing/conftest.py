@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
+import signal
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 from textwrap import dedent
 
@@ -48,7 +51,10 @@ class Project:
         }
         self.write("app/__init__.py", "")
         self.write("urls.py", URLS)
-        self.write("manage.py", "from django.core.management import execute_from_command_line as run\nrun()")
+        self.write(
+            "manage.py",
+            "from django.core.management import execute_from_command_line as run\nif __name__ == '__main__': run()",
+        )
 
     def write(self, name: str, text: str) -> None:
         (self.folder / name).parent.mkdir(exist_ok=True)
@@ -67,6 +73,25 @@ class Project:
         done = subprocess.run(command, cwd=self.folder, env=self.environment, capture_output=True, text=True)
         assert done.returncode == code, done.stdout + done.stderr
         return done.stdout + done.stderr
+
+    @contextlib.contextmanager
+    def running(self, *arguments: str) -> Iterator[Path]:
+        """Run a command during the block, and yield the file with its output."""
+        log = self.folder / "log"
+        with log.open("w") as output:
+            options = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output, "start_new_session": True}
+            environment = self.environment | {"PYTHONUNBUFFERED": "1"}
+            process = subprocess.Popen(
+                [sys.executable, "manage.py", *arguments], cwd=self.folder, env=environment, **options
+            )
+        try:
+            yield log
+        except AssertionError as error:
+            error.add_note(log.read_text())
+            raise
+        finally:
+            os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
 
 
 @pytest.fixture

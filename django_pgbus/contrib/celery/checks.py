@@ -14,6 +14,7 @@ from django_pgbus.contrib.celery.discovery import transport_of
 from django_pgbus.contrib.celery.findings import Finding, Project, findings, not_loaded
 from django_pgbus.contrib.celery.schedules import check_beat
 from django_pgbus.reprs import first_few
+from django_pgbus.tasks import failed_imports
 from django_pgbus.tasks.lookup import is_worker
 
 MAX_NAMES: Final = 10  # in one message
@@ -32,10 +33,12 @@ def check_celery() -> Iterator[CheckMessage]:
         failure = lookup.import_tasks() if loads_tasks else None
         transport = transport_of(app)
     except Exception as error:
+        failed_imports.watch(error)
         # Other processes may lack what only workers import, and must still be able to migrate.
         yield _message(not_loaded(error), ERROR if is_worker() or not is_named else WARNING)
         return
     if failure:
+        failed_imports.watch(failure)
         yield _message(not_loaded(failure), WARNING)
     if transport == "pgbus":
         tasks = app.tasks if loads_tasks and app.finalized else {}
