@@ -223,9 +223,16 @@ def test_a_typical_project_gets_only_the_warnings_that_need_an_option(project):
         {"namespace": None, "CELERYD_AUTOSCALER": "shop.Autoscaler"},
     ],
 )
-def test_a_setting_without_effect_is_reported(project, values):
+def test_a_setting_without_effect_is_reported(project, values, monkeypatch):
+    later = dict.fromkeys(["worker_from_a_later_release", "broker_from_a_later_release"])
+    monkeypatch.setattr(findings, "DEFAULTS", DEFAULTS | later)
     project(**values)
     assert ids() == ["W022"]
+
+
+def test_a_setting_of_the_project_is_not_reported(project):
+    project(CELERY_WORKER_PROMETHEUS_PORTS=[8080], CELERY_BROKER_DASHBOARD="shop")
+    assert ids() == []
 
 
 def test_the_table_has_decided_on_every_setting_of_this_celery(project):

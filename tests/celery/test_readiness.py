@@ -58,6 +58,7 @@ CELERY_WORKER_CONCURRENCY = "many"
 """,
     "proj/celery.py": 'import os; os.environ.setdefault("DJANGO_SETTINGS_MODULE", "proj.worker")'
     + PLAIN["proj/celery.py"],
+    "manage.py": "",
     "psycopg2.py": "",
     "shop/export.py": "from psycopg2.extras import execute_values",
     "shop/warehouse.py": "import psycopg2; psycopg2.connect(OTHER)",
@@ -222,3 +223,29 @@ def below(): pass
     done = check(tmp_path, PLAIN | {"shop/tasks.py": tasks})
     assert done.returncode == 0
     assert re.findall(r"pgbus\.W038.*shop\.tasks\.(\w+)", done.stdout) == ["above", "below"]
+
+
+OWN_COMMANDS = """
+@control_command()
+def forget(state): pass
+@inspect_command(alias="size")
+def count(state): pass
+app.control.broadcast("forget")
+app.control.broadcast(command="shutdown")
+app.control.broadcast("ping")
+chat.broadcast("welcome")
+"""
+
+
+def test_the_projects_own_control_commands_are_named(tmp_path):
+    found = blocking_places(check(tmp_path, PLAIN | {"shop/cache.py": OWN_COMMANDS}, "--json"))
+    assert sorted(name.split()[-1] for name in found["pgbus.W030"]) == [f"shop/cache.py:{n}" for n in (3, 5, 6, 7)]
+
+
+@pytest.mark.parametrize(("default", "blocking"), [("proj.worker", []), ("proj.settings", ["pgbus.W035"])])
+def test_without_manage_py_the_environment_overrides_the_apps_settings(tmp_path, default, blocking):
+    files = {
+        "proj/celery.py": AWKWARD["proj/celery.py"],
+        "proj/__main__.py": f"os.environ.setdefault('DJANGO_SETTINGS_MODULE', {default!r})",
+    }
+    assert list(blocking_places(check(tmp_path, PLAIN | files, "--json"))) == blocking

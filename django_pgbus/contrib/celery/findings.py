@@ -33,6 +33,7 @@ from django_pgbus.contrib.celery.url import url_problem
 from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.postgres.tenants import in_tenant_schema
 
+OTHER_SETTINGS: Final = "(worker|broker)_.*"
 # The settings of Celery's worker and broker, with the hint for each. The first pattern that matches applies.
 # None marks those that are honoured, or that tune something that pgbus does not need. Celery applies all other settings.
 SETTINGS: Final = {
@@ -52,7 +53,7 @@ SETTINGS: Final = {
     "worker_(pool_.*|proc_alive_timeout|timer.*|eta_task_limit|detect_quorum_queues|redirect_stdouts.*)": None,
     "broker_((read_|write_)?url|transport.*|connection_.*|channel_error_retry|failover_strategy|heartbeat.*|pool_.*)": None,
     "broker_(use_ssl|login_method|native_delayed_delivery_queue_type|host|port|user|password|vhost)": None,
-    "(worker|broker)_.*": "Remove the setting. See `runworker --help` for the options of workers.",
+    OTHER_SETTINGS: "Remove the setting. See `runworker --help` for the options of workers.",
 }
 BREAKING_SETTINGS: Final = frozenset({"task_protocol", "worker_direct"})
 HARMLESS_SETTINGS: Final = frozenset(
@@ -247,6 +248,8 @@ def _settings(project: Project) -> Iterator[Finding]:
     honoured = {*(["worker_pool"] if kind else ()), *(() if kind == THREAD else planning.POOL_SETTINGS)}
     for name in sorted((given | set(DEFAULTS)) - honoured):
         hint = next((hint for pattern, hint in SETTINGS.items() if re.fullmatch(pattern, name)), None)
+        if hint == SETTINGS[OTHER_SETTINGS] and name not in DEFAULTS:
+            continue  # Celery does not know it either, so it is the project's own.
         if hint and conf.get(name) not in (None, DEFAULTS.get(name)):
             yield Finding(
                 id="pgbus.W022",
@@ -569,12 +572,16 @@ def _settings_module(project: Project) -> Iterator[Finding]:
     """Report settings that the app's module chooses. `runworker` has loaded its settings before it imports that module."""
     choices, current = project.sources.settings_choices, project.sources.settings_module
     usual = {one.settings for one in choices if one.module == "manage"} or {current}
+    # If this command has other settings than its program would choose, the environment overrides every default.
+    if project.sources.has_manage_py:
+        is_overridden = current not in usual
+    else:
+        is_overridden = all(one.settings != current for one in choices)
     path = (get_settings().CELERY_APP or "").replace(":", ".")
     creators = {one.module for one in project.sources.creations}
     for one in choices:
         is_of_app = one.module in creators or f"{path}.celery.".startswith(f"{one.module}.")
-        # If this command has other settings than those of manage.py, the environment overrides both defaults.
-        differs = one.settings != current and (current in usual or not one.is_default)
+        differs = one.settings != current and not (is_overridden and one.is_default)
         if is_of_app and (one.settings not in usual or (differs and not one.is_default)):
             yield Finding(
                 id="pgbus.W035",

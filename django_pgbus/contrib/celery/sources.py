@@ -27,6 +27,10 @@ UNSUPPORTED_CONTROL: Final = re.compile(
     r"(add|cancel)_consumer|rate_limit|time_limit|pool_(grow|shrink|restart)|autoscale|shutdown|(en|dis)able_events"
     r"|heartbeat|election|revoke_by_stamped_headers"
 )
+SUPPORTED_COMMANDS: Final = re.compile(  # those that `control.replies()` answers
+    r"revoke|terminate|hello|ping|stats|active_queues|revoked|registered|active|reserved|query_task"
+)
+COMMAND_DECORATORS: Final = frozenset({"control_command", "inspect_command"})
 UNSUPPORTED_INSPECT: Final = re.compile(r"scheduled|conf|report|clock|memdump|memsample|objgraph")
 BROKER_URL: Final = re.compile(r"(celery_)?broker_((read|write)_)?url", re.IGNORECASE)
 BROKER_CLIENTS: Final = re.compile(r"from_url|(Strict)?Redis|URLParameters|connect_robust")  # of Redis and RabbitMQ
@@ -58,6 +62,7 @@ class Sources:
     """What the source contains. A place is a file and a line, such as "shop/views.py:12"."""
 
     settings_module: str = ""  # of this process. `override_settings()` hides it from the findings.
+    has_manage_py: bool = True
     creations: list[Creation] = field(default_factory=list)
     sends_in_transactions: list[str] = field(default_factory=list)
     priorities: list[str] = field(default_factory=list)
@@ -73,9 +78,10 @@ class Sources:
 
 def scan(settings_module: str, app_modules: Sequence[str] = ()) -> Sources:
     """Read the project's modules, except its tests. `app_modules` are the imported modules that hold the Celery app."""
-    found = Sources(settings_module=settings_module)
+    found = Sources(settings_module=settings_module, has_manage_py="".join(sys.argv[:1]).endswith("manage.py"))
     imported = _imported_files()
     for root, file in _files(settings_module, app_modules):
+        found.has_manage_py |= file == root / "manage.py"
         try:
             if not RELEVANT.search(text := file.read_bytes()):
                 continue
@@ -83,7 +89,7 @@ def scan(settings_module: str, app_modules: Sequence[str] = ()) -> Sources:
                 tree = ast.parse(text)
         except (OSError, SyntaxError, ValueError):  # Python could not import it either.
             continue
-        for read in (_read, _read_settings_choices, _read_broker_clients, _read_psycopg2_uses):
+        for read in (_read, _read_own_commands, _read_settings_choices, _read_broker_clients, _read_psycopg2_uses):
             read(tree, file.relative_to(root), found)
         if os.path.realpath(file) in imported:  # Other files may hold the settings of other deployments.
             _read_copied_brokers(tree, file.relative_to(root), found)
@@ -161,6 +167,17 @@ def _read(tree: ast.Module, file: Path, found: Sources) -> None:
             owner in inspectors and UNSUPPORTED_INSPECT.fullmatch(name)
         ):
             found.commands.append(f"{name}() in {place}")
+        if owner == "control" and name == "broadcast":
+            command = _text(call.args[0] if call.args else options.get("command"))
+            if command and not SUPPORTED_COMMANDS.fullmatch(command):
+                found.commands.append(f"broadcast({command!r}) in {place}")
+
+
+def _read_own_commands(tree: ast.Module, file: Path, found: Sources) -> None:
+    """Find the control commands that the project defines. Their callers may be elsewhere, or compute the name."""
+    for node in ast.walk(tree):
+        if isinstance(node, ast.FunctionDef) and any(_name(one) in COMMAND_DECORATORS for one in node.decorator_list):
+            found.commands.append(f"{node.name}() in {file.as_posix()}:{node.lineno}")
 
 
 def _read_copied_brokers(tree: ast.Module, file: Path, found: Sources) -> None:
