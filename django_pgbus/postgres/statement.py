@@ -6,7 +6,7 @@ import re
 from collections import namedtuple
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import cache, lru_cache
+from functools import cache, lru_cache, partial
 from typing import Any, Final, TypeVar
 
 from django.db import DEFAULT_DB_ALIAS, ProgrammingError, connections
@@ -70,11 +70,35 @@ class Statement:
             return kept.run(self.sent, params or None, read)
         with connection.cursor() as cursor:
             try:
-                cursor.execute(self.sent, params or None)
+                execute(cursor, self.sent, params or None)
             except ProgrammingError as error:
                 _suggest_migrate(error, connection.alias)
                 raise
             return read(cursor)
+
+
+def execute(cursor: Any, sql: str, params: dict[str, Any] | None = None) -> None:
+    """
+    Execute SQL of pgbus on a Django cursor.
+
+    On a dedicated connection, this skips the cursor's `execute()`, where Sentry would start a trace for every poll and
+    heartbeat. The connection's execute wrappers still apply, in Django's order.
+    """
+    connection = cursor.db
+    if not hasattr(connection, "pgbus_answers"):  # `own_connection()` sets it.
+        cursor.execute(sql, params)
+        return
+    send: Callable[..., Any] = partial(_send_to_driver, cursor)
+    for wrapper in reversed(connection.execute_wrappers):
+        send = partial(wrapper, send)
+    many = False
+    send(sql, params, many, {"connection": connection, "cursor": cursor})
+
+
+def _send_to_driver(cursor: Any, sql: str, params: Any, *wrapper_arguments: Any) -> Any:
+    cursor.db.validate_no_broken_transaction()
+    with cursor.db.wrap_database_errors:
+        return cursor.cursor.execute(sql, params)
 
 
 def statements_are_prepared() -> bool:
@@ -150,7 +174,7 @@ class CursorCache:
     def run(self, text: str, params: dict[str, Any] | None, read: Callable[[Any], T]) -> T:
         """Execute the statement and return `read(cursor)`. If the statement fails, its cursor is not cached."""
         cursor = self._cursors.pop(text, None) or self._new_cursor(text)
-        cursor.execute(text, params)
+        execute(cursor, text, params)
         answer = read(cursor)
         if cursor.rowcount <= MAX_CACHED_ROWS and len(self._cursors) < MAX_CURSORS:
             self._cursors[text] = cursor

@@ -24,6 +24,7 @@ from django_pgbus.conf import database
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.pooler import is_pooled
 from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.postgres.statement import execute
 from django_pgbus.postgres.tenants import outside_tenant
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.streams import logs_sql
@@ -83,7 +84,7 @@ def run(statements: Iterable[str]) -> None:
     connection = connections[database()]
     with outside_tenant(connection), connection.cursor() as cursor:
         for statement in statements:
-            cursor.execute(statement)
+            execute(cursor, statement)
 
 
 def needs_functions(table: str) -> bool:
