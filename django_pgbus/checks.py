@@ -61,7 +61,7 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W030  the code uses an unsupported Celery control command
     W031  Celery tasks are sent that the workers do not have
     W032  a prefix in Celery's transport options has no effect
-    W033  pgbus models hide other models in `manage.py shell`
+    W033  pgbus models hide other models in `manage.py shell` or `shell_plus`
     W035  Celery's worker has its own settings module
     W036  code reads Celery's broker directly
     W037  Django no longer uses psycopg2
@@ -84,7 +84,7 @@ System checks. docs/generate.py takes the titles in the reference from this list
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from importlib.util import find_spec
 from typing import Any, Final
 
@@ -94,6 +94,7 @@ from django.conf import settings
 from django.core.checks import CheckMessage, Error, Info, Tags, Warning, register
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connections, router
+from django.utils.module_loading import import_string
 
 from django_pgbus import features
 from django_pgbus.conf import database, database_alias, get_settings, has_postgres, problems
@@ -304,6 +305,54 @@ def _hidden_models() -> Iterator[CheckMessage]:
             hint="In INSTALLED_APPS, list the pgbus apps after the apps of these models.",
             id="pgbus.W033",
         )
+    if apps.is_installed("django_extensions"):
+        yield from _hidden_in_shell_plus(our_apps)
+
+
+def _hidden_in_shell_plus(our_apps: set[AppConfig]) -> Iterator[CheckMessage]:
+    """Check the names that `shell_plus` imports. By default, it keeps the model whose module is last in the alphabet."""
+    default = "django_extensions.collision_resolvers.LegacyCR"
+    try:
+        app_name = import_string("django_extensions.management.shells.get_app_name")
+        resolver = import_string(getattr(settings, "SHELL_PLUS_MODEL_IMPORTS_RESOLVER", default))()
+        candidates = _shell_plus_candidates(app_name)
+        chosen = resolver.resolve_collisions({name: list(models) for name, models in candidates.items()})
+    except Exception:  # A wrong setting of `shell_plus` must not stop other commands.
+        return
+    hidden: list[str] = []
+    hiding_apps = set()
+    for name, models in candidates.items():
+        kept = models.get(chosen.get(name))
+        others = [model._meta.label for model in models.values() if model._meta.app_config not in our_apps]
+        if others and kept and kept._meta.app_config in our_apps:
+            hidden += others
+            hiding_apps.add(app_name(kept._meta.app_config.models_module.__name__))
+    if hidden:
+        yield Warning(
+            f"In `manage.py shell_plus`, pgbus models of the same name hide {', '.join(hidden)}. A query that is meant "
+            "for a hidden model would read or change a pgbus table.",
+            hint=f"Extend the setting SHELL_PLUS_DONT_LOAD with {sorted(hiding_apps)}.",
+            id="pgbus.W033",
+        )
+
+
+def _shell_plus_candidates(app_name: Callable[[str], str]) -> dict[str, dict[str, Any]]:
+    """Return {name: {dotted path: model}} for the models that `shell_plus` loads, in its order."""
+    skipped = set(getattr(settings, "SHELL_PLUS_DONT_LOAD", ()))
+    aliases = getattr(settings, "SHELL_PLUS_MODEL_ALIASES", {})
+    prefixes = getattr(settings, "SHELL_PLUS_APP_PREFIXES", {})
+    candidates: dict[str, dict[str, Any]] = {}
+    for model in sorted(apps.get_models(), key=lambda model: model.__module__):
+        if (models_module := model._meta.app_config.models_module) is None:
+            continue
+        name = model.__name__
+        app = app_name(models_module.__name__)
+        package = app_name(model.__module__)
+        if skipped.isdisjoint({"*", app, f"{app}.{name}", f"{package}.{name}"}):
+            prefix = prefixes.get(package)
+            alias = aliases.get(package, {}).get(name) or (f"{prefix}_{name}" if prefix else name)
+            candidates.setdefault(alias, {})[f"{model.__module__}.{name}"] = model
+    return candidates
 
 
 def _time_zones() -> Iterator[CheckMessage]:
