@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import Any, TypeVar
 
@@ -60,7 +61,8 @@ class _Collector(CommitHook):
         self.items: Counter[Any] = Counter()
 
     def run(self) -> None:
-        self.function(self.items)
+        if self.items:
+            self.function(self.items)
 
 
 def collect(function: Callable[[Counter[T]], object], items: Iterable[T]) -> None:
@@ -77,6 +79,19 @@ def collect(function: Callable[[Counter[T]], object], items: Iterable[T]) -> Non
         shared_hook(connection, _Collector, function).items.update(items)
     elif connection.get_autocommit():
         transaction.on_commit(lambda: function(Counter(items)), using=connection.alias, robust=True)
+
+
+@contextmanager
+def as_if_committed() -> Iterator[None]:
+    """At the end of the block, run the hooks that `collect()` has registered in it. This is for tests that never commit."""
+    connection = connections[database()]
+    first = len(connection.run_on_commit)
+    yield
+    for _, callback, _ in connection.run_on_commit[first:]:
+        hook = getattr(callback, "__self__", None)
+        if isinstance(hook, _Collector):
+            hook.run_after_commit()
+            hook.items.clear()  # The test's `captureOnCommitCallbacks()` may run the hook again.
 
 
 def in_autocommit() -> bool:
