@@ -7,7 +7,7 @@ from django_pgbus.migrations._base import OnlineMigration
 
 # Ids and positions come from sequences of their own; a cache would hand out old positions late.
 SEQUENCES = migrations.RunSQL(
-    sql=["CREATE SEQUENCE pgbus_task_id CACHE 1", "CREATE SEQUENCE pgbus_position CACHE 1"],
+    sql=["CREATE SEQUENCE IF NOT EXISTS pgbus_task_id CACHE 1", "CREATE SEQUENCE IF NOT EXISTS pgbus_position CACHE 1"],
     reverse_sql=["DROP SEQUENCE pgbus_position", "DROP SEQUENCE pgbus_task_id"],
 )
 # Room on each page for the versions that claims and beats make: at 45 all of them are HOT updates, at 60 seven

@@ -11,7 +11,7 @@ from django_pgbus.migrations._base import OnlineMigration, RollbackGuard
 # groups could pass an entry. Each log, and each partition of it, has a trigger that calls this; docs/architecture/streams.md.
 TAKE_TRANSACTION_ID = migrations.RunSQL(
     sql="""
-        CREATE FUNCTION pgbus_take_transaction_id() RETURNS trigger LANGUAGE plpgsql AS $$
+        CREATE OR REPLACE FUNCTION pgbus_take_transaction_id() RETURNS trigger LANGUAGE plpgsql AS $$
         BEGIN
             PERFORM pg_current_xact_id();
             RETURN NULL;

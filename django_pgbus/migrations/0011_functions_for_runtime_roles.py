@@ -128,7 +128,7 @@ def function(signature: str, body: str) -> migrations.RunSQL:
                 FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
                 WHERE pg_class.oid = 'pgbus_streams'::regclass;
                 EXECUTE format(
-                    'CREATE FUNCTION %I.{signature} RETURNS void LANGUAGE plpgsql '
+                    'CREATE OR REPLACE FUNCTION %I.{signature} RETURNS void LANGUAGE plpgsql '
                     'SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS %L',
                     home, replace($body${body}$body$, '<schema>', quote_literal(home) || '::text')
                 );

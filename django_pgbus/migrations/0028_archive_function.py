@@ -11,7 +11,7 @@ from django.db import migrations
 from django_pgbus.migrations._base import OnlineMigration
 
 ARCHIVE_SUCCESS = """
-CREATE FUNCTION pgbus_archive_success(
+CREATE OR REPLACE FUNCTION pgbus_archive_success(
     job_id bigint, job_delivery integer, claimed_microseconds float8, job_result text, ran_for float8
 ) RETURNS boolean LANGUAGE plpgsql SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN

@@ -7,7 +7,7 @@ from django_pgbus.migrations._base import FINISH_JOBS, OnlineMigration, Rollback
 
 # Workers of 0.2.0 ignore overrides. If one claims a job of a paused key, the job is parked for a newer worker, as in 0024.
 CHECK_PAUSES = """
-CREATE FUNCTION pgbus_check_pauses() RETURNS trigger LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION pgbus_check_pauses() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
     IF NOT EXISTS (SELECT FROM pgbus_limit_overrides WHERE value = 0) THEN
         RETURN NEW;

@@ -58,7 +58,7 @@ def function(name: str, parameters: list[str], old_body: str, body: str) -> migr
                 FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
                 WHERE pg_class.oid = 'pgbus_streams'::regclass;
                 EXECUTE format(
-                    'CREATE FUNCTION %I.{inner} RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS %L',
+                    'CREATE OR REPLACE FUNCTION %I.{inner} RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS %L',
                     home, $body${body.replace("<schema>", "home")}$body$
                 );
                 EXECUTE format('ALTER FUNCTION %I.{inner} OWNER TO %I', home, table_owner);
@@ -77,7 +77,7 @@ def function(name: str, parameters: list[str], old_body: str, body: str) -> migr
             $do$
             """  # noqa: S608
         ],
-        reverse_sql=[restore.replace("CREATE FUNCTION", "CREATE OR REPLACE FUNCTION"), f"DROP FUNCTION {inner}"],
+        reverse_sql=[restore, f"DROP FUNCTION {inner}"],
     )
 
 

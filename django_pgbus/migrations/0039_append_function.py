@@ -73,13 +73,13 @@ CREATE = f"""
         SELECT nspname, pg_get_userbyid(relowner) INTO STRICT home, table_owner
         FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
         WHERE pg_class.oid = 'pgbus_streams'::regclass;
-        EXECUTE format('CREATE FUNCTION %I.{INNER} RETURNS bigint LANGUAGE plpgsql AS %L', home, $body${APPEND}$body$);
+        EXECUTE format('CREATE OR REPLACE FUNCTION %I.{INNER} RETURNS bigint LANGUAGE plpgsql AS %L', home, $body${APPEND}$body$);
         EXECUTE format('ALTER FUNCTION %I.{INNER} OWNER TO %I', home, table_owner);
         -- Without `text`, a literal would be ambiguous.
         FOREACH payload_type IN ARRAY ARRAY['json', 'jsonb', 'text'] LOOP
             EXECUTE format(
                 $outer$
-                CREATE FUNCTION %1$I.pgbus_append(stream text, payload %2$s) RETURNS bigint LANGUAGE sql
+                CREATE OR REPLACE FUNCTION %1$I.pgbus_append(stream text, payload %2$s) RETURNS bigint LANGUAGE sql
                 BEGIN ATOMIC
                     SELECT %1$I.pgbus_append_in(
                         (pg_identify_object_as_address('pg_class'::regclass, 'pgbus_streams'::regclass, 0)).object_names[1],

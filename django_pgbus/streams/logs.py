@@ -184,6 +184,7 @@ def ensure(name: str, *, retention: timedelta | None = None, partition_size: int
 
     def transition() -> bool:
         with transaction.atomic(using=database()):
+            _skip_ids(logs_sql.ORPHANED_TABLES.rows())
             made = logs_sql.INSERT_STREAM.row(name=name, retention=retention, partition_size=partition_size)
             if made is None:
                 found = logs_sql.FIND.row(name=name)
@@ -242,9 +243,15 @@ def drop_orphaned_tables(wanted: Iterable[StreamSpec] = ()) -> int:
             _drop(tables)
         # Django's `flush` restarts the sequence of stream ids. Advance it past the old ids: another process may have
         # cached one, and would then use the table of a different stream.
-        advance(logs_sql.ID_SEQUENCE.row().name, max(row.stream for row in rows))
+        _skip_ids(rows)
     forget()
     return len(tables)
+
+
+def _skip_ids(orphaned_tables: list[Any]) -> None:
+    """Keep new streams from getting the ids of these tables. Ids restart when pgbus_streams is flushed or recreated."""
+    if orphaned_tables:
+        advance(logs_sql.ID_SEQUENCE.row().name, max(row.stream for row in orphaned_tables))
 
 
 def faults(*streams: int) -> dict[str, list[str]]:

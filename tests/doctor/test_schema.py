@@ -197,9 +197,9 @@ def test_the_doctor_knows_every_object_from_raw_sql_migrations():
     assert set(re.findall(r"ADD CONSTRAINT (\w+)", text)) == {
         name for names in schema.CHECKS.values() for name in names
     }
-    assert set(re.findall(r"CREATE FUNCTION (?:%(?:1\$)?I\.)?(\w+)", text)) == set(schema.FUNCTIONS)
-    assert set(re.findall(r"CREATE SEQUENCE (\w+)", text)) == {schema.IDS, schema.POSITIONS}
-    assert re.findall(r"CREATE TRIGGER (\w+)", text) == list(schema.TRIGGERS)
+    assert set(re.findall(r"CREATE OR REPLACE FUNCTION (?:%(?:1\$)?I\.)?(\w+)", text)) == set(schema.FUNCTIONS)
+    assert set(re.findall(r"CREATE SEQUENCE (?:IF NOT EXISTS )?(\w+)", text)) == {schema.IDS, schema.POSITIONS}
+    assert list(dict.fromkeys(re.findall(r"CREATE (?:OR REPLACE )?TRIGGER (\w+)\n", text))) == list(schema.TRIGGERS)
     ours = apps.get_app_config("pgbus").get_models()
     expected = {index.name for model in ours for index in schema._expected_indexes(model)}
     assert set(re.findall(r"CREATE (?:UNIQUE )?INDEX (?:CONCURRENTLY )?(\w+)", text)) <= expected
