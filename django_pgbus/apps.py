@@ -2,7 +2,7 @@
 The Django app configuration, and its receivers for `migrate`, `loaddata` and `runserver`.
 
 Every process of a project runs this, so the receivers import their code only when they are called. A feature's own `apps`
-module may define `ready()` and `after_migrate()`.
+module may define `ready()`, `after_migrate()` and `delete_declarations()`.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import django
 from django.apps import AppConfig
+from django.conf import settings
 from django.db import ProgrammingError, connections
 from django.db.models.signals import post_migrate, pre_migrate, pre_save
 from django.utils.autoreload import autoreload_started
@@ -25,6 +26,9 @@ from django_pgbus.conf import database, has_postgres, has_readable_settings, is_
 # Commands whose names start like these print unreadable settings as check E001. Other programs get an exception when
 # they start, because `runserver` and web servers need one to tell that the project cannot be loaded.
 COMMANDS_THAT_REPORT_SETTINGS: Final = ("check", "makemigrations", "migrate", "pgbus", "runworker")
+
+# The name of each alias's database before a test runner replaces it. The first `migrate` of the pgbus database clears this.
+_configured_names: dict[str, str] = {}
 
 
 class PgbusConfig(AppConfig):
@@ -62,6 +66,7 @@ class PgbusConfig(AppConfig):
         for ready in features.attributes("apps", "ready"):
             ready()
         autoreload_started.connect(_watch_failed_imports, dispatch_uid="pgbus.autoreload")
+        _configured_names.update({alias: str(entry.get("NAME", "")) for alias, entry in settings.DATABASES.items()})
         pre_migrate.connect(_before_migrate, sender=self, dispatch_uid="pgbus.migrate")
         post_migrate.connect(_after_migrate, sender=self, dispatch_uid="pgbus.migrate")
         for model in self.get_models():
@@ -111,10 +116,25 @@ def _after_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
             sequences.advance_all()  # This comes first, because the features insert rows.
         autodiscover()
         if plan is not None:
+            _reset_kept_test_database(using, plan)
             _store_release()
         for after_migrate in features.attributes("apps", "after_migrate"):
             after_migrate(using, is_flush=plan is None)
     under_test.export_test_databases()
+
+
+def _reset_kept_test_database(using: str, plan: Any) -> None:
+    """When a test runner reuses a database, delete the declarations of earlier runs, which may be another branch's."""
+    from django_pgbus.releases.models import Release
+    from django_pgbus.worker import under_test
+
+    is_set_up = under_test.has_switched_database(using, _configured_names)
+    _configured_names.clear()  # A `migrate` that a test runs itself is a deploy like any other.
+    is_new = any(migration.app_label == "pgbus" and migration.initial for migration, _backwards in plan)
+    if is_set_up and not is_new:
+        Release.objects.using(using).delete()
+        for delete_declarations in features.attributes("apps", "delete_declarations"):
+            delete_declarations(using)
 
 
 def _expect_silent_flush(*, sender: Any, raw: bool, using: str, **kwargs: Any) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 from django.db import connections
 from django.db.models.signals import pre_save
 
-from django_pgbus.events.models import Subscription
+from django_pgbus.events.models import Subscription, Unbinding
 
 
 def ready() -> None:
@@ -27,6 +27,12 @@ def after_migrate(using: str, *, is_flush: bool) -> None:
         for warning in moves.warnings():
             sys.stderr.write(f"{warning}\n")
         run_with_retries(connections[using], "Storing the subscriptions", subscriptions.declare_for_migrate)
+
+
+def delete_declarations(using: str) -> None:
+    """Delete the subscriptions of a kept test database."""
+    Subscription.objects.using(using).delete()
+    Unbinding.objects.using(using).delete()
 
 
 def _replace_subscription(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:

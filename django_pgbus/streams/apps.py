@@ -43,6 +43,11 @@ def after_migrate(using: str, *, is_flush: bool) -> None:
                 retry(partial(layout.build_index, outdated), concurrently=True)
 
 
+def delete_declarations(using: str) -> None:
+    """Delete the consumer groups of a kept test database. Its streams stay, since a data migration may have created them."""
+    ConsumerGroup.objects.using(using).delete()
+
+
 def _replace_stream(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
     """
     Before a fixture's stream is saved, delete any unused stream that `migrate` created with the same name or id.

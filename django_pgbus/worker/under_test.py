@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from typing import Any, Final
 
 from django.core.exceptions import ImproperlyConfigured
@@ -31,6 +31,21 @@ def _is_test_database(alias: str) -> bool:
         return name == str(connections[test["MIRROR"]].settings_dict["NAME"]) and _is_test_database(test["MIRROR"])
     # Compare prefixes, because parallel test runs add a suffix (for SQLite, before the file extension).
     return name.startswith(str(test["NAME"] or TEST_DATABASE_PREFIX).removesuffix(".sqlite3"))
+
+
+def has_switched_database(alias: str, configured_names: Mapping[str, str]) -> bool:
+    """
+    Return whether a test runner has moved this alias from its configured database to that database's test database.
+
+    A name alone is no proof: a real database may be called `test_shop`, and a runner may leave the real database in place.
+    """
+    if not is_test_run() or alias not in configured_names:
+        return False
+    connection = connections[alias]
+    expected = str(connection.settings_dict["TEST"]["NAME"] or f"{TEST_DATABASE_PREFIX}{configured_names[alias]}")
+    connection.ensure_connection()
+    connected_to: str = connection.connection.info.dbname  # OPTIONS can override NAME.
+    return connected_to == expected and connected_to not in configured_names.values()
 
 
 def check_test_can_start_worker() -> None:

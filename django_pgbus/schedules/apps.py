@@ -1,0 +1,13 @@
+"""What the schedules feature does when a test database is reused."""
+
+from __future__ import annotations
+
+from django_pgbus.schedules.models import Schedule, ScheduleJob, ScheduleVersion
+
+
+def delete_declarations(using: str) -> None:
+    """Delete the @recurring schedules of a kept test database. Others stay, since a data migration may have created them."""
+    declared = Schedule.objects.using(using).filter(declared_by__isnull=False)
+    ScheduleJob.objects.using(using).filter(schedule_id__in=declared.values("id")).delete()
+    declared.delete()
+    ScheduleVersion.objects.using(using).delete()
