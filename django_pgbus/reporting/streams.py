@@ -17,11 +17,12 @@ from django.utils.formats import number_format
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
+from django_pgbus.brokers.remote import is_outbox
 from django_pgbus.reporting.job_status import StatusKind, SystemSnapshot, Text
 from django_pgbus.reporting.masking import Code, Contents, exception_class
 from django_pgbus.reprs import escaped
 from django_pgbus.streams import declarations
-from django_pgbus.streams.consumers import Consumer, consumers
+from django_pgbus.streams.consumers import Consumer, consumer_of, consumers
 from django_pgbus.streams.stalls import FailingEntry, Stall, StallCause
 from django_pgbus.streams.stats import (
     FailedEntrySummary,
@@ -291,6 +292,22 @@ def sensitive_keys(stream: str) -> tuple[str, ...]:
     """Return the payload keys that any group of the stream declares sensitive, even one that is not stored yet."""
     declarations.import_groups()
     return tuple(key for one in list(consumers.values()) if one.stream == stream for key in one.sensitive)
+
+
+def why_hidden(stream: StreamState) -> str:
+    """Return why the stream's payloads must be hidden entirely, or "" if masking `sensitive_keys()` is enough."""
+    declarations.import_groups()
+    missing = [one.name for one in stream.groups if consumer_of(stream.name, one.name, one.handler) is None]
+    if is_outbox(stream.name):
+        return gettext("Payloads are hidden because this stream holds jobs for other databases.")
+    if stream.more_groups:
+        return gettext("Payloads are hidden because this stream has too many groups to check.")
+    if missing:
+        return gettext(
+            "Payloads are hidden because the handler of group %(group)s cannot be imported here, so its "
+            "sensitive keys are unknown."
+        ) % {"group": escaped(missing[0])}
+    return ""
 
 
 def masked_entry(

@@ -15,13 +15,11 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.objects import ObjectActionAdmin
 from django_pgbus.admin.common.params import clean_parameter, parse_position
 from django_pgbus.admin.streams.rewinding import REWIND
-from django_pgbus.brokers.remote import is_outbox
 from django_pgbus.reporting.inputs import parse_time
 from django_pgbus.reporting.masking import MAX_PREVIEW_CHARACTERS, MAX_PREVIEWED_BYTES, UNREADABLE, as_json
-from django_pgbus.reporting.streams import sensitive_keys
-from django_pgbus.streams import browsing, declarations
+from django_pgbus.reporting.streams import sensitive_keys, why_hidden
+from django_pgbus.streams import browsing
 from django_pgbus.streams.browsing import StoredEntry
-from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.stats import StreamState
 from django_pgbus.tasks.masking import MASK, masked_by_key
 
@@ -40,18 +38,7 @@ class Masking:
     @classmethod
     def of(cls, stream: StreamState) -> Masking:
         """Import the handlers of the stream's groups, and combine what they declare sensitive."""
-        declarations.import_groups()
-        missing = [one.name for one in stream.groups if consumer_of(stream.name, one.name, one.handler) is None]
-        reason = ""
-        if is_outbox(stream.name):
-            reason = gettext("Payloads are hidden because this stream holds jobs for other databases.")
-        elif stream.more_groups:
-            reason = gettext("Payloads are hidden because this stream has too many groups to check.")
-        elif missing:
-            reason = gettext(
-                "Payloads are hidden because the handler of group %(group)s cannot be imported here, so its "
-                "sensitive keys are unknown."
-            ) % {"group": formatting.printable(missing[0])}
+        reason = why_hidden(stream)
         return cls(sensitive=sensitive_keys(stream.name), hidden_because=reason)
 
     def shown(self, entry: StoredEntry, render: Callable[[Any], str]) -> dict[str, str]:

@@ -176,3 +176,19 @@ def test_any_stored_payload_can_be_requested(settings: Any, payload: str, path: 
     job = ArchivedFactory(task=path, payload=payload, result=payload, errors=broken)
     told = ask("pgbus_job", id=job.pk, include_payload=True)
     json.dumps(told, ensure_ascii=False).encode()
+
+
+def test_an_entry_is_masked_for_all_groups_of_its_stream(settings: Any) -> None:
+    settings.PGBUS = {"MCP_PAYLOADS": True}
+    group = ConsumerGroupFactory(stream=a_stream(), keyed=True)  # Only another group declares "token" sensitive.
+    for position, key in enumerate(("tok_live_31337", "order-7"), 1):
+        DeadEntryFactory(group=group, position=position, key=key, body={"token": "tok_live_31337", "note": OPEN})
+
+    def answer(**options: bool) -> str:
+        return json.dumps(ask("pgbus_stream", name="ledger", **options))
+
+    assert "order-7" in answer()
+    assert "tok_live_31337" not in answer()
+    assert OPEN in answer(include_payload=True)
+    ConsumerGroupFactory(stream=group.stream, name="old", handler="shop.consumers.renamed")
+    assert OPEN not in answer(include_payload=True)

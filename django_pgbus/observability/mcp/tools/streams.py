@@ -13,7 +13,7 @@ from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job_status import SystemSnapshot
-from django_pgbus.reporting.masking import as_json
+from django_pgbus.reporting.masking import MAX_PREVIEWED_BYTES, as_json
 from django_pgbus.reporting.streams import (
     HALT_REASON_TEXTS,
     STATUS_LABELS,
@@ -22,6 +22,7 @@ from django_pgbus.reporting.streams import (
     masked_entry,
     sensitive_keys,
     status_of,
+    why_hidden,
 )
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
@@ -170,6 +171,7 @@ def pgbus_stream(
     situation = job_status.read_snapshot()
     names = {group.id: group for group in stream.groups}
     show_payload = payloads.may_show(include_payload)
+    hidden_because = why_hidden(stream)
     return StreamDetails(
         stream=_stream(stream, situation),
         leases=[
@@ -185,7 +187,7 @@ def pgbus_stream(
             for lease in stats.leases(names, MAX_ITEMS)
         ],
         failed=[
-            _failed(stream, failed, names[failed.group_id], show_payload=show_payload)
+            _failed(stream, failed, names[failed.group_id], show_payload=show_payload, is_hidden=bool(hidden_because))
             for failed in stats.exceptions(names, MAX_ITEMS)
         ],
         kept_for=[
@@ -193,7 +195,7 @@ def pgbus_stream(
             f"{pin.partitions:,} partitions with about {pin.entries:,} entries are kept for it."
             for pin in stats.pins(stream, stats.partitions(stream))
         ],
-        redaction=payloads.why_redacted(include_payload),
+        redaction=payloads.why_redacted(include_payload) or formatting.safe_text(hidden_because),
     )
 
 
@@ -240,15 +242,18 @@ def _group(stream: StreamState, group: GroupState, situation: SystemSnapshot) ->
 
 
 def _failed(
-    stream: StreamState, failed: FailedEntrySummary, group: GroupState, *, show_payload: bool
+    stream: StreamState, failed: FailedEntrySummary, group: GroupState, *, show_payload: bool, is_hidden: bool
 ) -> FailedEntryInfo:
     """Convert a failed stream entry to its MCP response. Its payload and traceback are redacted unless `show_payload`."""
+    sensitive = sensitive_keys(stream.name)
     stored = None
     if show_payload and (detail := next(iter(stats.failed(stream.id, [failed.id], 1)), None)):
         failed, stored = detail, stats.content(stream.id, detail).payload
+    elif failed.key and sensitive and stream.has_log:  # The payload tells what to mask in the key.
+        stored = stats.payloads(stream.id, [failed.id], MAX_PREVIEWED_BYTES).get(failed.id)
     consumer = consumer_of(stream.name, group.name, group.handler)
-    failed, document = masked_entry(failed, consumer, stored, sensitive_keys(stream.name) if show_payload else ())
-    payload = "" if stored is None else formatting.safe_text(as_json(document))
+    failed, document = masked_entry(failed, consumer, stored, sensitive)
+    payload = "" if stored is None else formatting.safe_text(as_json(payloads.MASK if is_hidden else document))
     return FailedEntryInfo(
         id=failed.id,
         group=formatting.name(group.name),
