@@ -28,6 +28,7 @@ from django_pgbus.streams.logs_sql import log_table
 STALLED_AFTER: Final = timedelta(minutes=5)
 MAX_SAMPLED_RETRIES: Final = 200  # per group and sample
 MAX_SEARCHED_RETRIES: Final = 1_000  # per group and sample, in the search for an entry that keeps failing
+MAX_SEARCHED_IN_ORDER: Final = 100_000  # in that search's sample by position
 TOLERATED_FAILURES: Final = 5  # With the default `max_attempts`, the entry is then reported as a dead letter.
 
 
@@ -102,7 +103,11 @@ def _with_failing_entry(rows: Sequence[Any]) -> dict[int, Stall]:
     if not groups:
         return {}
     failing = stalls_sql.FIRST_FAILING.rows(
-        groups=list(groups), failures=TOLERATED_FAILURES, period=STALLED_AFTER, limit=MAX_SEARCHED_RETRIES
+        groups=list(groups),
+        failures=TOLERATED_FAILURES,
+        period=STALLED_AFTER,
+        limit=MAX_SEARCHED_RETRIES,
+        in_order=MAX_SEARCHED_IN_ORDER,
     )
     _import_handlers([groups[row.group_id] for row in failing])
     stalls = {}

@@ -191,7 +191,7 @@ FIRST_FAILING = Statement(
                 FROM pgbus_stream_exceptions
                 WHERE group_id = asked.group_id AND status IN ('ready', 'running')
                 ORDER BY position
-                LIMIT %(limit)s::int
+                LIMIT (SELECT %(in_order)s::int) -- a known, large limit would make the planner sort
             ) UNION ALL (
                 SELECT {_FAILURE_COLUMNS}
                 FROM pgbus_stream_exceptions

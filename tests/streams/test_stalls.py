@@ -443,6 +443,7 @@ def test_a_replay_raises_no_alarm_in_the_doctor_or_the_gauge():
 @pytest.mark.parametrize("status", ["ready", "running"])
 def test_entries_that_wait_do_not_hide_a_failing_one(monkeypatch, status):
     monkeypatch.setattr(stalls, "MAX_SEARCHED_RETRIES", 2)
+    monkeypatch.setattr(stalls, "MAX_SEARCHED_IN_ORDER", 2)
     group = advancing_group()
     for position in range(1, 7):
         due_at = rows.now() + (HOUR if position <= 3 else -HOUR)
@@ -487,4 +488,12 @@ def test_the_wait_before_the_first_failure_does_not_count(transactional):
     assert cause() is None
     let_pass()
     fail_until(EntryException.objects.get().attempts + 1)
+    assert cause() is StallCause.FAILING_ENTRY
+
+
+def test_thousands_of_snoozing_entries_do_not_hide_a_failing_one():
+    group = advancing_group()
+    soon = rows.now() + timedelta(minutes=1)
+    EntryException.objects.bulk_create(EntryException(group=group, position=n, due_at=soon) for n in range(1, 3000))
+    failing(group, position=3000, due_at=soon + HOUR)
     assert cause() is StallCause.FAILING_ENTRY
