@@ -131,3 +131,13 @@ def test_what_another_group_declares_sensitive_is_masked(admin_client, group):
     assert "refused" in page
     assert "LP-17" not in page
     assert SECRET not in page
+
+
+def test_errors_shows_no_job_counts_above_failed_entries(admin_client, group):
+    def numbers():
+        tabs = admin_client.get(reverse("admin:pgbus_error_changelist")).context["tabs"]
+        return {tab["number"] for tab in tabs}
+
+    assert "0" in numbers()
+    FailedEntryFactory(group=group, position=1)
+    assert "0" not in numbers()
