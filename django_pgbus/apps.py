@@ -7,15 +7,17 @@ module may define `ready()`, `after_migrate()` and `delete_declarations()`.
 
 from __future__ import annotations
 
+import os
 import sys
 from contextlib import suppress
 from importlib.util import find_spec
 from typing import Any, Final
 
 import django
-from django.apps import AppConfig
+from django.apps import AppConfig, apps
 from django.conf import settings
 from django.db import ProgrammingError, connections
+from django.db.backends.signals import connection_created
 from django.db.models.signals import post_migrate, pre_migrate, pre_save
 from django.utils.autoreload import autoreload_started
 from django.utils.translation import gettext_lazy as _
@@ -29,6 +31,8 @@ COMMANDS_THAT_REPORT_SETTINGS: Final = ("check", "makemigrations", "migrate", "p
 
 # The name of each alias's database before a test runner replaces it. The first `migrate` of the pgbus database clears this.
 _configured_names: dict[str, str] = {}
+# The environment variable that tells the processes of `test --parallel` which test database their runner has reused.
+KEPT_DATABASE: Final = "PGBUS_KEPT_TEST_DATABASE"
 
 
 class PgbusConfig(AppConfig):
@@ -67,6 +71,8 @@ class PgbusConfig(AppConfig):
             ready()
         autoreload_started.connect(_watch_failed_imports, dispatch_uid="pgbus.autoreload")
         _configured_names.update({alias: str(entry.get("NAME", "")) for alias, entry in settings.DATABASES.items()})
+        if KEPT_DATABASE in os.environ:
+            connection_created.connect(_reset_kept_clone)
         pre_migrate.connect(_before_migrate, sender=self, dispatch_uid="pgbus.migrate")
         post_migrate.connect(_after_migrate, sender=self, dispatch_uid="pgbus.migrate")
         for model in self.get_models():
@@ -125,16 +131,39 @@ def _after_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
 
 def _reset_kept_test_database(using: str, plan: Any) -> None:
     """When a test runner reuses a database, delete the declarations of earlier runs, which may be another branch's."""
-    from django_pgbus.releases.models import Release
     from django_pgbus.worker import under_test
 
     is_set_up = under_test.has_switched_database(using, _configured_names)
     _configured_names.clear()  # A `migrate` that a test runs itself is a deploy like any other.
     is_new = any(migration.app_label == "pgbus" and migration.initial for migration, _backwards in plan)
     if is_set_up and not is_new:
-        Release.objects.using(using).delete()
-        for delete_declarations in features.attributes("apps", "delete_declarations"):
-            delete_declarations(using)
+        _delete_declarations(using)
+        os.environ[KEPT_DATABASE] = connections[using].settings_dict["NAME"]
+        connection_created.connect(_reset_kept_clone)  # A forked process does not run ready() again.
+
+
+def _reset_kept_clone(*, connection: Any, **kwargs: Any) -> None:
+    """Replace the declarations when a process of `test --parallel` first opens its clone, which Django does not migrate."""
+    if not is_test_run() or connection.vendor != "postgresql" or not apps.is_installed("django_pgbus"):
+        return
+    name = connection.connection.info.dbname
+    original, _separator, number = name.rpartition("_")
+    is_clone = original == os.environ.get(KEPT_DATABASE) and number.isdigit()
+    if is_clone and connection is connections[database()] and name not in _configured_names.values():
+        from django_pgbus.worker import migration_wait
+
+        del os.environ[KEPT_DATABASE]
+        if migration_wait.has_current_schema():
+            _delete_declarations(connection.alias)
+            _after_migrate(using=connection.alias, plan=[])
+
+
+def _delete_declarations(using: str) -> None:
+    from django_pgbus.releases.models import Release
+
+    Release.objects.using(using).delete()
+    for delete_declarations in features.attributes("apps", "delete_declarations"):
+        delete_declarations(using)
 
 
 def _expect_silent_flush(*, sender: Any, raw: bool, using: str, **kwargs: Any) -> None:

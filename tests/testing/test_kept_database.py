@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import os
 from datetime import timedelta
+from unittest import mock
 
+import psycopg
 import pytest
 from django.core.management.sql import emit_post_migrate_signal
-from django.db import connection
+from django.db import connection, connections
+from django.db.backends.signals import connection_created
 from django.utils import timezone
 
 from django_pgbus import apps
@@ -23,14 +27,17 @@ EVERYTHING = (1, 1, ["in code", "run time"])
 def _test_name(monkeypatch):
     monkeypatch.setitem(connection.settings_dict["TEST"], "NAME", connection.settings_dict["NAME"])
     monkeypatch.setattr(apps, "_configured_names", {"default": "shop"})
+    with mock.patch.dict(os.environ):
+        yield
+    connection_created.disconnect(apps._reset_kept_clone)
 
 
 def migrate():
     emit_post_migrate_signal(verbosity=0, interactive=False, db="default", plan=[])
 
 
-def survivors():
-    """Store another branch's declarations, migrate, and return the subscriptions, groups and schedules that are left."""
+def survivors(step=migrate):
+    """Store another branch's declarations, run `step`, and return the subscriptions, groups and schedules that are left."""
     Subscription.objects.create(handler="branch.handler", pattern="branch", regex="^branch$", queue="events")
     with empty_registries():
         a_stream(entries=1)
@@ -39,7 +46,7 @@ def survivors():
     now = timezone.now()
     for name, versions in {"in code": ["branch"], "run time": None}.items():
         Schedule.objects.create(name=name, declared_by=versions, every=timedelta(hours=1), next_slot=now, due_at=now)
-    migrate()
+    step()
     return (
         Subscription.objects.filter(handler="branch.handler").count(),
         ConsumerGroup.objects.count(),
@@ -49,6 +56,29 @@ def survivors():
 
 def test_the_runners_migrate_deletes_them():
     assert survivors() == (0, 0, ["run time"])
+
+
+def connect_to(suffix):
+    """Report a new connection, whose database has the name of the test database plus this suffix."""
+    with mock.patch.object(psycopg.ConnectionInfo, "dbname", connection.settings_dict["NAME"] + suffix):
+        connection_created.send(type(connections["default"]), connection=connections["default"])
+
+
+def test_the_first_connection_to_a_clone_deletes_them():
+    migrate()
+    assert survivors(lambda: connect_to("_2")) == (0, 0, ["run time"])
+
+
+def test_a_later_connection_to_a_clone_keeps_them():
+    migrate()
+    connect_to("_2")
+    assert survivors(lambda: connect_to("_2")) == EVERYTHING
+
+
+@pytest.mark.parametrize("suffix", ["", "_live", "s_2"])
+def test_a_database_that_is_no_clone_keeps_them(suffix):
+    migrate()
+    assert survivors(lambda: connect_to(suffix)) == EVERYTHING
 
 
 def test_a_tests_own_migrate_keeps_them():
