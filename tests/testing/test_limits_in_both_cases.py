@@ -29,62 +29,62 @@ def work(number: int, *, fails: bool) -> None:
         raise ConnectionError
 
 
-@ensures_uniqueness(key="k")
+@ensures_uniqueness(key="both:rejecting")
 @task(max_attempts=2)
 def rejecting(number, *, fails=False):
     work(number, fails=fails)
 
 
-@ensures_uniqueness(key="k", on_conflict="discard")
+@ensures_uniqueness(key="both:discarding", on_conflict="discard")
 @task(max_attempts=2)
 def discarding(number, *, fails=False):
     work(number, fails=fails)
 
 
-@ensures_uniqueness(key="k", strategy="while_executing", on_conflict="keep_last")
+@ensures_uniqueness(key="both:keeping_last", strategy="while_executing", on_conflict="keep_last")
 @task(max_attempts=2)
 def keeping_last(number, *, fails=False):
     work(number, fails=fails)
 
 
-@ensures_uniqueness(key="k", strategy="while_executing", on_conflict="keep_last")
-@limits_concurrency(to=1, key="k")
+@ensures_uniqueness(key="both:keeping_last_in_a_slot", strategy="while_executing", on_conflict="keep_last")
+@limits_concurrency(to=1, key="both:keeping_last_in_a_slot")
 @task(max_attempts=2)
 def keeping_last_in_a_slot(number, *, fails=False):
     work(number, fails=fails)
 
 
-@limits_concurrency(to=1, key="k")
+@limits_concurrency(to=1, key="both:one_at_a_time")
 @task(max_attempts=2)
 def one_at_a_time(number, *, fails=False):
     work(number, fails=fails)
 
 
-@limits_concurrency(to=4, key="k")
+@limits_concurrency(to=4, key="both:four_at_a_time")
 @task(max_attempts=2)
 def four_at_a_time(number, *, fails=False):
     work(number, fails=fails)
 
 
-@limits_concurrency(to=1, key="k", on_retry="release")
+@limits_concurrency(to=1, key="both:releasing", on_retry="release")
 @task(max_attempts=2)
 def releasing(number, *, fails=False):
     work(number, fails=fails)
 
 
-@limits_concurrency(to=1, key="k", ordered=True, on_dead_letter="halt")
+@limits_concurrency(to=1, key="both:halting", ordered=True, on_dead_letter="halt")
 @task(max_attempts=2)
 def halting(number, *, fails=False):
     work(number, fails=fails)
 
 
-@limits_rate(to=1, per=60, key="k")
+@limits_rate(to=1, per=60, key="both:paced")
 @task(max_attempts=2)
 def paced(number, *, fails=False):
     work(number, fails=fails)
 
 
-@debounce(key="k", wait=5, at_most=60)
+@debounce(key="both:debounced", wait=5, at_most=60)
 @task(max_attempts=2)
 def debounced(number, *, fails=False):
     work(number, fails=fails)
