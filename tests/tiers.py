@@ -38,13 +38,13 @@ PARTS = {
         "tests/concurrency",
         "tests/docs/test_types.py",  # It is skipped without mypy and django-stubs, which only the lint step installs.
         "tests/jobs",
-        "tests/limits",
-        "tests/queues",
         "tests/uniqueness",
     ),
     "workers": (
         "tests/contract",
         "tests/events",
+        "tests/limits",
+        "tests/queues",
         "tests/streams",
         "tests/worker",
     ),
