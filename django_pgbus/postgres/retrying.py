@@ -72,7 +72,7 @@ def is_server_trouble(error: BaseException) -> bool:
 
 def is_busy(error: BaseException) -> bool:
     """Return whether the connection works, but the statement timed out or the server lacked a resource."""
-    return sqlstate(error) == LOCK_NOT_AVAILABLE or (is_server_trouble(error) and not is_connection_loss(error))
+    return is_lock_timeout(error) or (is_server_trouble(error) and not is_connection_loss(error))
 
 
 def is_outage(error: BaseException) -> bool:

@@ -10,7 +10,7 @@ from django.db import OperationalError, connections, transaction
 
 from django_pgbus.conf import database
 from django_pgbus.postgres import sql
-from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, retrying, sqlstate
+from django_pgbus.postgres.retrying import is_lock_timeout, retrying
 from django_pgbus.postgres.statement import Statement
 
 # --- Run transactions with a short `lock_timeout`, so that a long application transaction cannot block a worker
@@ -54,7 +54,7 @@ def _unless_blocked(items: Sequence[Item], transition: Transition[Item, T], lock
             with transaction.atomic(using=database()):
                 return transition(items, wait)
         except OperationalError as error:
-            if wait is not None and sqlstate(error) == LOCK_NOT_AVAILABLE:
+            if wait is not None and is_lock_timeout(error):
                 return None
             raise
 

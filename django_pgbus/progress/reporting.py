@@ -19,7 +19,7 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.execution import threads
 from django_pgbus.execution.runnable import without_secrets
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
+from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, set_lock_timeout
 from django_pgbus.postgres.values import numbers, storable, texts
 from django_pgbus.progress import sql
@@ -149,7 +149,7 @@ class ProgressWriter:
         except Exception as error:
             if is_connection_loss(error):
                 raise
-            if sqlstate(error) != LOCK_NOT_AVAILABLE and (now := time.monotonic()) >= self._quiet_until:
+            if not is_lock_timeout(error) and (now := time.monotonic()) >= self._quiet_until:
                 self._quiet_until = now + REPORT_ERRORS_SECONDS
                 signals.loop_failed.send_robust(sender=type(self), part=PART, exception=error)
 

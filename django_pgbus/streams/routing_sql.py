@@ -2,18 +2,16 @@
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
+from django_pgbus.streams.sql import IS_SAME_SERVER
 
 LOCK_TO_ROUTE = LogStatement(
-    sql="""
+    sql=f"""
     SELECT cursors.claimed, cursors.pending_head, cursors.pending_xid::text::bigint AS pending_xid
     FROM pgbus_stream_cursors AS cursors
     WHERE cursors.group_id = %(group)s::bigint
       AND cursors.fence = %(fence)s::smallint
       AND cursors.epoch = %(system)s::text || '/' || pg_relation_filenode('pgbus_stream_0_position')
-      AND (
-          %(server)s::text <> extract(epoch FROM pg_postmaster_start_time()) || '/'
-              || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0)
-      ) IS NOT TRUE
+      AND {IS_SAME_SERVER}
       AND (cursors.epoch <> %(epoch)s::text) IS NOT TRUE
       AND NOT EXISTS (
           SELECT FROM pgbus_stream_groups AS groups

@@ -30,7 +30,7 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import sql
 from django_pgbus.contrib.celery.lookup import configured_app
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
+from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.postgres.tenants import in_tenant_schema
 from django_pgbus.reporting.external import Followed, Reading
 
@@ -116,9 +116,7 @@ class Source(NamedTuple):
             found = _fetch_in_time(self.backend or self.app.backend, list(ids))
             return {id: (state, value) for id, state, value in found}
         except Exception as error:
-            if isinstance(error, DatabaseError) and (
-                is_connection_loss(error) or sqlstate(error) == LOCK_NOT_AVAILABLE
-            ):
+            if isinstance(error, DatabaseError) and (is_connection_loss(error) or is_lock_timeout(error)):
                 for other in connections.all(initialized_only=True):  # The caller replaces only pgbus's connection.
                     if other.alias != database() and not other.in_atomic_block:
                         other.close()

@@ -25,7 +25,7 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import Snooze, TaskSuperseded
 from django_pgbus.log import logger, with_traceback
 from django_pgbus.postgres.after_commit import isolate_commit_hooks
-from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, is_busy, is_conflict, is_server_trouble, sqlstate
+from django_pgbus.postgres.retrying import is_busy, is_conflict, is_lock_timeout, is_server_trouble
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.backing_off import BackoffRequest, request_in
 from django_pgbus.streams.consuming.calling import (
@@ -173,7 +173,7 @@ def _call_in_transaction(
             connections[database()].close()
             return CallOutcome(Ending.UNKNOWN)
         # The entries are not at fault if our own statement times out, for example behind a rewind.
-        if has_returned and (is_server_trouble(error) or sqlstate(error) == LOCK_NOT_AVAILABLE):
+        if has_returned and (is_server_trouble(error) or is_lock_timeout(error)):
             return CallOutcome(Ending.UNKNOWN, busy_error=error if is_busy(error) else None)
         return outcome
     return SUCCESS
