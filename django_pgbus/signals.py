@@ -30,6 +30,7 @@ import asyncio
 import contextlib
 import logging
 import sys
+import threading
 import traceback
 from collections.abc import Callable
 from typing import Any, Final
@@ -50,12 +51,21 @@ on_receiver_error: Final[list[Callable[[str, BaseException], None]]] = []
 receiver_error_masks: Final[list[Callable[[BaseException, dict[str, Any]], BaseException]]] = []
 
 
+class _ThreadOptions(threading.local):
+    # A worker thread whose own database settings do not suit a project's code replaces this.
+    around_receivers: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
+
+
+this_thread: Final = _ThreadOptions()
+
+
 class Signal(dispatch.Signal):
     """A Django signal whose receivers can stop neither the sender nor each other, even with SystemExit."""
 
     def send_robust(self, sender: Any, **named: Any) -> Responses:
         """Return each receiver with its response or exception."""
-        return send_to_each(self, sender, **named)
+        with this_thread.around_receivers():
+            return send_to_each(self, sender, **named)
 
     async def asend_robust(self, sender: Any, **named: Any) -> Responses:
         """See send_robust()."""

@@ -19,10 +19,10 @@ from collections.abc import Callable, Hashable
 from concurrent.futures import Future
 from typing import Any, Final, TypeVar
 
-from django_pgbus.live import listening, sql
+from django_pgbus.live import listening
 from django_pgbus.plugins.loops import ConnectedLoop, Loop
-from django_pgbus.postgres.own_connection import BY_INDEX
-from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
+from django_pgbus.postgres.own_connection import BY_INDEX, SHORT_LOCK_WAITS
+from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.worker.loops.listener import ListenLoop
 
 T = TypeVar("T")
@@ -173,7 +173,7 @@ class Reader(ConnectedLoop):
     def connected(self) -> None:
         """Disable sequential scans. One that was planned for a small stream would stay in use as the stream grows."""
         BY_INDEX.hold()
-        sql.SHORT_LOCK_WAITS.hold()
+        SHORT_LOCK_WAITS.hold()
 
     def submit(self, function: Callable[..., Any], args: tuple[Hashable, ...]) -> Future[Any]:
         """Queue a call, and return the future of its result."""
@@ -193,7 +193,7 @@ class Reader(ConnectedLoop):
                 if self.is_loss(error):
                     future.set_result(None)
                     raise
-                if sqlstate(error) == LOCK_NOT_AVAILABLE:
+                if is_lock_timeout(error):
                     future.set_result(None)
                 else:
                     future.set_exception(error)

@@ -1,15 +1,11 @@
 """The SQL that reads jobs and streams for browsers. None of it locks a row or takes a transaction id."""
 
 from django_pgbus.postgres import Statement
-from django_pgbus.postgres.own_connection import SessionSettings
 from django_pgbus.progress.sql import READ as READ_PROGRESS
 from django_pgbus.queues.fragments import SERVER_IDENTITY
 from django_pgbus.streams.logs_sql import LogStatement
 from django_pgbus.streams.sql import SERVER
 from django_pgbus.workflows.children_sql import STORED_LINKS
-
-# All clients of a process share one connection, so a locked table must not hold it up.
-SHORT_LOCK_WAITS = SessionSettings(sql="SELECT set_config('lock_timeout', '100ms', false)")
 
 # Reads the state and progress of jobs from one snapshot, so a job that moves between tables is found exactly once.
 JOB_STATES = Statement(

@@ -69,6 +69,9 @@ BY_INDEX = SessionSettings(sql="SELECT set_config('enable_seqscan', 'off', false
 IN_INDEX_ORDER = SessionSettings(
     sql="SELECT set_config('enable_seqscan', 'off', false), set_config('enable_bitmapscan', 'off', false)"
 )
+# For a connection that serves all consumer groups or live clients of a process, so that one lock cannot hold them all up.
+SHORT_LOCK_WAITS = SessionSettings(sql="SELECT set_config('lock_timeout', '100ms', false)")
+UNLIMITED_LOCK_WAITS = SessionSettings(sql="SELECT set_config('lock_timeout', '0', false)")
 # Settings for every dedicated connection, overriding the defaults of the database or role:
 # - No idle timeout, because these sessions can be idle for a long time.
 # - No JIT. Before PostgreSQL 18 a forced plan looks so expensive that a sub-millisecond statement would be compiled for

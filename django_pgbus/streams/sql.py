@@ -23,7 +23,6 @@ expired range. Appends never wait for the statements of consumer groups.
 """
 
 from django_pgbus.postgres import Statement
-from django_pgbus.postgres.own_connection import SessionSettings
 from django_pgbus.releases.sql import IS_DEPLOYING
 
 # Checks whether this connection may consume streams. It must be to the primary, because only the primary can tell
@@ -52,10 +51,6 @@ IS_SAME_SERVER = """(
               %(server)s::text <> extract(epoch FROM pg_postmaster_start_time()) || '/'
                   || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0)
           ) IS NOT TRUE"""
-# One thread serves all groups of a process, so it must not wait long for the rows of one. A rewind locks them until its
-# caller commits.
-SHORT_LOCK_WAITS = SessionSettings(sql="SELECT set_config('lock_timeout', '100ms', false)")
-UNLIMITED_LOCK_WAITS = SessionSettings(sql="SELECT set_config('lock_timeout', '0', false)")
 
 
 # The conditions under which the sweeps have work. The worker checks those of all features in one statement.

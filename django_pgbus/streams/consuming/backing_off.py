@@ -19,7 +19,6 @@ from django_pgbus.execution import backoff, shortages
 from django_pgbus.postgres.values import storable
 from django_pgbus.streams import backoff_sql
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.streams.consuming import lock_waits
 from django_pgbus.streams.consuming.calling import scrub_of
 from django_pgbus.streams.consuming.leases import Range, Row, position_of
 from django_pgbus.streams.retry_entries import RetryEntry
@@ -81,8 +80,7 @@ def begin(consumer: Consumer, held: Range | RetryEntry, request: BackoffRequest)
     )
     for is_new, seconds in found:
         if is_new:
-            lock_waits.unlimited(
-                signals.group_backoff_started.send_robust,
+            signals.group_backoff_started.send_robust(
                 sender=None,
                 stream=consumer.stream,
                 group=consumer.group,
@@ -99,7 +97,5 @@ def end(stream: str, group: str, id: int, *, force: bool = False) -> bool:
     """
     found = backoff_sql.END_BACKOFF.tuples(group=id, force=force)
     for (seconds,) in found:
-        lock_waits.unlimited(
-            signals.group_backoff_ended.send_robust, sender=None, stream=stream, group=group, seconds=seconds
-        )
+        signals.group_backoff_ended.send_robust(sender=None, stream=stream, group=group, seconds=seconds)
     return bool(found)

@@ -13,7 +13,7 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.plugins.loops import LoopPlan
-from django_pgbus.streams.consuming import handling, keys, leases, lock_waits, routing
+from django_pgbus.streams.consuming import handling, keys, leases, routing
 from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkItem
 from django_pgbus.streams.consuming.leases import SPLIT_AFTER_CLAIMS, Range, StreamLease
 from django_pgbus.streams.retry_entries import RetryEntry
@@ -123,8 +123,7 @@ class StreamClaimer:
         if found is None:
             return False
         if found.reclaims > 0:
-            lock_waits.unlimited(
-                signals.range_reclaimed.send_robust,
+            signals.range_reclaimed.send_robust(
                 sender=self._shared.sender,
                 **self._shared.signal_args(runner, found),
                 reclaims=found.reclaims,
@@ -231,8 +230,7 @@ class StreamLoopState:
         if found.reclaims >= SPLIT_AFTER_CLAIMS:
             held = {position: key for position, key in known.items() if key is not None}
             count = leases.split(found, held, "")
-            lock_waits.unlimited(
-                signals.range_taken_apart.send_robust,
+            signals.range_taken_apart.send_robust(
                 sender=self.sender,
                 **self.signal_args(runner, found),
                 count=count,
@@ -250,7 +248,7 @@ class StreamLoopState:
         if lease.recalled or not ended:
             self.next_probe = 0.0
         if not ended:
-            lock_waits.unlimited(signals.range_lost.send_robust, sender=self.sender, **self.signal_args(runner, lease))
+            signals.range_lost.send_robust(sender=self.sender, **self.signal_args(runner, lease))
         self.schedule_progress_write(time.monotonic())
 
     @staticmethod

@@ -14,7 +14,6 @@ from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.postgres.values import first_missing, storable
 from django_pgbus.streams import key_sql
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.streams.consuming import lock_waits
 from django_pgbus.streams.consuming.calling import describe_failure, entry_of
 from django_pgbus.streams.consuming.leases import GroupId, Row
 
@@ -56,9 +55,7 @@ def keys_of(consumer: Consumer, rows: Sequence[Row]) -> dict[int, str | None]:
                 found[position] = None
                 broken.append((position, describe_failure(consumer, row, error).exc_info))
     for position, reason in broken:
-        lock_waits.unlimited(
-            signals.key_broken.send_robust, sender=None, handler=consumer.path, position=position, exception=reason
-        )
+        signals.key_broken.send_robust(sender=None, handler=consumer.path, position=position, exception=reason)
     return found
 
 

@@ -1,50 +1,50 @@
 """
 Limit for how long the thread that serves all groups of a process waits for a lock.
 
-The thread repeats its own statements later. Nothing would repeat those of a signal's receiver, so they have no limit.
+A rewind, for example, locks a group's rows until its caller commits. The thread repeats its own statements later. Nothing
+would repeat those of a signal's receiver, so they have no limit.
 """
 
 from __future__ import annotations
 
 import contextlib
-import threading
-from collections.abc import Callable
-from typing import Any, Final
+from collections.abc import Iterator
+from functools import partial
+from typing import Any
 
 from django.db import connections
+from django.db.backends.base.base import BaseDatabaseWrapper
 
+from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.streams import sql
-
-_thread: Final = threading.local()
+from django_pgbus.postgres.own_connection import SHORT_LOCK_WAITS, UNLIMITED_LOCK_WAITS
 
 
 def limit() -> None:
     """Apply the limit to this thread's dedicated connection."""
-    sql.SHORT_LOCK_WAITS.hold()
-    _thread.connection = connections[database()]
+    SHORT_LOCK_WAITS.hold()
+    signals.this_thread.around_receivers = partial(_unlimited, connections[database()])
 
 
-def unlimited(send: Callable[..., object], **named: Any) -> None:
-    """Send a signal from any thread. The limit is lifted at a receiver's first query, because most make none."""
-    connection = getattr(_thread, "connection", None)
-    if connection is None:
-        send(**named)
-        return
+@contextlib.contextmanager
+def _unlimited(connection: BaseDatabaseWrapper) -> Iterator[None]:
+    """Lift the limit at a receiver's first query, because most make none."""
     is_lifted = False
 
     def lift(execute: Any, *arguments: Any) -> Any:
         nonlocal is_lifted
         if not is_lifted:
             is_lifted = True
-            sql.UNLIMITED_LOCK_WAITS.hold()
+            UNLIMITED_LOCK_WAITS.hold()
         return execute(*arguments)
 
     connection.execute_wrappers.insert(0, lift)  # before the wrapper that carries the settings through a pooler
+    signals.this_thread.around_receivers = contextlib.nullcontext  # A nested signal must not restore the limit.
     try:
-        send(**named)
+        yield
     finally:
+        signals.this_thread.around_receivers = partial(_unlimited, connection)
         connection.execute_wrappers.remove(lift)
         if is_lifted:
             with contextlib.suppress(Exception):  # A new connection or a rollback restores the limit too.
-                limit()
+                SHORT_LOCK_WAITS.hold()

@@ -50,9 +50,8 @@ DECLARE_RETRY_SECONDS: Final = 15.0
 RESUME_RETRY_SECONDS: Final = 15.0  # seconds between checks of whether a halted group's stream is intact
 MAX_GROUP_BACKOFF_SECONDS: Final = 15.0  # the longest wait for a consumer group whose statements keep failing
 MAX_LOCKED_BACKOFF_SECONDS: Final = 1.0  # the longest wait for a consumer group whose rows are locked
-LOCK_RETRY_GAP_SECONDS: Final = (
-    0.3  # between the retries of groups that timed out, so that they leave time for the others
-)
+# The time between the retries of groups that timed out, so that they leave time for the others.
+LOCK_RETRY_GAP_SECONDS: Final = 0.3
 
 # Commit without waiting for the WAL flush. A PostgreSQL crash can then lose the latest claims and completions, and those
 # entries are handled again, as after a worker crash.
@@ -403,9 +402,9 @@ class StreamLoop(ConnectedLoop):
         """Halt a group for `reason`, or resume it if `reason` is None. Each change sends one signal."""
         named = {"stream": runner.consumer.stream, "group": runner.consumer.group}
         if reason is not None and reason != runner.refused:
-            lock_waits.unlimited(signals.group_refused.send_robust, sender=type(self), reason=reason, **named)
+            signals.group_refused.send_robust(sender=type(self), reason=reason, **named)
         elif reason is None and runner.refused is not None:
-            lock_waits.unlimited(signals.group_accepted.send_robust, sender=type(self), **named)
+            signals.group_accepted.send_robust(sender=type(self), **named)
         runner.refused = reason
 
     def _read_notifications(self) -> None:

@@ -27,7 +27,7 @@ from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.streams import retry_entries, routing_sql
 from django_pgbus.streams.consumers import Consumer, route_queue
-from django_pgbus.streams.consuming import leases, lock_waits
+from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.calling import describe_failure
 from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
 from django_pgbus.streams.consuming.leases import GroupId, Row, position_of
@@ -201,9 +201,7 @@ def _queue(consumer: Consumer, row: Row) -> str | None:
         if is_lock_timeout(error):  # The stream loop has set that limit, and tries again.
             raise
         masked = describe_failure(consumer, row, error).exc_info
-        lock_waits.unlimited(
-            signals.route_broken.send_robust, sender=None, handler=consumer.path, position=position, exception=masked
-        )
+        signals.route_broken.send_robust(sender=None, handler=consumer.path, position=position, exception=masked)
         return FALLBACK_QUEUE
 
 

@@ -6,9 +6,10 @@ import psycopg
 import pytest
 from django.db import connection, connections
 
-from django_pgbus import signals
+from django_pgbus import consume, signals
 from django_pgbus.postgres import pooler
 from django_pgbus.streams import groups
+from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import loop
 from tests.streams.producing import append, cursor, followed
 from tests.streams.races.keyed import _only_these, broken, seen, takes  # noqa: F401
@@ -175,6 +176,31 @@ def test_the_timeout_does_not_apply_to_receivers(is_pooled, monkeypatch):
     finally:
         signals.entry_failed.disconnect(receive)
         signals.range_handled.disconnect(receive)
+
+
+@pytest.mark.parametrize("is_pooled", [False, True])
+def test_the_timeout_is_lifted_in_a_transaction_and_stays_so_after_a_nested_signal(is_pooled, monkeypatch):
+    query = "SELECT current_setting('lock_timeout')"
+    timeouts = []
+
+    def receive(signal, **named):
+        if signal is signals.group_created:
+            signals.report_error("receiver", ValueError())
+        timeouts.extend(execute(query))
+
+    monkeypatch.setattr(pooler, "is_pooled", lambda connection: is_pooled or POOLED)
+    a_stream(entries=1)
+    consume("ledger", group="totals")(takes)
+    signals.group_created.connect(receive)
+    signals.loop_failed.connect(receive)
+    try:
+        with followed(consumers["ledger", "totals"]) as worker:
+            worker.until_handled(1)
+            assert timeouts == [("0",), ("0",)]
+            assert worker.session.do(execute, query) == [("100ms",)]
+    finally:
+        signals.group_created.disconnect(receive)
+        signals.loop_failed.disconnect(receive)
 
 
 def test_groups_that_timed_out_do_not_try_again_together():
