@@ -204,6 +204,35 @@ SCENARIOS_0_6_0 = {
     "duplicates_with_a_start": [],
     "external_ids": ["billing:Zoë-60"],
 }
+# What the dumps of 0.7.0 and later add, together with the above.
+JOBS_0_7_0 = {
+    **JOBS_0_6_0,
+    "holds the printer": job("FAILED", errors=["django_pgbus.exceptions.JobCancelled"]),
+    "has the reservation": job("SUCCESSFUL"),
+    "behind the reservation": job("SUCCESSFUL"),
+    "feed 1": job("SUCCESSFUL"),
+    "feed 2": job("FAILED"),  # replaced while it waited for a slot
+    "feed 3": job("SUCCESSFUL"),
+    "woken long ago": job("SUCCESSFUL", "kept past its expiry"),
+    "first of a series": job("SUCCESSFUL", {"restarted_as": ANY}),
+}
+CALLS_0_7_0 = [
+    *CALLS_0_6_0,
+    *("has the reservation", "behind the reservation", "feed 1", "feed 3"),
+    *(f"{group} {entry}" for group in ("atomic", "plain") for entry in ("a1", "a3", "d5", "e6")),
+]
+SCENARIOS_0_7_0 = {
+    **SCENARIOS_0_6_0,
+    "reserved_for": ["has the reservation"],
+    "promoted_past_the_reservation": 0,
+    "parked_in_outage": True,
+    "restarts_kept": 1,
+    "series_cancelled": True,
+    "open_ranges": [[4, 6], [4, 6]],
+    "postponed_entries": [[1, 0], [1, 0], [3, 0], [3, 0]],
+    "resumed_groups": ["plain"],
+    "lag_of_transfers": [0, 0],
+}
 
 
 def drained(release):
@@ -322,21 +351,30 @@ def test_data_written_by_0_7_0_is_migrated_and_drained():
 
     assert_outcomes(
         outcomes,
-        jobs={
-            **JOBS_0_6_0,
-            "holds the printer": job("FAILED", errors=["django_pgbus.exceptions.JobCancelled"]),
-            "has the reservation": job("SUCCESSFUL"),
-            "behind the reservation": job("SUCCESSFUL"),
-            "feed 1": job("SUCCESSFUL"),
-            "feed 2": job("FAILED"),  # replaced while it waited for a slot
-            "feed 3": job("SUCCESSFUL"),
-            "woken long ago": job("SUCCESSFUL", "kept past its expiry"),
-            "first of a series": job("SUCCESSFUL", {"restarted_as": ANY}),
-        },
+        jobs=JOBS_0_7_0,
+        calls=CALLS_0_7_0,
+        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 123, "Compensation": 0},
+        events=EVENTS_0_6_0,
+        claims=8,
+    )
+    assert outcomes["exit_code"] == 1
+    order = outcomes["calls"].index
+    assert order("has the reservation") < order("behind the reservation")
+    assert order("atomic a1") < order("atomic a3")
+    assert order("plain a1") < order("plain a3")
+    assert outcomes["scenarios"] == SCENARIOS_0_7_0
+
+
+def test_data_written_by_0_8_0_is_migrated_and_drained():
+    outcomes = drained("0.8.0")
+
+    assert_outcomes(
+        outcomes,
+        jobs=JOBS_0_7_0,
         calls=[
-            *CALLS_0_6_0,
-            *("has the reservation", "behind the reservation", "feed 1", "feed 3"),
-            *(f"{group} {entry}" for group in ("atomic", "plain") for entry in ("a1", "a3", "d5", "e6")),
+            *CALLS_0_7_0,
+            *("payout a1, attempt 7", "payout b2, attempt 7", "payout b3, attempt 1"),
+            *("payout c4, attempt 2", "payout d5, attempt 1"),
         ],
         rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 123, "Compensation": 0},
         events=EVENTS_0_6_0,
@@ -347,15 +385,17 @@ def test_data_written_by_0_7_0_is_migrated_and_drained():
     assert order("has the reservation") < order("behind the reservation")
     assert order("atomic a1") < order("atomic a3")
     assert order("plain a1") < order("plain a3")
+    assert order("payout b2, attempt 7") < order("payout b3, attempt 1")
     assert outcomes["scenarios"] == {
-        **SCENARIOS_0_6_0,
-        "reserved_for": ["has the reservation"],
-        "promoted_past_the_reservation": 0,
-        "parked_in_outage": True,
-        "restarts_kept": 1,
-        "series_cancelled": True,
-        "open_ranges": [[4, 6], [4, 6]],
-        "postponed_entries": [[1, 0], [1, 0], [3, 0], [3, 0]],
-        "resumed_groups": ["plain"],
-        "lag_of_transfers": [0, 0],
+        **SCENARIOS_0_7_0,
+        "payout_retries": [
+            [1, "ready", 6, VALUE_ERROR],
+            [2, "ready", 6, VALUE_ERROR],
+            [3, "ready", 0, ""],
+            [4, "ready", 1, VALUE_ERROR],  # The snooze used no attempt, and kept the earlier error.
+            [5, "dead", 2, VALUE_ERROR],
+        ],
+        "dead_payout": '"d5"',  # The field holds JSON text.
+        "failing_payout": {"position": 2, "failures": 6},  # Entry 1 is as old, but its first failure is recent.
+        "lag_of_payouts": 0,
     }

@@ -37,3 +37,5 @@ if os.environ["UPGRADE_APP_RELEASE"] not in {"0.1.0", "0.2.0", "0.3.0", "0.4.0",
     INSTALLED_APPS += ["app_0_6_0"]
 if os.environ["UPGRADE_APP_RELEASE"] not in {"0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"}:
     INSTALLED_APPS += ["app_0_7_0"]
+if os.environ["UPGRADE_APP_RELEASE"] not in {"0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"}:
+    INSTALLED_APPS += ["app_0_8_0"]
