@@ -16,6 +16,12 @@ def test_links_resolve() -> None:
     assert [(page, target) for page, target in links if not ((DOCS / page).parent / target).exists()] == []
 
 
+def test_the_files_to_read_exist() -> None:
+    files = re.findall(r"`([\w/]+\.py)`", text_of("architecture/core.md"))
+    assert files
+    assert [file for file in files if not (DOCS.parent / "django_pgbus" / file).exists()] == []
+
+
 def test_the_figures_of_the_readme_are_on_the_page_that_it_links() -> None:
     speed = (DOCS.parent / "README.md").read_text("utf-8").split("\n## Speed\n")[1].split("\n## ")[0]
     (target,) = LINK.findall(speed)

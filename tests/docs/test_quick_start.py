@@ -1,4 +1,4 @@
-"""The README's examples work when they are pasted into a new project."""
+"""The README's examples, and the page that continues them, work when they are pasted into a new project."""
 
 from __future__ import annotations
 
@@ -15,11 +15,16 @@ import django
 import pytest
 
 from tests.compatibility.database import configured_server, empty_database
-from tests.support.pages import BLOCK, ROOT
+from tests.support.pages import BLOCK, ROOT, blocks_of
 
 pytestmark = [pytest.mark.processes, pytest.mark.timeout(240)]
 
 CHECK = "python manage.py check --fail-level DEBUG"
+RUN_TRANSCRIPT = """
+import doctest, os
+result = doctest.testfile("transcript.txt", module_relative=False, globs={"os": os}, verbose=False)
+assert result.attempted and not result.failed
+"""
 
 
 class Project:
@@ -101,6 +106,20 @@ def test_the_examples_run_without_a_warning(project):
     assert project.run("python manage.py runworker --burst").count("Shipping order 7") == 1
 
     assert project.paste("Streams").count("Booking 1250 cents") == 1
+
+
+def test_the_queries_of_the_core_page_return_what_it_shows(configured):
+    configured.paste("Unique jobs, limits and events")
+    configured.run("python manage.py migrate")
+    for block in blocks_of("architecture/core.md"):
+        if block.language == "pycon":
+            configured.append("transcript.txt", block.text)
+        elif block.language == "console":
+            command = block.text.removeprefix("$ ")
+            configured.append("transcript.txt", f">>> assert os.system({command!r}) == 0")
+
+    output = configured.run(f"python manage.py shell --no-imports -c {shlex.quote(RUN_TRANSCRIPT)}")
+    assert sorted(re.findall(r"Shipping order (\d)", output)) == ["1", "2", "3", "4", "5", "6"]
 
 
 @pytest.mark.release
