@@ -186,6 +186,9 @@ class Constraints:
             # If the job is discarded, this flag stays set until its `on_failure` task has been enqueued.
             document["on_failure_pending"] = True
             requires |= {requirements.ON_FAILURE}
+        # SQL searches this JSON as text, so keep the default spacing of `json.dumps()`. `duplicates_index()`, `PARK`, the
+        # trigger for ordered slots and `failure_tasks/sql.py` depend on it. The index also needs each rule to begin with
+        # "key" and then "name", which is the order of the fields of `Bound`.
         if requires:
             return json.dumps([sorted(requires), document])
         return json.dumps(document) if document else None

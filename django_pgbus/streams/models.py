@@ -236,10 +236,9 @@ class EntryException(models.Model):
 
 class RoutedEntry(models.Model):
     """
-    Records that a job was enqueued for an entry beyond the consumer group's saved position, so that it gets no second job.
+    An entry to skip beyond its group's saved position: it already has a job, or it overtook one that waits for its key.
 
-    It also records an entry of a leased range that was handled ahead of one that waits for its key. The row is deleted
-    once the group's position passes the entry.
+    The row is deleted once the group's position passes the entry.
     """
 
     pk = models.CompositePrimaryKey("group", "position")

@@ -105,12 +105,14 @@ class Recipes(TestCase):
         self.assertJSONEqual(views.activity(request).content, {"export": None, "pending_posts": []})
 
     def test_once_in_a_period(self):
-        for address in ("a@example.com", "a@example.com", "b@example.com"):
-            tasks.welcome_at_most_daily(address)
+        ann = User.objects.create_user("ann", "a@example.com")
+        bob = User.objects.create_user("bob", "b@example.com")
+        for user in (ann, ann, bob):
+            tasks.welcome_at_most_daily(user)
             run_enqueued()
         self.assertEqual([message.to for message in mail.outbox], [["a@example.com"], ["b@example.com"]])
         run_enqueued(include_delayed=True)
-        tasks.welcome_at_most_daily("a@example.com")
+        tasks.welcome_at_most_daily(ann)
         run_enqueued()
         self.assertEqual(len(mail.outbox), 3)
 
