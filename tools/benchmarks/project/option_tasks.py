@@ -31,19 +31,19 @@ def plain(number: int) -> None:
     insert_row(number)
 
 
-@limits_concurrency(to=1, key=lambda number: "shared")
+@limits_concurrency(to=1, key=lambda number: "limit_1")
 @task
 def limit_1(number: int) -> None:
     insert_row(number)
 
 
-@limits_concurrency(to=1, key=lambda number: "shared", ordered=True)
+@limits_concurrency(to=1, key=lambda number: "ordered", ordered=True)
 @task
 def ordered(number: int) -> None:
     insert_row(number)
 
 
-@limits_concurrency(to=4, key=lambda number: "shared")
+@limits_concurrency(to=4, key=lambda number: "limit_4")
 @task
 def limit_4(number: int) -> None:
     insert_row(number)
@@ -72,7 +72,7 @@ def waiting(number: int) -> None:
     insert_row(number)
 
 
-@limits_concurrency(to=24, key=lambda number: "shared")
+@limits_concurrency(to=24, key=lambda number: "lone_tenant")
 @task
 def lone_tenant(number: int) -> None:
     time.sleep(WAIT_SECONDS)
