@@ -13,6 +13,7 @@ import pytest
 import dev as dev_script
 from django_pgbus.embedded import EmbeddedPostgresError, find_binaries
 from tests.settings import temporary_server_directory
+from tools.benchmarks.publish import summarize
 
 ROOT = Path(__file__).parents[2]
 SEED = os.environ.get("PGBUS_TEST_SEED", "1")
@@ -95,6 +96,19 @@ def test_bench_everyday_measures_each_system_and_skips_missing_peers(postgres_pr
         assert min(result["median"][f"{system}_{name}"] for name in ("20_worker_ms", "100_server_ms")) > 0
     assert result["ratios"]["pgbus_20_cpu_vs_bare"] > 0
     assert {version.partition(":")[0] for version in result["settings"]["versions"].values()} == {"skipped"}
+
+
+@pytest.mark.release
+@pytest.mark.processes
+@pytest.mark.timeout(300)
+def test_bench_measures_the_cost_of_an_enqueue_a_network_and_a_start(postgres_programs):
+    options = ("--runs=1", "--jobs=2", "--parts=cpu,kinds")
+    parts = dev_json("bench", "all", "--only=enqueue,network,startup", *options)["parts"]
+    assert parts["enqueue"]["checks"] == {"wrongly_parked": 0}
+    assert parts["network"]["checks"] == {"doubled": 0, "failed": 0}
+    assert parts["startup"]["median"]["pgbus_checks_mb"] > parts["startup"]["median"]["bare_checks_mb"]
+    for part in parts.values():
+        assert min(summarize(part)["figures"].values()) > 0
 
 
 @pytest.mark.release

@@ -60,6 +60,7 @@ MAX_RUNS: Final = {
     "workflows": SOME,
     "batch": SOME,
     "preload": SOME,
+    "startup": SOME,
     "gil": SOME,
     "events": SOME,
     "relay": None,

@@ -11,7 +11,9 @@ from __future__ import annotations
 import contextlib
 import os
 import secrets
+import statistics
 import tempfile
+import timeit
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -38,6 +40,11 @@ TOLD: Final = ("server_version", *SETTINGS, "autovacuum_naptime")
 def socket_path(connection: psycopg.Connection[Any]) -> str:
     """Return the path of the Unix socket that a connection uses."""
     return f"{connection.info.host}/.s.PGSQL.{connection.info.port}"
+
+
+def round_trip_ms(connection: psycopg.Connection[Any]) -> float:
+    """Return the median time of an empty query."""
+    return 1000 * statistics.median(timeit.repeat(lambda: connection.pgconn.exec_(b""), number=1, repeat=25))
 
 
 class Store(Protocol):

@@ -10,6 +10,9 @@ The peers send through their own calls, one job in one transaction, and by the t
 another, each in a fresh database. django-tasks-db and Celery have no call that sends many, so they have no `many`. Celery
 writes to Redis, which answers before the job is on a disk. PgQueuer, Oban and Procrastinate wake workers by a trigger or a
 NOTIFY of the same transaction, which costs nothing yet with one client (P8 is about many).
+
+`--parts cpu` instead measures the CPU time of one call, in the caller and its PostgreSQL session. KIND_persistent_ms
+and KIND_new_ms are medians of `--jobs` calls. A new connection has already run one query; `connect_ms` covers both.
 """
 
 from __future__ import annotations
@@ -23,10 +26,13 @@ from tools.benchmarks.report import Report
 from tools.benchmarks.systems import OURS
 
 SECONDS = 2.0  # for each way and run
+ROUNDS = 50  # calls of each kind, for the part `cpu`
 PROJECT = "tools.benchmarks.project"
 
 
 def run(bench: Bench) -> Report:
+    if "cpu" in bench.parts:
+        return cpu(bench)
     seconds = bench.seconds or SECONDS
     runs: list[dict[str, Any]] = []
     lost = 0
@@ -60,4 +66,25 @@ def run(bench: Bench) -> Report:
         ratios=ratios,
         goals=reached("enqueue", P5=ratios["single_vs_bare"], P5__many=ratios["many_vs_bare"]),
         checks={"lost": lost},
+    )
+
+
+def cpu(bench: Bench) -> Report:
+    if not bench.server.process:
+        raise SystemExit("The part `cpu` needs a local PostgreSQL server on a Unix socket. Unset DATABASE_URL.")
+    rounds = bench.jobs or ROUNDS
+    runs = []
+    wrongly_parked = 0
+    for _ in bench.each_run():
+        with bench.server.fresh("pgbus", bench.install_ours) as database:
+            database.settle()
+            found = OURS.run(bench.counters, database, "measure", rounds, module=f"{PROJECT}.enqueue_costs")
+            # Only `limited_full` parks a job: one in each round, with each kind of connection.
+            wrongly_parked += abs(database.value("SELECT count(*) FROM pgbus_blocked_executions") - 2 * rounds)
+        runs.append({name: rounded(value, 2) for name, value in found.items()})
+    return Report(
+        bench=bench.name,
+        settings=bench.settings(parts=["cpu"], rounds=rounds),
+        runs=bench.in_calm(runs),
+        checks={"wrongly_parked": wrongly_parked},
     )

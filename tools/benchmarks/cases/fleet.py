@@ -49,7 +49,13 @@ def run(bench: Bench) -> Report:
             {f"{name}_{size}": value for size in sizes for name, value in measure(bench, server, size, entries).items()}
             for _ in bench.each_run(server.process)
         ]
-    settings = {"groups": GROUPS, "entries": entries, "runs": bench.runs, **machine.describe()}
+    settings = {
+        "groups": GROUPS,
+        "entries": entries,
+        "runs": bench.runs,
+        **machine.describe(),
+        "others_used": bench.noise,
+    }
     return Report(bench=bench.name, settings=settings, runs=bench.in_calm(runs))
 
 

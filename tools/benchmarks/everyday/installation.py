@@ -13,11 +13,9 @@ import os
 import random
 import shlex
 import signal
-import statistics
 import subprocess
 import tempfile
 import time
-import timeit
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
@@ -33,7 +31,7 @@ from tools.benchmarks.everyday.queues import PROJECT, Queue
 from tools.benchmarks.figures import percentile
 from tools.benchmarks.latency_relay import HOST, LatencyRelay
 from tools.benchmarks.redis import Redis
-from tools.benchmarks.server import socket_path
+from tools.benchmarks.server import round_trip_ms, socket_path
 from tools.benchmarks.systems import ROOT
 
 POSTGRES: Final = {"fsync": "on", "synchronous_commit": "on", "full_page_writes": "on", "shared_buffers": "128MB"}
@@ -224,7 +222,7 @@ class Installation:
         """Return the median time of an empty query at the address that the worker uses."""
         database = self._settings["database"]
         with psycopg.connect(host=database["HOST"], port=database["PORT"], user=database["USER"]) as connection:
-            return 1000 * statistics.median(timeit.repeat(lambda: connection.pgconn.exec_(b""), number=1, repeat=25))
+            return round_trip_ms(connection)
 
     def _relay_to(self, path: str) -> int:
         self._relays.append(relay := LatencyRelay(path, self.latency))

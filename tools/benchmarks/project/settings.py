@@ -20,6 +20,7 @@ INSTALLED_APPS = [
     "django_pgbus",
     *(["tools.benchmarks.project.followed"] if "BENCH_STREAMS" in os.environ else []),
     *(["tools.benchmarks.project.fleet"] if "BENCH_GROUPS" in os.environ else []),
+    *(["tools.benchmarks.project.distant"] if "BENCH_DISTANT" in os.environ else []),
 ]
 DATABASES = {
     "default": {

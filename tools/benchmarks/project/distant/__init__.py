@@ -1,0 +1,1 @@
+"""An app with the handlers of `network --parts kinds`."""
