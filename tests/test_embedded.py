@@ -317,3 +317,28 @@ def test_a_wrong_program_folder_gives_a_clear_error(tmp_path, monkeypatch):
     monkeypatch.setenv("PGBUS_PG_BIN", str(tmp_path))
     with pytest.raises(EmbeddedPostgresError, match="that folder has no initdb"):
         EmbeddedPostgres(tmp_path / "pg")
+
+
+INTERRUPTED_USER = """
+import os, signal, sys
+from django_pgbus.embedded import EmbeddedPostgres
+step = getattr(EmbeddedPostgres, sys.argv[2])
+def step_then_ctrl_c(*arguments):
+    step(*arguments)
+    os.killpg(0, signal.SIGINT)
+setattr(EmbeddedPostgres, sys.argv[2], step_then_ctrl_c)
+signal.signal(signal.SIGINT, signal.default_int_handler)
+EmbeddedPostgres(sys.argv[1], keep=False).start(fsync="off")
+"""
+
+
+@pytest.mark.processes
+@pytest.mark.parametrize("step", ["_start_watcher", "_launch"])
+def test_ctrl_c_during_the_start_leaves_nothing_behind(folder: Path, step: str) -> None:
+    command = [sys.executable, "-c", INTERRUPTED_USER, str(folder), step]
+    user = subprocess.run(command, cwd=ROOT, capture_output=True, start_new_session=True)
+    try:
+        assert user.returncode == -signal.SIGINT, user.stderr
+        until(lambda: not folder.exists(), pause=0.02)
+    finally:
+        EmbeddedPostgres(folder).stop()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -97,11 +98,11 @@ class EmbeddedPostgres:
         """
         with self._locked():
             self._check_version()
+            self._join()  # This comes first, so that the watcher also cleans up after an interrupted start.
             if not self.answers():
                 if not self.cluster.exists():
                     self._create_cluster()
                 self._launch(settings)
-            self._join()
         return self
 
     def stop(self, mode: str = "fast") -> None:
@@ -267,7 +268,9 @@ class EmbeddedPostgres:
         os.set_inheritable(lock, True)
         null = [(os.POSIX_SPAWN_OPEN, number, os.devnull, os.O_RDWR, 0) for number in (0, 1, 2)]
         command = [sys.executable, "-BIS", WATCHER_SCRIPT, str(self.folder), "keep" if self.keep else "delete"]
-        os.posix_spawn(sys.executable, command, {**os.environ, "PGBUS_PG_BIN": str(self.binaries)}, file_actions=null)
+        environment = {**os.environ, "PGBUS_PG_BIN": str(self.binaries)}
+        # Ctrl-C would reach the watcher until it has left the terminal's session.
+        os.posix_spawn(sys.executable, command, environment, file_actions=null, setsigmask=[signal.SIGINT])
 
     def stop_when_unused(self) -> None:
         """
