@@ -33,9 +33,12 @@ import importlib.util
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import sysconfig
+import threading
+import time
 
 ROOT = os.path.dirname(os.path.abspath(__file__))
 VENV = os.path.abspath(os.environ.get("PGBUS_VENV") or os.path.join(ROOT, ".venv"))
@@ -45,6 +48,7 @@ OLDEST = (3, 11)
 NEWER = ("python3.15", "python3.14", "python3.13", "python3.12", "python3.11")
 PIP = "pip>=25.1"  # the first version that supports dependency groups
 CONDAS = ("micromamba", "mamba", "conda")
+CONDA_STOP_SECONDS = 5
 POSTGRES = "postgresql=18"
 FREE_THREADED = "--free-threaded"
 FREE_THREADED_PYTHON, FREE_THREADED_PACKAGE = "python3.14t", "python-freethreading=3.14"
@@ -60,6 +64,10 @@ SYSTEM_POSTGRES = (
     "/usr/pgsql-*/bin/initdb",
     "/opt/homebrew/opt/postgresql@*/bin/initdb",
 )
+UNFINISHED = ".unfinished.lock"  # suffix of a file that exists beside an environment while it is being changed
+INTERRUPTED = "Interrupted.\n"
+
+interrupted = threading.Event()  # Only the main thread gets a KeyboardInterrupt.
 
 # command: (extras, dependency group, steps to run, environment)
 COMMANDS = {
@@ -103,6 +111,8 @@ def main(arguments):
         return 1
     extras, group, steps, environment = COMMANDS[arguments[0]]
     python = PYTHON
+    real_stderr = os.dup(2)
+    handle_ctrl_c()
     with install_lock():
         if FREE_THREADED in arguments:
             arguments = [argument for argument in arguments if argument != FREE_THREADED]
@@ -126,10 +136,67 @@ def main(arguments):
             without_gil = [sys.executable, "dev.py", "test", FREE_THREADED, "-m", IN_ONE_PROCESS]
             return run_all([[*steps[0], "--all"], without_gil], environment)
         print("Skipping the free-threaded tests, which need {} or micromamba.".format(FREE_THREADED_PYTHON))
+    if arguments[0] == "run":  # The program may be a shell, which continues after Ctrl-C.
+        os.dup2(real_stderr, 2)
     if len(steps) == 1:
         sys.stdout.flush()
         os.execve(python, steps[0] + arguments[1:], environment)  # exec, so that the command receives signals directly
     return run_all(steps, environment)
+
+
+def handle_ctrl_c():
+    """
+    Make Ctrl-C print one line.
+
+    Ctrl-C reaches every program that we start, and their children. Each Python among them would print a traceback, also
+    while it is still starting. So they all share a stderr that leads through a relay process, which outlives our exec.
+    """
+    if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:  # as in a background job of a shell script
+        return
+    sys.excepthook = report_exception
+    signal.signal(signal.SIGINT, raise_interrupt)
+    reader, writer = os.pipe()
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])  # until the relay has its own handler
+    if os.fork() == 0:
+        try:
+            os.close(writer)
+            relay_until_interrupted(reader)
+        finally:
+            os._exit(0)
+    os.dup2(writer, 2)
+    os.close(reader)
+    os.close(writer)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])
+
+
+def raise_interrupt(*received):
+    """Handle SIGINT as Python does, and tell the other thread."""
+    interrupted.set()
+    raise KeyboardInterrupt
+
+
+def report_exception(kind, error, traceback):
+    """Print an uncaught exception. After Ctrl-C, Python then ends by SIGINT, so that a calling script stops too."""
+    if kind is KeyboardInterrupt:
+        sys.stderr.write(INTERRUPTED)
+    else:
+        sys.__excepthook__(kind, error, traceback)
+
+
+def relay_until_interrupted(reader):
+    """Copy a pipe to stderr, and discard what arrives after Ctrl-C. Return once every writer has closed the pipe."""
+
+    def mute(*received):
+        os.write(2, INTERRUPTED.encode())
+        os.dup2(os.open(os.devnull, os.O_WRONLY), 2)
+
+    os.closerange(0, 2)
+    signal.signal(signal.SIGINT, mute)
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)  # The programs need their stderr while they shut down.
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])
+    for data in iter(lambda: os.read(reader, 65536), b""):
+        sys.stderr.buffer.write(data)
+        sys.stderr.buffer.flush()
 
 
 def parallel_options(arguments):
@@ -163,7 +230,11 @@ def run_all(steps, environment):
     worst = 0
     for step in steps:
         print("$ " + " ".join(step[2:]), flush=True)
-        worst = subprocess.call(step, env=environment) or worst
+        process = subprocess.Popen(step, env=environment)
+        try:
+            worst = process.wait() or worst
+        finally:
+            process.wait()  # After Ctrl-C, subprocess.call() would kill pytest before it has stopped its workers.
     return worst
 
 
@@ -184,15 +255,32 @@ def install_lock():
     os.close(lock)
 
 
+@contextlib.contextmanager
+def changing(venv):
+    """Leave a mark if the block is interrupted, because pip can take a half-written package for an installed one."""
+    open(venv + UNFINISHED, "w").close()
+    try:
+        yield
+    finally:
+        if not interrupted.is_set():
+            os.remove(venv + UNFINISHED)
+
+
+def is_usable(venv):
+    """Return whether this environment can be kept. Otherwise it must be created again."""
+    return not os.path.exists(venv + UNFINISHED) and runs(os.path.join(venv, "bin", "python"))
+
+
 def set_up(extras, group, needs_postgres):
     """Install the Python packages and PostgreSQL at the same time. Return the variables that select the PostgreSQL."""
     from concurrent.futures import ThreadPoolExecutor
 
-    python = None if runs(PYTHON) else base_python()  # This comes first, because two conda processes share a cache.
+    python = None if is_usable(VENV) else base_python()  # This comes first, because two conda processes share a cache.
     with ThreadPoolExecutor(1) as thread:
         postgres = thread.submit(find_postgres) if needs_postgres else None
         if python:
-            make_venv(python)
+            with changing(VENV):
+                make_venv(python)
         install(extras, group)
     extra, variables = postgres.result() if postgres else ("", {})
     if extra:
@@ -204,20 +292,22 @@ def set_up_free_threaded(group):
     """Install a second environment, and check that its GIL is off. Return its interpreter and the variables to set."""
     venv = VENV + "-free-threaded"
     python, stamp = os.path.join(venv, "bin", "python"), os.path.join(venv, ".pgbus-" + group)
-    if not runs(python):
+    if not is_usable(venv):
         base = FREE_THREADED_PYTHON
         if not runs(base):
             if not install_from_conda_forge(FREE_THREADED_PACKAGE, venv + "-python"):
                 sys.exit("{} needs {} on PATH, or micromamba to install it.".format(FREE_THREADED, base))
             base = os.path.join(venv + "-python", "bin", base)
-        if subprocess.call([base, "-m", "venv", "--clear", venv]):
-            sys.exit("The virtual environment {} could not be created.".format(venv))
+        with changing(venv):
+            if subprocess.call([base, "-m", "venv", "--clear", venv]):
+                sys.exit("The virtual environment {} could not be created.".format(venv))
     extra, variables = find_postgres()
     extras = ",".join(filter(None, ["pool", extra]))
     if read(stamp) != fingerprint(extras):
         print("Setting up {} (a minute or two the first time) ...".format(venv), flush=True)
         pure_python = [name.replace("psycopg[binary,", "psycopg[") for name in requirements(group)]
-        pip("install", "--no-compile", "-e", ".[{}]".format(extras), *pure_python, by=python)
+        with changing(venv):
+            pip("install", "--no-compile", "-e", ".[{}]".format(extras), *pure_python, by=python)
         with open(stamp, "w") as file:
             file.write(fingerprint(extras))
     if subprocess.call([python, "-c", GIL_CHECK]):
@@ -245,10 +335,11 @@ def install(extras, group):
     print("Setting up {} for `{}` (a minute or two the first time) ...".format(VENV, group), flush=True)
     if not os.access(VENV, os.W_OK):
         sys.exit("{} belongs to another user. Delete it, or set PGBUS_VENV to a folder of yours.".format(VENV))
-    update_pip()
-    pins = ["--constraint", os.path.abspath(CONSTRAINTS)] if CONSTRAINTS else []
-    # Compiling every module takes longer than the rest of the installation, and most are never imported.
-    pip("install", "--no-compile", "-e", ".[{}]".format(extras), "--group", group, *pins)
+    with changing(VENV):
+        update_pip()
+        pins = ["--constraint", os.path.abspath(CONSTRAINTS)] if CONSTRAINTS else []
+        # Compiling every module takes longer than the rest of the installation, and most are never imported.
+        pip("install", "--no-compile", "-e", ".[{}]".format(extras), "--group", group, *pins)
     with open(stamp, "w") as file:
         file.write(wanted)
 
@@ -284,7 +375,8 @@ def base_python():
     folder = "{}-python-{}".format(VENV, version)
     if not is_optimized and install_from_conda_forge("python=" + version, folder):
         return os.path.join(folder, "bin", "python3")
-    return sys.executable
+    # An activated environment is about to be deleted, with its link to the interpreter.
+    return os.path.realpath(sys.executable) if sys.prefix != sys.base_prefix else sys.executable
 
 
 def make_venv(python):
@@ -323,7 +415,7 @@ def find_postgres():
 
 def report_postgres(choice):
     """Say which PostgreSQL was chosen. This goes to stderr, because some commands write data to stdout."""
-    print("PostgreSQL: {}.".format(choice), file=sys.stderr, flush=True)
+    sys.stderr.write("PostgreSQL: {}.\n".format(choice))  # One write, because another thread prints too.
 
 
 def major_of(initdb):
@@ -342,11 +434,26 @@ def install_from_conda_forge(package, folder):
     if conda and not os.path.exists(stamp):
         shutil.rmtree(folder, ignore_errors=True)
         options = ["--yes", "--quiet", "--prefix", folder, "--override-channels", "--channel", "conda-forge"]
-        if subprocess.call([conda, "create", *options, package], stdout=subprocess.DEVNULL, umask=0o022):
+        if run_conda([conda, "create", *options, package]):
             print("{} could not install {}; looking for another build.".format(conda, package), file=sys.stderr)
             return False
         open(stamp, "w").close()
     return bool(conda)
+
+
+def run_conda(command):
+    """Return conda's exit code. After Ctrl-C, stop conda and raise in any thread, so that the folder gets no stamp."""
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, umask=0o022) as process:
+        try:
+            while process.poll() is None and not interrupted.is_set():
+                time.sleep(0.1)
+        finally:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(CONDA_STOP_SECONDS)
+            process.kill()
+    if interrupted.is_set():
+        raise KeyboardInterrupt
+    return process.returncode
 
 
 def update_pip():
