@@ -11,6 +11,7 @@ from django_pgbus.models import Message
 from django_pgbus.queues import leases
 from django_pgbus.queues.claimer import Claimer
 from tests.settings import server_is_shared
+from tests.support.privileges import skip_unless_superuser
 from tests.support.queueing import COMMITTED, LEASE, claim, holding, long_server_uptime, put  # noqa: F401
 from tests.support.sessions import execute, sessions
 
@@ -29,6 +30,7 @@ def updates(worker):
 
 
 def test_claims_and_heartbeats_are_hot_updates():
+    skip_unless_superuser(to="reset statistics")
     line = Claimer()
     with sessions() as worker:
         put(1000)
@@ -43,6 +45,7 @@ def test_claims_and_heartbeats_are_hot_updates():
 
 
 def test_without_the_fillfactor_they_are_not_hot_updates():
+    skip_unless_superuser(to="reset statistics")
     with sessions() as worker:
         worker.sql("ALTER TABLE pgbus_messages SET (fillfactor = 100)")
         try:

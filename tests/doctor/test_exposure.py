@@ -4,6 +4,7 @@ import pytest
 
 from django_pgbus.doctor import permissions
 from django_pgbus.plugins.findings import Grade
+from tests.support.privileges import skip_unless_superuser
 from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db  # The rollback also removes the roles.
@@ -15,6 +16,7 @@ def grades():
 
 @pytest.mark.parametrize("grantees", ["anon, authenticated", "authenticated", "PUBLIC"])
 def test_the_remedy_closes_the_tables_that_are_open_to_visitors(grantees):
+    skip_unless_superuser(to="create a role")
     execute("CREATE ROLE anon; CREATE ROLE authenticated; CREATE TABLE shop_public ()")
     assert grades() == [Grade.OK]
     execute(f"GRANT ALL ON ALL TABLES IN SCHEMA public TO {grantees}")

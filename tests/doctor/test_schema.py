@@ -18,6 +18,7 @@ from tests.doctor.support import complaint, complaints
 from tests.doctor.support import healthy as healthy
 from tests.support.factories import NoopMessageFactory, SubscriptionFactory
 from tests.support.following import a_group, a_stream
+from tests.support.privileges import skip_unless_superuser
 from tests.support.sessions import execute
 
 pytestmark = [
@@ -105,6 +106,7 @@ def test_the_suggested_sql_restores_a_foreign_key_and_its_index(healthy):
 
 
 def test_an_invalid_pgbus_index_fails(healthy):
+    skip_unless_superuser(to="change the catalog")
     execute("UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'pgbus_archive_finished'::regclass")
     found = complaint("tables", "pgbus_archive_finished")
     assert found.grade is Grade.FAIL

@@ -15,6 +15,7 @@ from django_pgbus.postgres.listen import Listener
 from tests.doctor.support import complaint, complaints, findings
 from tests.doctor.support import healthy as healthy
 from tests.support.following import a_stream
+from tests.support.privileges import skip_unless_superuser
 from tests.support.sessions import execute
 
 pytestmark = [
@@ -40,6 +41,8 @@ pytestmark = [
 def test_a_harmful_server_setting_is_named(healthy, session_options, setting, value, grade, text):
     if not execute("SELECT 1 FROM pg_settings WHERE name = %s", [setting]):
         pytest.skip(f"this PostgreSQL has no {setting}")
+    if setting.startswith("track_"):
+        skip_unless_superuser(to=f"set {setting}")
     session_options(f"-c {setting}={value} -c jit=on")
 
     found = complaint("settings", setting)
@@ -131,6 +134,7 @@ ROLE = "pgbus_doctor_reader"
 @pytest.fixture
 def as_reader(session_options):
     """Let the doctor be a role that may read, and little more."""
+    skip_unless_superuser(to="create a role")
     execute(f"DROP ROLE IF EXISTS {ROLE}")
     execute(f"CREATE ROLE {ROLE}")
     execute(f"GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO {ROLE}")

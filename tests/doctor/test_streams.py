@@ -225,6 +225,8 @@ class TestStalled:
         assert "Entry 1 failed" in only(look(), "ledger/totals")[1]
 
     def test_a_prepared_transaction_that_blocks_a_position_is_named(self, look: Look) -> None:
+        if execute("SHOW max_prepared_transactions") == [("0",)]:
+            pytest.skip("The server has max_prepared_transactions = 0.")
         ledger = a_stream()
         a_group()
         for text in ("BEGIN", f"INSERT INTO {log(ledger)} (payload) VALUES ('1')", "PREPARE TRANSACTION 'left behind'"):

@@ -19,6 +19,7 @@ from django_pgbus.schedules.registry import registry
 from django_pgbus.tasks import lookup
 from tests.schedules.support import empty_registry, other, plain  # noqa: F401
 from tests.support import stored
+from tests.support.privileges import skip_unless_superuser
 from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db
@@ -49,6 +50,7 @@ def test_task_modules_are_imported_silently_and_only_for_a_backend(
 
 
 def test_missing_grant_is_reported_by_the_doctor_and_by_migrate():
+    skip_unless_superuser(to="create a role")
     role = f"migrator_{uuid.uuid4().hex}"
     execute(f"CREATE ROLE {role}")
     for kind in ("TABLES", "SEQUENCES"):

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import psycopg
+import pytest
 from django.db import connection
 from psycopg import sql
 
@@ -72,6 +73,8 @@ def limited_role(connections: int) -> Iterator[dict[str, str]]:
     """Yield the login of a role that has the rights of the tables' owner. A superuser would ignore the limit."""
     login = {"USER": f"site_{secrets.token_hex(4)}", "PASSWORD": secrets.token_hex(8)}
     with connect("postgres") as server:
+        if server.info.parameter_status("is_superuser") == "off":
+            pytest.skip("Needs a superuser to create a role.")
         role, owner = sql.Identifier(login["USER"]), sql.Identifier(server.info.user)
         create = sql.SQL("CREATE ROLE {} LOGIN PASSWORD {} CONNECTION LIMIT {} IN ROLE {}")
         server.execute(create.format(role, login["PASSWORD"], connections, owner))

@@ -13,6 +13,7 @@ from django.db.backends.postgresql.base import DatabaseWrapper
 from django_pgbus.execution import backoff, shortages
 from django_pgbus.streams.consuming import backing_off
 from django_pgbus.worker import stats
+from tests.support.privileges import skip_unless_superuser
 from tests.support.running import a_worker
 from tests.support.sessions import execute
 from tests.support.waiting import TIMEOUT_SECONDS, until
@@ -63,6 +64,7 @@ def _short_waits(monkeypatch):
 @pytest.fixture
 def role(transactional_db, configure):
     """Make the worker's threads log in as a role that can be limited."""
+    skip_unless_superuser(to="create a role")
     execute(f"CREATE ROLE {ROLE} LOGIN PASSWORD 'secret' IN ROLE pg_read_all_data, pg_write_all_data")
     configure(USER=ROLE, PASSWORD="secret")
     yield

@@ -17,6 +17,7 @@ from django.db.backends.signals import connection_created
 from django_pgbus import enqueue_many, task
 from django_pgbus.streams import logs
 from tests.support.following import a_group, a_stream, empty_registries
+from tests.support.privileges import skip_unless_superuser
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker, run_burst
 from tests.support.sessions import execute
@@ -163,6 +164,7 @@ def run_overlapping(change, read):
 
 @pytest.mark.usefixtures("_each_lifetime")
 def test_session_state_does_not_reach_the_next_job():
+    skip_unless_superuser(to="switch roles")
     changes = [*([sql] for sql in CHANGES), ["change through psycopg"], ["leave a cursor"], ["change", "close"]]
     run_in_order(does, *(call for change in changes for call in (change, ["look"])))
     assert seen == [execute(SESSION)] * len(changes)

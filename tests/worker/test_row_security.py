@@ -8,6 +8,7 @@ import pytest
 from django.db import connection
 
 from django_pgbus.worker.migration_wait import MISSING_PRIVILEGES
+from tests.support.privileges import skip_unless_superuser
 
 
 @pytest.mark.django_db
@@ -21,6 +22,7 @@ from django_pgbus.worker.migration_wait import MISSING_PRIVILEGES
     ],
 )
 def test_a_command_without_a_policy_counts_as_a_missing_privilege(policy, missing):
+    skip_unless_superuser(to="create a role")
     role = f"worker_{secrets.token_hex(4)}"
     with connection.cursor() as cursor:
         cursor.execute(f"CREATE ROLE {role}")

@@ -22,6 +22,7 @@ from django_pgbus.worker import sequences
 from tests.jobs import noop
 from tests.schedules.rows import no_schedules_in_code
 from tests.streams.logs import age, declared, made, numbers, payloads  # noqa: F401
+from tests.support.privileges import skip_unless_superuser
 from tests.support.queueing import claim, complete, put
 from tests.support.sessions import execute, sessions
 
@@ -49,6 +50,7 @@ DEFINITION = """
 
 @pytest.fixture(autouse=True)
 def _role(transactional_db):
+    skip_unless_superuser(to="create a role")
     execute(f"CREATE ROLE {ROLE}")
     yield
     execute(f"DROP OWNED BY {ROLE}")

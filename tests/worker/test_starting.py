@@ -24,6 +24,7 @@ from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 from django_pgbus.worker.supervisor import exit_codes
 from django_pgbus.worker.supervisor.http_health import HealthServer, SupervisorStatus
 from django_pgbus.worker.supervisor.reported_state import ReportedState
+from tests.support.privileges import skip_unless_superuser
 from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute
 from tests.worker.health import FINE, slot
@@ -94,6 +95,7 @@ def test_only_a_refusal_ends_the_wait(message, is_login_failure):
 @COMMITTED
 @pytest.mark.needs_session("it sets a role for the session")
 def test_a_role_without_privileges_is_refused(monkeypatch, wishes):
+    skip_unless_superuser(to="switch roles")
     run._await_database(wishes)
     with monkeypatch.context() as limited:
         limited.setitem(connection.settings_dict["OPTIONS"], "assume_role", "pg_read_all_data")

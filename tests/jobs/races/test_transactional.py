@@ -17,6 +17,7 @@ from django_pgbus.postgres import Statement
 from django_pgbus.queues import leases
 from tests.jobs.races import effects
 from tests.support.mutations import fails_if, without_code
+from tests.support.privileges import skip_unless_superuser
 from tests.support.queueing import (
     COMMITTED,
     LEASE,
@@ -197,6 +198,7 @@ def test_a_conflict_that_does_not_end_is_a_failed_attempt(job):
 
 
 def test_a_real_deadlock_runs_again(job):
+    skip_unless_superuser(to="set deadlock_timeout")
     _, delivery = job
     execute("INSERT INTO pgbus_test_effects VALUES (100), (200)")
     lock = "SELECT 1 FROM pgbus_test_effects WHERE value = %s FOR UPDATE"

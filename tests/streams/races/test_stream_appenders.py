@@ -15,6 +15,7 @@ from tests.processes.server import SETTINGS, own_server
 from tests.streams.producing import append, append_in_vain, begin_to_append, cursor, followed, polls, take_id
 from tests.support.following import Claimer, a_group, a_stream, empty_registries
 from tests.support.mutations import fails_if, mutated_statement, without, without_code
+from tests.support.privileges import skip_unless_superuser
 from tests.support.queueing import COMMITTED
 from tests.support.sessions import execute, sessions
 
@@ -218,6 +219,7 @@ def test_an_appender_is_not_given_the_id_of_a_transaction_that_it_waits_for(stre
 @pytest.mark.needs_session("it sets the role")
 @fails_if(without("APPENDERS", ("WHERE pid IS", "JOIN pg_stat_activity USING (pid) WHERE state <> '' AND pid IS")))
 def test_a_role_that_cannot_see_other_sessions_waits_for_them(stream, read):
+    skip_unless_superuser(to="create a role")
     role = f"pgbus_test_{uuid.uuid4().hex}"
     execute(f"CREATE ROLE {role} IN ROLE pg_read_all_data, pg_write_all_data")
     try:
