@@ -65,6 +65,8 @@ SYSTEM_POSTGRES = (
     "/opt/homebrew/opt/postgresql@*/bin/initdb",
 )
 UNFINISHED = ".unfinished.lock"  # suffix of a file that exists beside an environment while it is being changed
+CREATED_HERE = ".pgbus-created"  # a file in each environment that this script has created
+DEBUGGING_OPTIONS = r"--pdb|--trace|--capture.*|-[lqvx]*s.*"
 INTERRUPTED = "Interrupted.\n"
 
 interrupted = threading.Event()  # Only the main thread gets a KeyboardInterrupt.
@@ -136,12 +138,19 @@ def main(arguments):
             without_gil = [sys.executable, "dev.py", "test", FREE_THREADED, "-m", IN_ONE_PROCESS]
             return run_all([[*steps[0], "--all"], without_gil], environment)
         print("Skipping the free-threaded tests, which need {} or micromamba.".format(FREE_THREADED_PYTHON))
-    if arguments[0] == "run":  # The program may be a shell, which continues after Ctrl-C.
+    if is_interactive(arguments):
         os.dup2(real_stderr, 2)
     if len(steps) == 1:
         sys.stdout.flush()
         os.execve(python, steps[0] + arguments[1:], environment)  # exec, so that the command receives signals directly
     return run_all(steps, environment)
+
+
+def is_interactive(arguments):
+    """Return whether the program needs the real stderr: it may continue after Ctrl-C, or its output must stay in order."""
+    if arguments[0] == "test":
+        return any(re.fullmatch(DEBUGGING_OPTIONS, argument) for argument in arguments)
+    return arguments[0] == "run"
 
 
 def handle_ctrl_c():
@@ -256,7 +265,7 @@ def install_lock():
 
 
 @contextlib.contextmanager
-def changing(venv):
+def unfinished(venv):
     """Leave a mark if the block is interrupted, because pip can take a half-written package for an installed one."""
     open(venv + UNFINISHED, "w").close()
     try:
@@ -264,6 +273,19 @@ def changing(venv):
     finally:
         if not interrupted.is_set():
             os.remove(venv + UNFINISHED)
+
+
+@contextlib.contextmanager
+def creating(venv):
+    """Create an environment in the block, and record that this script may delete it."""
+    with unfinished(venv):
+        yield
+        open(os.path.join(venv, CREATED_HERE), "w").close()
+
+
+def changing(venv):
+    """Return the context in which to install packages. An environment that the user has created is never marked."""
+    return unfinished(venv) if os.path.exists(os.path.join(venv, CREATED_HERE)) else contextlib.nullcontext()
 
 
 def is_usable(venv):
@@ -279,7 +301,7 @@ def set_up(extras, group, needs_postgres):
     with ThreadPoolExecutor(1) as thread:
         postgres = thread.submit(find_postgres) if needs_postgres else None
         if python:
-            with changing(VENV):
+            with creating(VENV):
                 make_venv(python)
         install(extras, group)
     extra, variables = postgres.result() if postgres else ("", {})
@@ -298,7 +320,7 @@ def set_up_free_threaded(group):
             if not install_from_conda_forge(FREE_THREADED_PACKAGE, venv + "-python"):
                 sys.exit("{} needs {} on PATH, or micromamba to install it.".format(FREE_THREADED, base))
             base = os.path.join(venv + "-python", "bin", base)
-        with changing(venv):
+        with creating(venv):
             if subprocess.call([base, "-m", "venv", "--clear", venv]):
                 sys.exit("The virtual environment {} could not be created.".format(venv))
     extra, variables = find_postgres()

@@ -99,7 +99,21 @@ def test_a_program_keeps_its_errors_and_exit_code(start):
     assert ending(start("docs", "--fail")) == (1, ["It failed."])
 
 
-def test_run_keeps_the_traceback(start):
-    process = start("run", "mine.py", wait_at="mine.py")
+def test_an_interrupted_installation_keeps_an_environment_of_the_user(start, tmp_path):
+    (tmp_path / "env/bin").mkdir(parents=True)
+    (tmp_path / "env/bin/python").symlink_to(tmp_path / "conda")
+    (tmp_path / "env/mine").touch()
+    process = start("docs", wait_at="--group")
+    os.killpg(process.pid, signal.SIGINT)
+    ending(process)
+
+    assert ending(start("docs")) == (0, [])
+    assert "--group" in (tmp_path / "calls").read_text().split()
+    assert (tmp_path / "env/mine").exists()
+
+
+@pytest.mark.parametrize(("command", "argument"), [("run", "mine.py"), ("test", "--pdb"), ("test", "-qs")])
+def test_an_interactive_program_keeps_its_traceback(start, command, argument):
+    process = start(command, argument, wait_at=argument)
     os.killpg(process.pid, signal.SIGINT)
     assert "KeyboardInterrupt" in ending(process)[1]
