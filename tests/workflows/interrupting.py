@@ -411,6 +411,13 @@ class Job:
     def watching(self):
         """Add the points around each store, and find the timeout of each async run."""
         write, timeout = store.write, asyncio.timeout
+        fence = store.fence
+
+        def watched_fence(delivery):
+            # A task group cancels the siblings of a killed step, which no dead process could store.
+            if self.run.killed:
+                raise Killed
+            return fence(delivery)
 
         def watched_write(delivery, name, **fields):
             what = f"{name} as {fields['state']}"
@@ -427,7 +434,10 @@ class Job:
                 self.run.limit = limit
             return limit
 
-        with mock.patch.object(store, "write", watched_write), mock.patch("asyncio.timeout", watched_timeout):
+        with (
+            mock.patch.multiple(store, write=watched_write, fence=watched_fence),
+            mock.patch("asyncio.timeout", watched_timeout),
+        ):
             yield
 
     def point(self, point):

@@ -16,6 +16,7 @@ pytestmark = pytest.mark.django_db(transaction=True)
 FIRST_SLOW_SEED = int(os.environ.get(FULL_DEPTH, "0"))  # A run with --all prints it, and --hypothesis-seed sets it.
 NESTED_THREADS_SEED = 1292585988  # A stored error leaves a pool call through a thread of that call.
 POSTPONED_SIBLING_SEED = 906812205  # TryLater in a task group cancels a wait.
+KILLED_SIBLING_SEED = 2364752407  # The process dies in a task group, while a sibling replays a finished step.
 
 
 def check(program, expected, interruptions=()):
@@ -45,7 +46,7 @@ def check_all_points_in_one_job(seed):
     check(program, expected, {point: choice(KINDS) for point in points})
 
 
-@pytest.mark.parametrize("seed", [*range(10), NESTED_THREADS_SEED, POSTPONED_SIBLING_SEED])
+@pytest.mark.parametrize("seed", [*range(10), NESTED_THREADS_SEED, POSTPONED_SIBLING_SEED, KILLED_SIBLING_SEED])
 def test_a_job_that_is_interrupted_at_all_points(seed):
     check_all_points_in_one_job(seed)
 
