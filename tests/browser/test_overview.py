@@ -164,16 +164,15 @@ def test_a_refresh_keeps_focus_scroll_position_and_open_sections(
     resume(page)
     page.locator("#pgbus-hour summary").click()
     page.evaluate("() => document.querySelector('#pgbus-hour .pgbus-scroll').scrollTop = 120")
-    page.locator("#pgbus-cards a[href*='/error/']").focus()
+    card = page.locator("#pgbus-cards a[href*='/error/']", has_text="dead letters")
+    card.focus()
     page.evaluate("() => scrollTo(0, 200)")
     before = page.evaluate("() => scrollY")
     DeadLetter.objects.all().delete()
     RunCount.objects.filter(queue="mail_receipts").delete()
     turn(page, clocked)
-    page.wait_for_function(
-        "() => document.querySelector(\"#pgbus-cards a[href*='/error/'] strong\").textContent === '0'"
-    )
-    assert page.evaluate("() => document.activeElement.getAttribute('href')").endswith("/error/")
+    card.locator("strong").get_by_text("0", exact=True).wait_for()
+    assert card.evaluate("card => card === document.activeElement")
     assert page.evaluate("() => document.querySelector('#pgbus-hour').open")
     assert page.evaluate("() => document.querySelector('#pgbus-hour .pgbus-scroll').scrollTop") == 120
     assert page.evaluate("() => scrollY") == before > 0
