@@ -1,5 +1,6 @@
 """With `--preload`, worker processes share the supervisor's import, and are supervised like spawned ones."""
 
+import contextlib
 import gzip
 import json
 import os
@@ -81,7 +82,8 @@ def test_a_running_job_finishes_and_no_process_stays(preloaded, holding, everyon
         job = tasks.holds.enqueue("job", 0)
         until(lambda: runs("job", "began"))
         for pid in session_members(worker.pid) if everyone else [worker.pid]:
-            os.kill(pid, signal.SIGTERM if everyone else signal.SIGKILL)
+            with contextlib.suppress(ProcessLookupError):  # The supervisor may already have stopped an idle process.
+                os.kill(pid, signal.SIGTERM if everyone else signal.SIGKILL)
         until(lambda: value("SELECT count(*) FROM pgbus_workers") == 1)
     finished(job)
     assert runs("job", "began") == 1
