@@ -21,7 +21,8 @@ from typing import Any, Final, TypeVar
 
 from django_pgbus.live import listening
 from django_pgbus.plugins.loops import ConnectedLoop, Loop
-from django_pgbus.postgres.own_connection import BY_INDEX, SHORT_LOCK_WAITS
+from django_pgbus.postgres import lock_waits
+from django_pgbus.postgres.own_connection import BY_INDEX
 from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.worker.loops.listener import ListenLoop
 
@@ -173,7 +174,7 @@ class Reader(ConnectedLoop):
     def connected(self) -> None:
         """Disable sequential scans. One that was planned for a small stream would stay in use as the stream grows."""
         BY_INDEX.hold()
-        SHORT_LOCK_WAITS.hold()
+        lock_waits.limit()
 
     def submit(self, function: Callable[..., Any], args: tuple[Hashable, ...]) -> Future[Any]:
         """Queue a call, and return the future of its result."""

@@ -11,7 +11,7 @@ from asgiref.sync import async_to_sync, sync_to_async
 from django.db import connection, transaction
 from django.test import AsyncRequestFactory
 
-from django_pgbus import ConsumeRefused, InvalidStream, Stream, StreamDoesNotExist, live
+from django_pgbus import ConsumeRefused, InvalidStream, Stream, StreamDoesNotExist, live, signals
 from django_pgbus.live import hub, positions, sql, streams
 from django_pgbus.streams import sweeps
 from tests.live.reading import Browser
@@ -487,6 +487,29 @@ def test_a_locked_stream_holds_up_no_other(orders):
         migration.open()
         migration.sql(f"LOCK TABLE pgbus_stream_{locked.id()}")
         async_to_sync(follow)(migration)
+
+
+def test_the_readers_lock_timeout_does_not_apply_to_receivers():
+    query = "SELECT current_setting('lock_timeout')"
+    timeouts = []
+
+    def receive(**named):
+        timeouts.extend(execute(query))
+
+    async def report_an_error():
+        shared = hub.Hub()
+        try:
+            await shared.call(signals.report_error, "live", ValueError())
+            return await shared.call(execute, query)
+        finally:
+            shared.remove_idle_feeds(None)
+
+    signals.loop_failed.connect(receive)
+    try:
+        assert async_to_sync(report_an_error)() == [("100ms",)]
+    finally:
+        signals.loop_failed.disconnect(receive)
+    assert timeouts == [("0",)]
 
 
 def test_a_large_event_is_sent_in_slices_so_that_a_slow_reader_is_not_dropped(orders):

@@ -25,11 +25,12 @@ from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.isolation.event_loop import EventLoopThread
 from django_pgbus.isolation.thread_health import ThreadHealth
 from django_pgbus.plugins.loops import BLOCKED_AFTER_SECONDS, FIRST_BACKOFF_SECONDS, ConnectedLoop, LoopPlan, backoff
+from django_pgbus.postgres import lock_waits
 from django_pgbus.postgres.own_connection import PIN_PLANS, SessionSettings
 from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.streams import groups, logs, resuming, resuming_sql, sql
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.streams.consuming import leases, lock_waits
+from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.claiming import StreamClaimer, StreamLoopState
 from django_pgbus.streams.consuming.declaring import GroupDeclarer
 from django_pgbus.streams.consuming.fence import check_session

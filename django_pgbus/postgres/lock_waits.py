@@ -1,5 +1,5 @@
 """
-Limit for how long the thread that serves all groups of a process waits for a lock.
+Limit for how long a thread that serves all consumer groups or live clients of a process waits for a lock.
 
 A rewind, for example, locks a group's rows until its caller commits. The thread repeats its own statements later. Nothing
 would repeat those of a signal's receiver, so they have no limit.
