@@ -11,7 +11,8 @@ TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}
 PGBUS = {"POLL_INTERVAL": 0.05, "VISIBILITY_TIMEOUT": float(os.environ["UPGRADE_APP_LEASE"])}
 
 # The release that wrote the database. An older release cannot load the app and settings of a later one.
-if os.environ["UPGRADE_APP_RELEASE"] != "0.1.0":
+release = tuple(map(int, os.environ["UPGRADE_APP_RELEASE"].split(".")))
+if release >= (0, 2):
     INSTALLED_APPS += ["app_0_2_0"]
     allowed = ["echo"] if "UPGRADE_APP_BEFORE" in os.environ else ["echo", "tried_once"]
     PGBUS |= {
@@ -25,17 +26,17 @@ if os.environ["UPGRADE_APP_RELEASE"] != "0.1.0":
         "REMOTES": {"other": {"DATABASES": ["east"]}},
         "INBOXES": {"default": {"TASKS": [f"upgrade_app.tasks.{name}" for name in allowed]}},
     }
-if os.environ["UPGRADE_APP_RELEASE"] not in {"0.1.0", "0.2.0"}:
+if release >= (0, 3):
     INSTALLED_APPS += ["django_pgbus.contrib.celery", "app_0_3_0"]
     PGBUS["CELERY_APP"] = "app_0_3_0.celery_app"
-if os.environ["UPGRADE_APP_RELEASE"] not in {"0.1.0", "0.2.0", "0.3.0"}:
+if release >= (0, 4):
     INSTALLED_APPS += ["app_0_4_0"]
-if os.environ["UPGRADE_APP_RELEASE"] not in {"0.1.0", "0.2.0", "0.3.0", "0.4.0"}:
+if release >= (0, 5):
     INSTALLED_APPS += ["app_0_5_0"]
     PGBUS["MIDDLEWARE"] += ["app_0_5_0.middleware.SchemaMiddleware"]
-if os.environ["UPGRADE_APP_RELEASE"] not in {"0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"}:
+if release >= (0, 6):
     INSTALLED_APPS += ["app_0_6_0"]
-if os.environ["UPGRADE_APP_RELEASE"] not in {"0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"}:
+if release >= (0, 7):
     INSTALLED_APPS += ["app_0_7_0"]
-if os.environ["UPGRADE_APP_RELEASE"] not in {"0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"}:
+if release >= (0, 8):
     INSTALLED_APPS += ["app_0_8_0"]
