@@ -362,7 +362,7 @@ def test_a_changed_driver_stores_and_notifies_each_job_once(monkeypatch, caplog,
     with notifying_once_per_job():
         assert min(trips_of_each().values()) == 2
     assert len(stored()) == len(SENDS)
-    assert sum("psycopg" in message for message in caplog.messages) == 1
+    assert [entry.levelname for entry in caplog.records if entry.name == "django_pgbus"] == ["WARNING"]
 
 
 def test_checking_the_driver_takes_no_round_trip(monkeypatch):
