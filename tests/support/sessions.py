@@ -166,7 +166,7 @@ class Session:
         """Close the connection and stop the thread."""
         if self.spares:
             self.do(self.spares.keep)
-        self.do(_close_connections)
+        self.do(close_connections)
         self._thread.shutdown()
 
 
@@ -205,7 +205,7 @@ def repeatable_read_session() -> Iterator[Session]:
             one.close()
 
 
-def _close_connections() -> None:
+def close_connections() -> None:
     if connection.connection is not None:
         connection.connection.close()  # Do not return a connection with changed settings to a pool.
     connections.close_all()

@@ -7,14 +7,14 @@ import traceback
 import uuid
 
 import pytest
-from django.db import connection, connections
+from django.db import connection
 
 from django_pgbus.execution.failures import MAX_TRACEBACK_BYTES, describe
 from django_pgbus.postgres import values
 from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.testing import run_enqueued
 from tests.support.queueing import COMMITTED
-from tests.support.sessions import execute
+from tests.support.sessions import connected, execute
 from tests.tasks import troubled
 
 SECRET = "\n".join(f"secret-{number}" for number in range(3000))
@@ -109,14 +109,12 @@ def test_a_database_in_another_encoding_accepts_any_failure(name, kept, monkeypa
     monkeypatch.setattr(values, "_by_alias", {})
     database = f"test_{uuid.uuid4().hex}"
     execute(f"CREATE DATABASE {database} ENCODING '{name}' LOCALE 'C' TEMPLATE template0")
-    other = type(connections["default"])({**connection.settings_dict, "NAME": database}, "default")
     try:
-        with other.cursor() as cursor:
+        with connected(NAME=database), connection.cursor() as cursor:
             described = describe(caught(type("Ошибка", (Exception,), {})("ü € \x00 \ud800 🙂")))
             entry = json.dumps({"exception": described.path, "traceback": described.traceback})
             cursor.execute("SELECT %s::jsonb->>'traceback', %s::text", [entry, described.traceback])
             assert cursor.fetchone() == (described.traceback, described.traceback)
     finally:
-        other.close()
         execute(f"DROP DATABASE {database} WITH (FORCE)")
     assert kept in described.traceback

@@ -9,11 +9,14 @@ from unittest import mock
 
 import pytest
 from django.db import connection, connections, transaction
+from psycopg.pq import TransactionStatus
 
 from django_pgbus.isolation.cleanup import reset_thread
 from tests.support.queueing import COMMITTED
 
 pytestmark = COMMITTED
+# Django's pool rolls a connection back and keeps it. A closed connection has the status UNKNOWN.
+AFTER_CLEANUP = TransactionStatus.IDLE if "pool" in connection.settings_dict["OPTIONS"] else TransactionStatus.UNKNOWN
 
 
 def in_a_thread(job: Callable[[], Any], *, idle: bool = False) -> tuple[Any, Any]:
@@ -37,7 +40,7 @@ def leave_a_transaction_open() -> Any:
 @pytest.mark.parametrize("idle", [False, True])
 def test_a_transaction_that_is_left_open_is_closed(idle: bool) -> None:
     left, after = in_a_thread(leave_a_transaction_open, idle=idle)
-    assert left.closed
+    assert left.info.transaction_status == AFTER_CLEANUP
     assert not after.in_atomic_block
 
 
@@ -47,7 +50,7 @@ def test_a_replaced_connection_is_cleaned_up() -> None:
         return leave_a_transaction_open()
 
     left, after = in_a_thread(replace)
-    assert left.closed
+    assert left.info.transaction_status == AFTER_CLEANUP
     assert not after.in_atomic_block
 
 
@@ -61,7 +64,7 @@ def test_a_connection_whose_setup_failed_is_cleaned_up() -> None:
         return leave_a_transaction_open()
 
     left, after = in_a_thread(connect_by_half)
-    assert left.closed
+    assert left.info.transaction_status == AFTER_CLEANUP
     assert not after.in_atomic_block
 
 

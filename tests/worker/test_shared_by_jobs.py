@@ -22,7 +22,7 @@ from django_pgbus.postgres import cleanup
 from django_pgbus.queues.message import current_job
 from tests.support.factories import DeliveryFactory
 from tests.support.queueing import COMMITTED
-from tests.support.sessions import execute
+from tests.support.sessions import close_connections, execute
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = [COMMITTED, pytest.mark.needs_session("a transaction pooler keeps no session state")]
@@ -45,7 +45,7 @@ def a_job():
 def executor():
     with ThreadPoolExecutor(1) as executor:
         yield executor
-        executor.submit(connections.close_all).result(TIMEOUT_SECONDS)
+        executor.submit(close_connections).result(TIMEOUT_SECONDS)
 
 
 @pytest.mark.parametrize("daemon", [True, None])
