@@ -107,6 +107,7 @@ def run_sample(tmp_path, arguments, unlisted="..."):
     (tests / "conftest.py").write_text("import django.conf\ndjango.conf.settings.configure()")
     environment = {name: value for name, value in os.environ.items() if not name.startswith(("PYTEST_", "DJANGO_"))}
     environment["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"
+    environment.pop("TOX_ENV_DIR", None)  # pytest would keep one cache of failures there for all samples.
     command = [sys.executable, "-m", "pytest", "-p", "hypothesispytest", "-p", "tests.tiers", "-rA", *arguments]
 
     done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True)
