@@ -159,6 +159,7 @@ def test_the_others_go_on_without_the_process_that_has_a_group(leaving, staying,
         assert worker.stop() == 0
     else:
         worker.send(signal.SIGSTOP)  # The supervisor would replace the process.
+        suspend(process)  # Until a signal takes effect, the process can lease the next entry for ten minutes.
         os.kill(process, ending)
     trickle()
     worker.end()
