@@ -24,6 +24,10 @@ IS_DRAINED = """
     SELECT (SELECT count(*) FROM pgbus_stream_cursors WHERE claimed = %s) = 2
         AND NOT EXISTS (SELECT FROM pgbus_stream_leases) AND NOT EXISTS (SELECT FROM pgbus_stream_exceptions)
 """
+OTHER_TRANSACTIONS = """
+    SELECT count(xact_start) FROM pg_stat_activity
+    WHERE datname = current_database() AND backend_type = 'client backend' AND pid <> pg_backend_pid()
+"""
 
 
 @pytest.fixture
@@ -56,6 +60,19 @@ def start(stream, runworker, released):  # noqa: F811
 def handled(group, side="%"):
     found = execute("SELECT position FROM mixed_effects WHERE name = %s AND side LIKE %s ORDER BY id", group, side)
     return [position for (position,) in found]
+
+
+def suspend_between_transactions(pid):
+    """A process that freezes during a keyed claim keeps the cursor locked, so no other could take the group."""
+
+    def try_to_suspend():
+        suspend(pid)
+        is_idle = value(OTHER_TRANSACTIONS) == 0
+        if not is_idle:
+            os.kill(pid, signal.SIGCONT)
+        return is_idle
+
+    until(try_to_suspend)
 
 
 def assert_once_and_in_key_order(positions, keys):
@@ -152,14 +169,14 @@ def test_the_others_go_on_without_the_process_that_has_a_group(leaving, staying,
     worker = start(leaving)
     (process,) = worker.children()
     (standing_by,) = successor.children()
-    suspend(standing_by)  # The other process thus gets both groups.
+    suspend_between_transactions(standing_by)  # The other process thus gets both groups.
     trickle()
     os.kill(standing_by, signal.SIGCONT)
     if ending == signal.SIGTERM:
         assert worker.stop() == 0
     else:
         worker.send(signal.SIGSTOP)  # The supervisor would replace the process.
-        suspend(process)  # Until a signal takes effect, the process can lease the next entry for ten minutes.
+        suspend_between_transactions(process)
         os.kill(process, ending)
     trickle()
     worker.end()
