@@ -1,6 +1,5 @@
 """With `--preload`, worker processes share the supervisor's import, and are supervised like spawned ones."""
 
-import contextlib
 import gzip
 import json
 import os
@@ -11,7 +10,18 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 
 from tests.processes import tasks
-from tests.processes.harness import alive, archived, finished, is_dead, runs, session_members, suspend, until, value
+from tests.processes.harness import (
+    alive,
+    archived,
+    finished,
+    is_dead,
+    runs,
+    session_members,
+    signal_if_there,
+    suspend,
+    until,
+    value,
+)
 from tests.settings import WORKER_APPS
 from tests.support.redis_server import redis_server
 
@@ -82,8 +92,7 @@ def test_a_running_job_finishes_and_no_process_stays(preloaded, holding, everyon
         job = tasks.holds.enqueue("job", 0)
         until(lambda: runs("job", "began"))
         for pid in session_members(worker.pid) if everyone else [worker.pid]:
-            with contextlib.suppress(ProcessLookupError):  # The supervisor may already have stopped an idle process.
-                os.kill(pid, signal.SIGTERM if everyone else signal.SIGKILL)
+            signal_if_there(pid, signal.SIGTERM if everyone else signal.SIGKILL)
         until(lambda: value("SELECT count(*) FROM pgbus_workers") == 1)
     finished(job)
     assert runs("job", "began") == 1
