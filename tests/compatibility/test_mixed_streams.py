@@ -176,8 +176,10 @@ def test_the_others_go_on_without_the_process_that_has_a_group(leaving, staying,
         assert worker.stop() == 0
     else:
         worker.send(signal.SIGSTOP)  # The supervisor would replace the process.
-        suspend_between_transactions(process)
-        os.kill(process, ending)
+        if ending == signal.SIGSTOP:
+            suspend_between_transactions(process)
+        else:
+            os.kill(process, ending)
     trickle()
     worker.end()
     for group in GROUPS:
