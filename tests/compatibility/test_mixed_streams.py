@@ -12,11 +12,13 @@ from tests.processes.stream_state import _nothing_is_remembered  # noqa: F401
 from tests.settings import WORKER_APPS
 from tests.support.previous_release import PREVIOUS, released  # noqa: F401
 
+OLDER = [pytest.param(release, marks=pytest.mark.release) for release in ("0.6.0", "0.7.0")]
+
 pytestmark = [
     pytest.mark.processes,
     pytest.mark.django_db(transaction=True),
     pytest.mark.timeout(200),
-    pytest.mark.parametrize("released", [PREVIOUS, pytest.param("0.6.0", marks=pytest.mark.release)], indirect=True),
+    pytest.mark.parametrize("released", [PREVIOUS, *OLDER], indirect=True),
 ]
 
 GROUPS = ("plain", "transactional")
