@@ -141,25 +141,26 @@ def _guarded(guard: QueryGuard, call: Callable[[], Any]) -> Any:
 
 def _connected(*, connection: Any, **kwargs: Any) -> None:
     if (scope := current()) is None:
-        if (
-            patches.is_child
-        ):  # A child does not track its threads, but must close their connections once they have ended.
+        # A child does not track its threads, but they work for its job, and it must close their connections.
+        if patches.is_child:
             helper_threads.note_connected(connection, of_process())
+            cancelling.abort_on_disconnect(connection.connection)
         return
     if not thread_state.runs_jobs:
         helper_threads.note_connected(connection, scope)
-    if _track(connection):
-        cancelling.abort_on_disconnect(connection.connection)
+    _track(connection)
+    cancelling.abort_on_disconnect(connection.connection)
 
 
 def _with_tracked_sessions(call: Callable[[], Any]) -> Any:
     for connection in connections.all(initialized_only=True):  # Code outside any job may have opened these connections.
+        cancelling.abort_on_disconnect(connection.connection)  # first, so that it does not count as the job's change
         _track(connection)
     return call()
 
 
-def _track(connection: Any) -> bool:
-    """Start tracking changes to a connection's session. Return True if the session was not tracked before."""
+def _track(connection: Any) -> None:
+    """Start tracking changes to a connection's session, unless it is tracked already."""
     session = connection.connection
     if isinstance(session, psycopg.Connection) and state_of(session) is None:
         vars(session)["pgbus_state"] = SessionState(
@@ -168,8 +169,6 @@ def _track(connection: Any) -> bool:
             settings=settings_of(connection),
             options=driver_options(session),
         )
-        return True
-    return False
 
 
 @_in_scope

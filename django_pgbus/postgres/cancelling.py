@@ -11,7 +11,8 @@ from typing import Any, Final
 
 import psycopg
 from psycopg.pq import TransactionStatus
-from psycopg.rows import tuple_row
+
+from django_pgbus.postgres import optional_settings
 
 CANCEL_TIMEOUT_SECONDS: Final = 2.0  # how long to wait for the server to accept a cancel request
 # Seconds between cancel requests. They are repeated because the server ignores one that arrives before the statement.
@@ -20,18 +21,19 @@ MAX_CANCEL_SECONDS: Final = 5.0  # seconds after which the connection is broken 
 # A pooler accepts and ignores cancel requests while the statement waits for a server connection. After this many
 # requests, the connection is broken off without waiting for `MAX_CANCEL_SECONDS`.
 MAX_POOLER_REQUESTS: Final = 5
-CLIENT_CHECK_MS: Final = 100
-
-# Return a row unless the session is behind a connection pooler, which reports another pid than the server. In that case
-# change nothing, because the setting would also affect other clients. Otherwise make the server check during a statement
-# whether the client is still connected. Also turn off the idle timeout, which would fail a job that pauses before a query.
-_CHECK_CLIENT: Final = """
-    SELECT CASE WHEN current_setting('client_connection_check_interval') = '0'
-                THEN set_config('client_connection_check_interval', '%d', false)
-           END,
-           set_config('idle_session_timeout', '0', false)
-    WHERE pg_backend_pid() = %d
-"""
+_JOB_SETTINGS: Final = {
+    # Check during a statement whether the client is still connected. PostgreSQL on Windows refuses this.
+    "client_connection_check_interval": 100,
+    # End the session after a minute without a sign of the client's host. TCP sends keepalives only while no data awaits
+    # an acknowledgement, so the timeout is needed too. It is longer than on dedicated connections, because Linux also
+    # applies it to a job that pauses in the middle of a large result.
+    "tcp_keepalives_idle": 30,
+    "tcp_keepalives_interval": 10,
+    "tcp_keepalives_count": 3,
+    "tcp_user_timeout": 60_000,
+    # This timeout would fail a job that pauses before a query.
+    "idle_session_timeout": 0,
+}
 
 
 def is_direct(session: Any) -> bool:
@@ -92,11 +94,14 @@ def cancel_abandoned(session: Any) -> None:
 
 
 def abort_on_disconnect(session: Any) -> None:
-    """Make the server abort the session's statement if this process dies. By default it keeps running and may commit."""
-    was_idle = session.pgconn.transaction_status == TransactionStatus.IDLE
-    # The statement may wait for a full pooler. It goes through psycopg, because a wait inside libpq could not be ended.
-    with contextlib.suppress(psycopg.DatabaseError), psycopg.Cursor(session, row_factory=tuple_row) as cursor:
-        cursor.execute((_CHECK_CLIENT % (CLIENT_CHECK_MS, session.pgconn.backend_pid)).encode(), prepare=False)
-        session.pgbus_direct = cursor.rowcount == 1
-    if was_idle and not session.autocommit:
-        session.commit()
+    """
+    Make the server end the session if this process dies or its host vanishes. Only a session's first call does anything.
+
+    By default, a statement keeps running and may commit, and a vanished host's transaction keeps its locks for two hours.
+    """
+    if isinstance(session, psycopg.Connection) and not hasattr(session, "pgbus_direct"):
+        vars(session)["pgbus_direct"] = False
+        with contextlib.suppress(psycopg.DatabaseError):
+            vars(session)["pgbus_direct"] = optional_settings.apply(
+                session, _JOB_SETTINGS, overriding={"idle_session_timeout"}
+            )

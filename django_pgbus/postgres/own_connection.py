@@ -19,6 +19,7 @@ from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from django_pgbus.conf import database, get_settings
+from django_pgbus.postgres import optional_settings
 from django_pgbus.postgres.pooler import pooler_wrapper
 from django_pgbus.postgres.stall_detection import STALL_SECONDS, StallDetector
 from django_pgbus.postgres.statement import CursorCache, Statement
@@ -32,6 +33,13 @@ TCP_OPTIONS: Final = {
     "keepalives_idle": 10,
     "keepalives_interval": 5,
     "keepalives_count": 3,
+    "tcp_user_timeout": 10_000,
+}
+# The same for the server, so that it soon releases the locks of an unreachable worker. Unix sockets ignore them.
+SERVER_TCP_SETTINGS: Final = {
+    "tcp_keepalives_idle": 10,
+    "tcp_keepalives_interval": 5,
+    "tcp_keepalives_count": 3,
     "tcp_user_timeout": 10_000,
 }
 _SETTING: Final = re.compile(r"set_config\('(\w+)', (?:'(.*?)'|%\((\w+)\)s::text), false\)")
@@ -77,24 +85,14 @@ UNLIMITED_LOCK_WAITS = SessionSettings(sql="SELECT set_config('lock_timeout', '0
 # - No JIT. Before PostgreSQL 18 a forced plan looks so expensive that a sub-millisecond statement would be compiled for
 #   half a second.
 # - READ COMMITTED, which the statements are written for.
-# - TCP keepalives, so that the server soon releases the locks of an unreachable worker. Unix sockets ignore them.
 BASE_SETTINGS = SessionSettings(
     sql="""
     SELECT set_config('idle_session_timeout', '0', false),
            set_config('jit', 'off', false),
-           set_config('default_transaction_isolation', 'read committed', false),
-           set_config('tcp_keepalives_idle', '10', false),
-           set_config('tcp_keepalives_interval', '5', false),
-           set_config('tcp_keepalives_count', '3', false),
-           set_config('tcp_user_timeout', '10000', false)
+           set_config('default_transaction_isolation', 'read committed', false)
     """
 )
-STATEMENT_TIMEOUT = SessionSettings(
-    sql="""
-    SELECT set_config('statement_timeout', %(milliseconds)s::text, false),
-           set_config('client_connection_check_interval', %(milliseconds)s::text, false)
-    """
-)
+STATEMENT_TIMEOUT = SessionSettings(sql="SELECT set_config('statement_timeout', %(milliseconds)s::text, false)")
 
 
 def own_connection(purpose: str, *, stall_seconds: float = STALL_SECONDS, **options: Any) -> BaseDatabaseWrapper:
@@ -121,6 +119,12 @@ def own_connection(purpose: str, *, stall_seconds: float = STALL_SECONDS, **opti
     def open_watched_session(params: dict[str, Any]) -> Any:
         session = open_session(params)
         connection.pgbus_answers = StallDetector(session, open_probe, stall_seconds)
+        try:
+            session.autocommit = True
+            optional_settings.apply(session, SERVER_TCP_SETTINGS, overriding=SERVER_TCP_SETTINGS)
+        except BaseException:
+            session.close()
+            raise
         return session
 
     connection.get_new_connection, connection.pgbus_answers = open_watched_session, None

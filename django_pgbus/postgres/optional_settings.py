@@ -1,0 +1,66 @@
+"""Apply session settings that a server may refuse, and that must not reach the other clients of a pooler."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Collection, Mapping
+from typing import Any, Final
+
+import psycopg
+from psycopg.pq import TransactionStatus
+from psycopg.rows import namedtuple_row
+
+from django_pgbus.postgres.statement import Statement
+
+# A pooler reports another pid than the server. Only the source tells whether the project has set a value, because an
+# unset `tcp_*` setting shows the operating system's default.
+APPLY = Statement(
+    sql="""
+    SELECT pg_backend_pid() = %(pid)s::bigint AS is_direct,
+           count(set_config(wanted.key, wanted.value, false)) AS applied
+    FROM json_each_text(%(settings)s::json) AS wanted
+    WHERE pg_backend_pid() = %(pid)s::bigint
+      AND (
+          wanted.key = ANY (%(overriding)s::text[])
+          OR wanted.key IN (SELECT name FROM pg_settings WHERE source = 'default')
+      )
+    """
+)
+_REFUSALS: Final = (psycopg.DataError, psycopg.NotSupportedError, psycopg.ProgrammingError)
+
+
+def apply(session: Any, settings: Mapping[str, int], *, overriding: Collection[str]) -> bool:
+    """
+    Apply the settings that the server accepts, and return True. Behind a pooler, apply none and return False.
+
+    A value that the project has set stays, unless its name is in `overriding`. This takes one statement if the server
+    refuses nothing.
+    """
+    was_idle = session.pgconn.transaction_status == TransactionStatus.IDLE
+    is_direct = False
+    try:
+        is_direct = _send(session, settings, overriding)
+    except _REFUSALS:
+        for name, value in settings.items():
+            with contextlib.suppress(*_REFUSALS):
+                is_direct = _send(session, {name: value}, overriding)
+    if was_idle and not session.autocommit:
+        session.commit()
+    return is_direct
+
+
+def _send(session: Any, settings: Mapping[str, int], overriding: Collection[str]) -> bool:
+    params = {"pid": session.pgconn.backend_pid, "settings": json.dumps(settings), "overriding": list(overriding)}
+    # The statement may wait for a full pooler. It goes through psycopg, because a wait inside libpq could not be ended.
+    with psycopg.ClientCursor(session, row_factory=namedtuple_row) as cursor:
+        if session.autocommit and session.pgconn.transaction_status == TransactionStatus.IDLE:
+            cursor.execute(APPLY.sql.encode(), params)
+        else:  # A refusal must not abort the transaction.
+            try:
+                cursor.execute(f"SAVEPOINT pgbus; {APPLY.sql}; RELEASE pgbus".encode(), params)
+            except _REFUSALS:
+                cursor.execute("ROLLBACK TO pgbus; RELEASE pgbus")
+                raise
+            cursor.nextset()
+        return any(row.is_direct for row in cursor.fetchall())
