@@ -1,7 +1,7 @@
 """
 Fail unless the tests will run on the given versions, so that CI cannot silently test something else.
 
-    python -m tools.versions PYTHON DJANGO POSTGRESQL CELERY     for example: 3.14 6.1+ 18 5.7
+    python -m tools.versions PYTHON DJANGO POSTGRESQL CELERY PSYCOPG     for example: 3.14 6.1+ 18 5.7 3.3+
 
 A trailing + also accepts newer versions.
 """
@@ -15,6 +15,7 @@ import sys
 from importlib.metadata import version as version_of
 
 import django
+import psycopg
 
 from django_pgbus.embedded import find_binaries
 
@@ -29,6 +30,7 @@ def main(expected: list[str]) -> int:
     postgres = subprocess.check_output([find_binaries() / "initdb", "--version"], text=True).split()[2]
     found = {"Python": platform.python_version(), "Django": django.get_version(), "PostgreSQL": postgres}
     found["Celery"] = version_of("celery")
+    found["psycopg"] = psycopg.__version__
     print(", ".join(f"{name} {version}" for name, version in found.items()))
     wrong = [
         f"Expected {name} {wanted}, found {version}."
