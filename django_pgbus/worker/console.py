@@ -1,4 +1,4 @@
-"""A worker's console output: logging to stderr, the start-up message, and flushing before exit."""
+"""A worker's console output: logging to stderr, the start-up message, blocked or lost output, and flushing before exit."""
 
 from __future__ import annotations
 
@@ -6,12 +6,14 @@ import contextlib
 import io
 import logging
 import os
+import select
 import sys
 import threading
 import time
 from collections.abc import Callable
 from functools import partial
 from logging.handlers import QueueHandler
+from pathlib import Path
 from queue import SimpleQueue
 from typing import Final, NoReturn
 
@@ -71,6 +73,40 @@ def write_whole_lines() -> None:
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper) and not stream.closed:
             stream.reconfigure(line_buffering=True)
+
+
+def full_outputs() -> list[str]:
+    """Return the names of the outputs on which a write would wait. A closed or broken output fails at once instead."""
+    return [name for name, descriptor in _outputs().items() if not _write_events(descriptor)]
+
+
+def discard_hung_up_output() -> None:
+    """
+    Send output to /dev/null if its terminal has hung up. A signal handler may call this.
+
+    Otherwise `print()` would raise in the jobs that are finishing, and the last flush would change the exit code to 120.
+    """
+    for descriptor in _outputs().values():
+        if _write_events(descriptor) & select.POLLHUP:
+            with contextlib.suppress(OSError), Path(os.devnull).open("wb", buffering=0) as null:
+                os.dup2(null.fileno(), descriptor)
+
+
+def _outputs() -> dict[str, int]:
+    """Return the descriptors of stdout and stderr, unless they have been closed."""
+    found = {}
+    for name, stream in {"stdout": sys.__stdout__, "stderr": sys.__stderr__}.items():
+        with contextlib.suppress(OSError, ValueError):
+            # A file that Python has since opened under the same number is not inheritable.
+            if stream is not None and os.get_inheritable(stream.fileno()):
+                found[name] = stream.fileno()
+    return found
+
+
+def _write_events(descriptor: int) -> int:
+    poll = select.poll()
+    poll.register(descriptor, select.POLLOUT)
+    return dict(poll.poll(0)).get(descriptor, 0)
 
 
 def exit_now(code: int) -> NoReturn:

@@ -168,6 +168,9 @@ def _work_as_child(plan: WorkerPlan, worker: uuid.UUID) -> int:
     console.write_whole_lines()
     console.announce_start(plan)
     autoreload.file_changed.connect(ignore)
+    # A terminal sends SIGHUP to both processes. This one waits for the parent's SIGTERM, for which Django has a handler.
+    if signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:
+        signal.signal(signal.SIGHUP, lambda number, frame: None)
     code = 0
     try:
         autoreload.run_with_reloader(serve)
@@ -175,6 +178,7 @@ def _work_as_child(plan: WorkerPlan, worker: uuid.UUID) -> int:
         code = RELOAD_CODE if request.code == RELOAD_CODE else 0
     for number in STOP_SIGNALS:  # After Ctrl-C, the parent sends SIGTERM too.
         signal.signal(number, signal.SIG_IGN)
+    console.discard_hung_up_output()
     # Stop the worker before the interpreter shuts down, because no thread can be started after that.
     for thread in serving:
         shutdown_requests().ask(ShutdownStage.DRAIN)

@@ -1,14 +1,14 @@
 """
 Turn stop signals into a shutdown stage for this process.
 
-The supervisor counts signals: the first SIGTERM, SIGINT or SIGQUIT drains, the second stops at once, and the third
+The supervisor counts signals: the first of the `STOP_SIGNALS` drains, the second stops at once, and the third
 kills. Signals within `SAME_REQUEST_SECONDS` count as one, because a platform and a wrapper script may both send it.
 
 A worker process does not count them, because it can receive one request twice: from systemd, which signals every
-process, and from the supervisor. In a worker process, SIGTERM and SIGINT always drain and SIGQUIT stops at once.
+process, and from the supervisor. In a worker process, SIGQUIT stops at once and the others always drain.
 
-The signal handlers only set a number and write a byte to a pipe. Setting a threading.Event could deadlock on a lock
-that the interrupted thread holds.
+The signal handlers take no lock, and wake the main loop through a pipe. Setting a threading.Event could deadlock on a
+lock that the interrupted thread holds.
 """
 
 from __future__ import annotations
@@ -19,15 +19,17 @@ import selectors
 import signal
 import threading
 import time
+from collections.abc import Callable
 from enum import IntEnum
 from functools import cache
 from types import FrameType
 from typing import Any
 
 from django_pgbus.execution.stop_signal import StopSignal
+from django_pgbus.worker.console import discard_hung_up_output
 
-# Windows has no SIGQUIT. It runs no worker, but `migrate` imports this module.
-STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, *([signal.SIGQUIT] if hasattr(signal, "SIGQUIT") else []))
+# Windows has no SIGQUIT or SIGHUP. It runs no worker, but `migrate` imports this module.
+STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, *([signal.SIGQUIT, signal.SIGHUP] if hasattr(signal, "SIGHUP") else []))
 SAME_REQUEST_SECONDS = 2.0
 
 
@@ -41,6 +43,18 @@ class ShutdownStage(IntEnum):
 
 
 Level = ShutdownStage  # The former name. Receivers of the `stop_demanded` signal may import it.
+
+
+def handle_stop_signals(handler: Callable[[int, FrameType | None], None]) -> dict[signal.Signals, Any]:
+    """
+    Install `handler` for the stop signals, and return the handlers that it has replaced.
+
+    SIGHUP is taken only if it would kill this process. `nohup` ignores it, which every subprocess then inherits, and a
+    project may handle it to reopen its log files.
+    """
+    hangup_kills = signal.getsignal(signal.SIGHUP) == signal.SIG_DFL
+    numbers = [number for number in STOP_SIGNALS if number != signal.SIGHUP or hangup_kills]
+    return {number: signal.signal(number, handler) for number in numbers}
 
 
 class ShutdownRequests:
@@ -94,10 +108,8 @@ class ShutdownRequests:
         if threading.current_thread() is not threading.main_thread():
             return False
         self._signals_counted, self._counted_at = 0, float("-inf")
-        for number in STOP_SIGNALS:
-            self._previous_handlers[number] = signal.signal(
-                number, self._on_child_signal if supervised else self._on_supervisor_signal
-            )
+        handler = self._on_child_signal if supervised else self._on_supervisor_signal
+        self._previous_handlers |= handle_stop_signals(handler)
         if supervised:
             StopSignal.waker = os.getpid(), self.poke
         else:
@@ -120,12 +132,14 @@ class ShutdownRequests:
         os.close(self._writer)
 
     def _on_supervisor_signal(self, number: int, frame: FrameType | None) -> None:
+        discard_hung_up_output()
         if (now := time.monotonic()) >= self._counted_at + SAME_REQUEST_SECONDS:
             self._signals_counted, self._counted_at = self._signals_counted + 1, now
             self.ask(ShutdownStage(min(self._signals_counted, ShutdownStage.KILL)))
 
     def _on_child_signal(self, number: int, frame: FrameType | None) -> None:
         StopSignal.received = True
+        discard_hung_up_output()
         self.ask(ShutdownStage.NOW if number == signal.SIGQUIT else ShutdownStage.DRAIN)
 
     def _on_child_exit(self, number: int, frame: FrameType | None) -> None:

@@ -38,6 +38,8 @@ UNASKED = {"asked": ShutdownStage.RUN, "killed": False, "leaving": None, "holds"
         (-signal.SIGKILL, {"holds": True, "asked": ShutdownStage.KILL, "killed": True}, ExitReason.STOPPED),
         (-signal.SIGTERM, {"asked": ShutdownStage.DRAIN}, ExitReason.STOPPED),  # before it could take the signal over
         (-signal.SIGTERM, {}, ExitReason.DIED),
+        (-signal.SIGHUP, {"asked": ShutdownStage.DRAIN}, ExitReason.STOPPED),
+        (-signal.SIGHUP, {}, ExitReason.DIED),
         (-signal.SIGQUIT, {"asked": ShutdownStage.NOW, "holds": True}, ExitReason.STOPPED),
         (-signal.SIGSEGV, {"asked": ShutdownStage.DRAIN, "holds": True}, ExitReason.DIED),
         (3, {}, ExitReason.DIED),

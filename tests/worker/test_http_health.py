@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import http.client
 import json
+import os
 import socket
+import sys
 from functools import partialmethod
 from types import SimpleNamespace
 
@@ -127,3 +129,58 @@ def test_a_port_is_free_again_after_the_end():
     server = HealthServer(("127.0.0.1", 0), lambda: FINE)
     server.close()
     HealthServer(("127.0.0.1", server.port), lambda: FINE).close()
+
+
+@pytest.fixture
+def full_pipe():
+    reading, writing = os.pipe()
+    os.set_blocking(writing, False)
+    os.set_inheritable(writing, True)
+    with open(reading, "rb", buffering=0) as reader, open(writing, "wb", buffering=0) as writer:
+        fill(writer)
+        yield reader, writer
+
+
+def fill(writer):
+    while writer.write(b"x" * 4096):
+        pass
+
+
+def reasons_later(watch, monkeypatch):
+    """Check the output now and after the tolerated time, and return the reasons."""
+    watch.check()
+    later = http_health.time.monotonic() + http_health.MAX_FULL_OUTPUT_SECONDS + 1
+    monkeypatch.setattr(http_health.time, "monotonic", lambda: later)
+    watch.check()
+    return watch.reasons()
+
+
+@pytest.mark.parametrize("name", ["stdout", "stderr"])
+def test_an_output_counts_as_blocked_only_while_it_stays_full(full_pipe, monkeypatch, name):
+    reader, writer = full_pipe
+    monkeypatch.setattr(sys, f"__{name}__", writer)
+    watch = http_health.OutputWatch()
+
+    (reason,) = reasons_later(watch, monkeypatch)
+    assert name in reason
+
+    reader.read(1 << 20)
+    watch.check()
+    fill(writer)
+    watch.check()
+    assert watch.reasons() == []
+
+
+@pytest.mark.parametrize("fault", ["no reader", "closed stream", "closed descriptor", "reused descriptor", "absent"])
+def test_a_closed_output_is_not_blocked(full_pipe, monkeypatch, fault):
+    reader, writer = full_pipe
+    streams = {"absent": None, "closed descriptor": SimpleNamespace(fileno=lambda: 1 << 20)}
+    monkeypatch.setattr(sys, "__stdout__", streams.get(fault, writer))
+    if fault == "no reader":
+        reader.close()
+    elif fault == "closed stream":
+        writer.close()
+    elif fault == "reused descriptor":
+        os.set_inheritable(writer.fileno(), False)
+
+    assert reasons_later(http_health.OutputWatch(), monkeypatch) == []

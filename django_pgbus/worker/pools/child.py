@@ -43,16 +43,17 @@ from django_pgbus.isolation.cleanup import JobContext, adopt_thread, reset_threa
 from django_pgbus.joblogs import capturing
 from django_pgbus.joblogs.buffer import Excerpt
 from django_pgbus.jobs.outcomes import DeadLettered
+from django_pgbus.postgres import idle_transactions
 from django_pgbus.progress.reporting import storable_report
 from django_pgbus.queues.message import Delivery, ProgressReport, StartGate, Token
 from django_pgbus.queues.run_state import Directions, RunState, directions
 from django_pgbus.releases import known
 from django_pgbus.signals import call_safely
 from django_pgbus.worker import forking, inheritance, stages
-from django_pgbus.worker.console import FLUSH_SECONDS, exit_now, flush_before_exit
+from django_pgbus.worker.console import FLUSH_SECONDS, discard_hung_up_output, exit_now, flush_before_exit
 from django_pgbus.worker.pools.template import Setup, shrink_connection_pools
 from django_pgbus.worker.recycling import reason_to_recycle, resident_memory
-from django_pgbus.worker.shutdown import STOP_SIGNALS
+from django_pgbus.worker.shutdown import STOP_SIGNALS, handle_stop_signals
 from django_pgbus.worker.supervisor import process_group
 
 INTERRUPT_SIGNAL: Final = signal.SIGUSR1
@@ -176,7 +177,7 @@ def _values(owner: object, flags: tuple[str, ...], others: tuple[str, ...]) -> d
 
 def main(setup: Setup, jobs: Connection, checks: Connection) -> None:
     """Prepare this process, and run jobs until it is told to exit or reaches a limit. The stop signals are blocked."""
-    patches.is_child = True
+    patches.is_child = idle_transactions.is_worker = True
     process_group.mark_child(process_group.marker_of(setup.worker))
     _volunteer_for_oom_kill()
     shrink_connection_pools()
@@ -186,8 +187,7 @@ def main(setup: Setup, jobs: Connection, checks: Connection) -> None:
     inheritance.forget_start_method()
     inheritance.adopt_start_method(setup.start_method)
     inheritance.reset_signals_in_forks((*STOP_SIGNALS, INTERRUPT_SIGNAL), INTERRUPT_SIGNAL)
-    for number in STOP_SIGNALS:
-        signal.signal(number, _on_stop_signal)
+    handle_stop_signals(_on_stop_signal)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)
     stages.Current.child_index, stages.Current.predecessor = jobs.recv()
     stages.enter("child_started", setup.name)
@@ -296,6 +296,7 @@ class _Server:
 
     def _obey(self, check: Check) -> None:
         if job := self._job_of(check):
+            discard_hung_up_output()  # A terminal's SIGHUP does not reach a child, and neither does the stop that follows.
             shortages.Demand.anyone = max(shortages.Demand.anyone, check.demand[0])
             shortages.Demand.worker = check.demand[1]
             fields = {kind: values.copy() for kind, values in check.fields.items()}
@@ -305,6 +306,7 @@ class _Server:
             if job.interrupt:
                 self._watch.force(job)
         self._watch.interrupt(time.monotonic())
+        idle_transactions.keep_alive()
 
     def _report(self, kind: str, *, only_news: bool = False) -> None:
         with self._sending:

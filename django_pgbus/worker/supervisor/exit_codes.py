@@ -61,6 +61,7 @@ def exit_reason(
     """
     ours = {
         -signal.SIGTERM: asked >= ShutdownStage.DRAIN,  # SIGTERM arrived before the process had installed its handler.
+        -signal.SIGHUP: asked >= ShutdownStage.DRAIN,
         -signal.SIGQUIT: asked >= ShutdownStage.NOW,
         -signal.SIGKILL: killed and not timed_out,
         HELD_AT_STOP: asked >= ShutdownStage.DRAIN or leaving == HELD_AT_STOP,

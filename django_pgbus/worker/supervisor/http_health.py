@@ -3,8 +3,8 @@ The worker's HTTP endpoints for liveness and readiness probes.
 
 - GET /live returns 200 while the supervisor's main loop is running. 503 means that the worker should be restarted.
 - GET /ready returns 200 while all worker processes are working. Otherwise it returns 503 with the reasons, such as a
-  process that is starting, stalled, stopping or cut off from the database. A recycled process that finishes its jobs
-  beside its replacement counts as working.
+  process that is starting, stalled, stopping or cut off from the database, or output that nothing reads. A recycled
+  process that finishes its jobs beside its replacement counts as working.
 
 The endpoints are off unless `PGBUS["HEALTH_PORT"]` or `--health-port` is set. By default they listen on all interfaces,
 because probes come from outside the container. Use `--health-port 127.0.0.1:8001` to keep them local. Responses contain
@@ -24,11 +24,13 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from socketserver import TCPServer
 from typing import Any, Final, Protocol
 
+from django_pgbus.worker.console import full_outputs
 from django_pgbus.worker.shutdown import ShutdownStage
 
 ALL_INTERFACES: Final = ""
 MAX_ITERATION_SECONDS: Final = 30.0  # The supervisor counts as hung if its main loop has not run for this long.
 CLIENT_TIMEOUT_SECONDS: Final = 5.0
+MAX_FULL_OUTPUT_SECONDS: Final = 5.0  # A healthy pipe can be full for a moment.
 
 
 class _Slot(Protocol):
@@ -97,12 +99,33 @@ def _process(slot: _Slot, now: float) -> dict[str, Any]:
     }
 
 
+class OutputWatch:
+    """Notices that stdout or stderr stays full. All processes of a worker share them, so every write then waits."""
+
+    def __init__(self) -> None:
+        self._full_since: dict[str, float] = {}
+
+    def check(self) -> None:
+        """Look at the outputs. The server's thread calls this, because the main loop may itself wait in a log call."""
+        now = time.monotonic()
+        self._full_since = {name: self._full_since.get(name, now) for name in full_outputs()}
+
+    def reasons(self) -> list[str]:
+        """Return the reasons for `/ready`."""
+        now = time.monotonic()
+        return [
+            f"{name} has been blocked for {now - since:.0f} s; check the program that reads it"
+            for name, since in self._full_since.items()
+            if now - since > MAX_FULL_OUTPUT_SECONDS
+        ]
+
+
 class HealthServer:
     """An HTTP server that answers health probes in background threads."""
 
     def __init__(self, address: tuple[str, int], get_status: Callable[[], SupervisorStatus]) -> None:
         """Bind to `address`. Raise OSError if the port is in use."""
-        self._server = _Server(address, _handler(get_status))
+        self._server = _Server(address, get_status)
         self.port: int = self._server.server_address[1]
         self._thread = threading.Thread(target=self._server.serve_forever, name="pgbus-health", daemon=True)
 
@@ -121,13 +144,18 @@ class _Server(ThreadingHTTPServer):
     daemon_threads = True
     block_on_close = False
 
-    def __init__(self, address: tuple[str, int], handler: type[BaseHTTPRequestHandler]) -> None:
+    def __init__(self, address: tuple[str, int], get_status: Callable[[], SupervisorStatus]) -> None:
+        self._output = OutputWatch()
         host, port = address
         if host == ALL_INTERFACES and socket.has_dualstack_ipv6():
             host = "::"
         if ":" in host:
             self.address_family = socket.AF_INET6
-        super().__init__((host, port), handler)
+        super().__init__((host, port), _handler(get_status, self._output))
+
+    def service_actions(self) -> None:
+        """Check the output. `serve_forever()` calls this at least twice a second."""
+        self._output.check()
 
     def server_bind(self) -> None:
         """Bind without the DNS lookup of the host name that HTTPServer would make."""
@@ -140,8 +168,8 @@ class _Server(ThreadingHTTPServer):
         """Ignore request errors, such as a client that has disconnected."""
 
 
-def _handler(get_status: Callable[[], SupervisorStatus]) -> type[BaseHTTPRequestHandler]:
-    """Return a request handler class that answers /live and /ready with the result of `get_status()`."""
+def _handler(get_status: Callable[[], SupervisorStatus], output: OutputWatch) -> type[BaseHTTPRequestHandler]:
+    """Return a request handler class that answers /live and /ready from `get_status()` and `output`."""
 
     class Handler(BaseHTTPRequestHandler):
         timeout = CLIENT_TIMEOUT_SECONDS
@@ -151,7 +179,7 @@ def _handler(get_status: Callable[[], SupervisorStatus]) -> type[BaseHTTPRequest
         def do_GET(self) -> None:
             status = get_status()
             path = self.path.partition("?")[0].rstrip("/")
-            reasons = {"/live": status.not_live, "/ready": status.not_ready}.get(path)
+            reasons = {"/live": status.not_live, "/ready": status.not_ready + output.reasons()}.get(path)
             if reasons is None:
                 self._answer(HTTPStatus.NOT_FOUND, {"known": ["/live", "/ready"]})
                 return
