@@ -30,6 +30,7 @@ from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, KeyConflict, N
 from django_pgbus.jobs.sql import ALLOCATE_IDS, SERVER
 from django_pgbus.locking import InterruptSafeLock
 from django_pgbus.postgres import retrying
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.queues import wake
 from django_pgbus.tasks import create
 from django_pgbus.tasks.batching.hooks import HOOKS_TIMEOUT, hooks_not_completed
@@ -89,7 +90,7 @@ class Block:
     def reopened(self) -> Iterator[None]:
         """Open a transaction in which an `on_commit` hook adds jobs. Raises BatchFinished if the batch has ended."""
         assert self.id is not None
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             if not finish.reopen(self.id):
                 raise BatchFinished(
                     f"An on_commit hook cannot add jobs to batch {self.id}: the batch has ended or was rolled back. "

@@ -24,6 +24,7 @@ from django_pgbus.events.topics import check_topic, lookups
 from django_pgbus.exceptions import InvalidPayload, InvalidTopic
 from django_pgbus.formats.document import PLAIN, Document, with_external_id
 from django_pgbus.formats.payload import encode_typed, encode_value
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
@@ -189,7 +190,7 @@ def _store_and_signal(
     elif len(ids) <= MAX_EVENTS_PER_STATEMENT:
         counts = _store_many(ids, topics, bodies, options)
     else:
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             counts = []
             for start in range(0, len(ids), MAX_EVENTS_PER_STATEMENT):
                 part = slice(start, start + MAX_EVENTS_PER_STATEMENT)

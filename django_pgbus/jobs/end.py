@@ -31,6 +31,7 @@ from django_pgbus.jobs.outcomes import (
 from django_pgbus.jobs.sql import DISCARD_IF_REQUESTED
 from django_pgbus.postgres import atomically, retrying
 from django_pgbus.postgres.early_commit import can_append_commit
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.values import from_microseconds, seconds, texts
 from django_pgbus.queues import outcome_sql
 from django_pgbus.queues.message import Delivery, token_arrays
@@ -119,11 +120,11 @@ def complete_transactional(success: Success, *, may_commit: bool = False) -> boo
         "ran_for": f"{success.ran_for:.6f}",
     }
     if may_commit:
-        if _needs_more_statements(success):
-            # Avoid the savepoint with which `_store()` undoes a refused outcome: the caller rolls back on False anyway.
-            return _archive(params) and _end_succeeded(success)
-        if can_append_commit():
+        if can_append_commit() and not _needs_more_statements(success):
             return _archive_and_commit(run, params)
+        with bounded():
+            # Avoid the savepoint with which `_store()` undoes a refused outcome: the caller rolls back on False anyway.
+            return _archive(params) and (not _needs_more_statements(success) or _end_succeeded(success))
 
     def write(_: Sequence[Success]) -> dict[int, bool]:
         """Return {id: whether the job was discarded} if the job is archived, as `_store()` expects."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from contextlib import nullcontext
 from datetime import datetime, timedelta
 from itertools import groupby
 from typing import Any, Final, NamedTuple
@@ -18,6 +17,7 @@ from django_pgbus.jobs.outcomes import (
     NewJob,
 )
 from django_pgbus.postgres import Statement
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.values import from_microseconds, json_texts, microseconds_of_binary
 from django_pgbus.queues import insert_sql, level_sql, wake
 from django_pgbus.queues.message import Level
@@ -78,9 +78,10 @@ def _insert_allocated(job: NewJob, allocation: Allocation) -> list[AdmissionResu
 
 def _insert_in_chunks(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
     """Insert jobs without constraints atomically, with up to `MAX_ROWS_PER_INSERT` in each statement."""
+    if len(jobs) <= MAX_ROWS_PER_INSERT:
+        return list(_insert_plain(jobs))
     created: list[AdmissionResult] = []
-    needs_transaction = len(jobs) > MAX_ROWS_PER_INSERT
-    with transaction.atomic(using=database()) if needs_transaction else nullcontext():
+    with transaction.atomic(using=database()), bounded():
         for start in range(0, len(jobs), MAX_ROWS_PER_INSERT):
             created += _insert_plain(jobs[start : start + MAX_ROWS_PER_INSERT])
     return created

@@ -20,7 +20,7 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.execution import shortages
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.own_connection import BASE_SETTINGS, close, own_connection, prepare_statements
+from django_pgbus.postgres.own_connection import close, connect, own_connection, prepare_statements
 from django_pgbus.postgres.stall_detection import NoAnswer
 
 MAX_WAIT_SECONDS: Final = 3600.0  # the longest wait between steps; a lock rejects an infinite timeout
@@ -210,8 +210,7 @@ class ConnectedLoop(Loop):
         began = time.monotonic()
         connection = own_connection(self.part, **self._options)
         try:
-            connection.connect()
-            BASE_SETTINGS.hold()
+            connect(connection)
             prepare_statements(connection)
             self.connected()
         except BaseException:

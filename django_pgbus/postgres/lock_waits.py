@@ -2,7 +2,7 @@
 Limit for how long a thread that serves all consumer groups or live clients of a process waits for a lock.
 
 A rewind, for example, locks a group's rows until its caller commits. The thread repeats its own statements later. Nothing
-would repeat those of a signal's receiver, so they have no limit.
+would repeat those of a signal's receiver, so they keep the project's own limit.
 """
 
 from __future__ import annotations
@@ -10,32 +10,36 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.postgres.own_connection import SHORT_LOCK_WAITS, UNLIMITED_LOCK_WAITS
+from django_pgbus.postgres import sql
+from django_pgbus.postgres.own_connection import LOCK_WAITS
+
+LIMIT: Final = "100ms"
 
 
 def limit() -> None:
     """Apply the limit to this thread's dedicated connection."""
-    SHORT_LOCK_WAITS.hold()
-    signals.this_thread.around_receivers = partial(_unlimited, connections[database()])
+    own_limit = sql.LOCK_TIMEOUT.row().lock_timeout  # A `connection_created` receiver may have set it.
+    LOCK_WAITS.hold(lock_timeout=LIMIT)
+    signals.this_thread.around_receivers = partial(_lifted, connections[database()], own_limit)
 
 
 @contextlib.contextmanager
-def _unlimited(connection: BaseDatabaseWrapper) -> Iterator[None]:
-    """Lift the limit at a receiver's first query, because most make none."""
+def _lifted(connection: BaseDatabaseWrapper, own_limit: str) -> Iterator[None]:
+    """Restore the project's own limit at a receiver's first query, because most make none."""
     is_lifted = False
 
     def lift(execute: Any, *arguments: Any) -> Any:
         nonlocal is_lifted
         if not is_lifted:
             is_lifted = True
-            UNLIMITED_LOCK_WAITS.hold()
+            LOCK_WAITS.hold(lock_timeout=own_limit)
         return execute(*arguments)
 
     connection.execute_wrappers.insert(0, lift)  # before the wrapper that carries the settings through a pooler
@@ -43,8 +47,8 @@ def _unlimited(connection: BaseDatabaseWrapper) -> Iterator[None]:
     try:
         yield
     finally:
-        signals.this_thread.around_receivers = partial(_unlimited, connection)
+        signals.this_thread.around_receivers = partial(_lifted, connection, own_limit)
         connection.execute_wrappers.remove(lift)
         if is_lifted:
             with contextlib.suppress(Exception):  # A new connection or a rollback restores the limit too.
-                SHORT_LOCK_WAITS.hold()
+                LOCK_WAITS.hold(lock_timeout=LIMIT)

@@ -19,7 +19,7 @@ from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from django_pgbus.conf import database, get_settings
-from django_pgbus.postgres import optional_settings
+from django_pgbus.postgres import idle_transactions, optional_settings
 from django_pgbus.postgres.pooler import pooler_wrapper
 from django_pgbus.postgres.stall_detection import STALL_SECONDS, StallDetector
 from django_pgbus.postgres.statement import CursorCache, Statement
@@ -77,9 +77,10 @@ BY_INDEX = SessionSettings(sql="SELECT set_config('enable_seqscan', 'off', false
 IN_INDEX_ORDER = SessionSettings(
     sql="SELECT set_config('enable_seqscan', 'off', false), set_config('enable_bitmapscan', 'off', false)"
 )
-# For a connection that serves all consumer groups or live clients of a process, so that one lock cannot hold them all up.
-SHORT_LOCK_WAITS = SessionSettings(sql="SELECT set_config('lock_timeout', '100ms', false)")
-UNLIMITED_LOCK_WAITS = SessionSettings(sql="SELECT set_config('lock_timeout', '0', false)")
+LOCK_WAITS = SessionSettings(sql="SELECT set_config('lock_timeout', %(lock_timeout)s::text, false)")
+IDLE_TRANSACTIONS = SessionSettings(
+    sql="SELECT set_config('idle_in_transaction_session_timeout', %(milliseconds)s::text, false)"
+)
 # Settings for every dedicated connection, overriding the defaults of the database or role:
 # - No idle timeout, because these sessions can be idle for a long time.
 # - No JIT. Before PostgreSQL 18 a forced plan looks so expensive that a sub-millisecond statement would be compiled for
@@ -132,6 +133,14 @@ def own_connection(purpose: str, *, stall_seconds: float = STALL_SECONDS, **opti
     return connection  # type: ignore[no-any-return]
 
 
+def connect(connection: Any) -> None:
+    """Open this thread's dedicated connection with the settings that all of a worker's have. End it with `close()`."""
+    connection.connect()
+    BASE_SETTINGS.hold()
+    IDLE_TRANSACTIONS.hold(milliseconds=idle_transactions.milliseconds())
+    connection.pgbus_watch = idle_transactions.Watch(connection.connection)
+
+
 def spare_connection(purpose: str) -> BaseDatabaseWrapper:
     """Return an unopened connection to the pgbus database that belongs to no thread and to no pool."""
     connection = _copy(connections.create_connection(database()), {"application_name": f"pgbus {purpose}"})
@@ -165,6 +174,8 @@ def prepare_statements(connection: Any) -> None:
 
 def close(connection: BaseDatabaseWrapper) -> None:
     """Close a connection, ignoring any error."""
+    if watch := getattr(connection, "pgbus_watch", None):
+        watch.close()
     with contextlib.suppress(Exception):
         connection.close()
     connection.connection = None

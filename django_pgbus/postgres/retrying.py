@@ -12,6 +12,7 @@ import psycopg
 from django.db import InterfaceError, OperationalError, connections, transaction
 
 from django_pgbus.conf import database
+from django_pgbus.postgres.idle_transactions import bounded
 
 T = TypeVar("T")
 
@@ -104,4 +105,4 @@ def retrying(transition: Callable[[], T], *, attempts: int = MAX_ATTEMPTS) -> T:
 
 def atomically(transition: Callable[[], T]) -> T:
     """Call `transition` in a transaction, or in a savepoint of the caller's, and retry it as `retrying` does."""
-    return retrying(transaction.atomic(using=database())(transition))
+    return retrying(transaction.atomic(using=database())(bounded()(transition)))

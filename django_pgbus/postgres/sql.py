@@ -4,6 +4,8 @@ from django_pgbus.postgres.statement import Statement
 
 # --- SQL statements that do not belong to a particular table ------------------------------------------------
 
+LOCK_TIMEOUT = Statement(sql="SELECT current_setting('lock_timeout') AS lock_timeout")
+
 # Set `lock_timeout` for the rest of this transaction. NULL leaves it unchanged.
 SET_LOCK_TIMEOUT = Statement(
     sql="""

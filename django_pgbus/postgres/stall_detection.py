@@ -24,6 +24,7 @@ from typing import Any, Final
 
 import psycopg
 
+from django_pgbus.postgres.idle_transactions import is_late_ping
 from django_pgbus.postgres.statement import Statement
 
 STALL_SECONDS: Final = 5.0
@@ -85,6 +86,8 @@ class StallDetector:
         session.wait = self._watched_wait  # type: ignore[method-assign]
 
     def _watched_wait(self, gen: Any, *args: Any, **kwargs: Any) -> Any:
+        if is_late_ping(self._pgconn):  # Only here is it certain that the session's owner sends nothing meanwhile.
+            return None
         try:
             return self._wait(self._watched(gen), *args, **kwargs)
         except NoAnswer:

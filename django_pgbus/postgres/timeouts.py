@@ -10,6 +10,7 @@ from django.db import OperationalError, connections, transaction
 
 from django_pgbus.conf import database
 from django_pgbus.postgres import sql
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.retrying import is_lock_timeout, retrying
 from django_pgbus.postgres.statement import Statement
 
@@ -51,7 +52,7 @@ def _unless_blocked(items: Sequence[Item], transition: Transition[Item, T], lock
 
     def try_once() -> T | None:
         try:
-            with transaction.atomic(using=database()):
+            with transaction.atomic(using=database()), bounded():
                 return transition(items, wait)
         except OperationalError as error:
             if wait is not None and is_lock_timeout(error):

@@ -19,6 +19,7 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.execution import threads
 from django_pgbus.execution.runnable import without_secrets
 from django_pgbus.postgres import is_connection_loss
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, set_lock_timeout
 from django_pgbus.postgres.values import numbers, storable, texts
@@ -84,7 +85,7 @@ def store_reports(deliveries: Iterable[Delivery]) -> None:
     # Limit the wait for locks, because the worker thread that stores progress also stores the outcomes of jobs. Inside
     # a test's transaction, leave `lock_timeout` unchanged.
     lock_timeout = None if connections[database()].in_atomic_block else BATCH_LOCK_TIMEOUT
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         set_lock_timeout(lock_timeout)
         write(cleaned)
     for report in reports.values():

@@ -49,13 +49,11 @@ from django_pgbus.tasks.masking import scrubbed
 
 MAX_SCHEDULES: Final = 500  # per transaction
 MAX_JOBS: Final = 2000  # Jobs per transaction. The schedule that reaches this limit is still enqueued in full.
-# Time limit for working out the due run times of one batch, which is slow if many cron schedules are overdue. It is well
-# below IDLE_TIMEOUT, after which PostgreSQL would end the transaction.
+# Time limit for working out the due run times of one batch, which is slow if many cron schedules are overdue.
 MAX_PLANNING_SECONDS: Final = 0.5
 RETRY_AFTER_LOCK: Final = timedelta(seconds=0.5)
 RETRY_AFTER_ERROR: Final = timedelta(seconds=10)
 EXCLUDE_TASK_SECONDS: Final = 60.0
-IDLE_TIMEOUT: Final = "10s"
 
 
 @dataclass(slots=True, kw_only=True)
@@ -114,7 +112,6 @@ class Firer:
             if not rows:
                 return Fired()
             if not is_nested:
-                sql.LIMIT_IDLE_TIME.tuples(timeout=IDLE_TIMEOUT)
                 set_lock_timeout(BATCH_LOCK_TIMEOUT)
             batch = _Batch(from_microseconds(rows[0].now), limits_waits=not is_nested)
             batch.fire([store.read_row(row) for row in rows])

@@ -14,6 +14,7 @@ from django_pgbus import signals
 from django_pgbus.compat import AnyTask, AnyTaskResult
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidSchedule, ScheduleDoesNotExist
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.releases import first_names
 from django_pgbus.schedules import jobs, sql, store
 from django_pgbus.schedules.declarations import SCHEDULES, stored_name
@@ -99,7 +100,7 @@ def schedule(
     stored, created = store.find([name]).get(name), False
     # Workers skip a locked row, so a call that changes nothing must not lock it for the rest of the caller's transaction.
     if stored is None or stored.definition != definition or stored.declared_by is not None:
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             if (stored := store.lock_or_insert(definition, None)) is None:
                 created = True
                 if tenant := current_tenant():
@@ -119,7 +120,7 @@ def unschedule(name: str) -> bool:
     Raises InvalidSchedule if @recurring declares it. Locks: schedules.
     """
     check_name(name)
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         if (stored := store.lock(name)) is None:
             return False
         _refuse_if_in_code(stored)
@@ -132,7 +133,7 @@ def pause_schedule(name: str, *, by: str = "") -> bool:
     """Pause a schedule. Return False if it was already paused. Raises ScheduleDoesNotExist. Locks: schedules."""
     check_name(name)
     check_actor(by)
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         stored = _lock_existing(name)
         if stored.paused:
             return False
@@ -149,7 +150,7 @@ def resume_schedule(name: str, *, by: str = "") -> bool:
     """
     check_name(name)
     check_actor(by)
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         stored = _lock_existing(name)
         if not stored.paused:
             return False
@@ -169,7 +170,7 @@ def run_schedule(name: str) -> AnyTaskResult:
     ConcurrencyLimitExceeded if the task's constraints refuse the job. Locks: schedules, then those of an enqueue.
     """
     check_name(name)
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         stored = _lock_existing(name)
         now = store.database_now()
         jobs.unfinished_jobs([stored])

@@ -39,14 +39,6 @@ NEXT_DUE = Statement(
     """
 )
 
-# Set an idle timeout for the transaction that enqueues scheduled jobs, so that a frozen worker does not keep its schedules
-# locked.
-LIMIT_IDLE_TIME = Statement(
-    sql="""
-    SELECT set_config('idle_in_transaction_session_timeout', %(timeout)s::text, true)
-    """
-)
-
 # Lock a batch of due schedules. `now` overrides the database's clock, and is NULL except in test helpers.
 LOCK_DUE = Statement(
     sql=f"""

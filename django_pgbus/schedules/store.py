@@ -12,6 +12,7 @@ from django.db import connections, transaction
 
 from django_pgbus.conf import database
 from django_pgbus.postgres.after_commit import CommitHook, shared_hook
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.values import from_microseconds
 from django_pgbus.queues import wake
 from django_pgbus.schedules import sql
@@ -139,7 +140,7 @@ def add_version(rows: Sequence[StoredSchedule], version: str) -> bool:
     seen = [json.dumps(row.declared_by) for row in rows]
     added = sql.ADD_VERSION.count(version=version, ids=[row.id for row in rows], seen=seen)
     if added:
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             notify_workers()
     return added == len(rows)
 

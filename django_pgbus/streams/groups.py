@@ -17,6 +17,7 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.log import logger
 from django_pgbus.postgres import retrying
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.schema_changes import run_with_retries
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.releases.kinds import Terms
@@ -104,7 +105,7 @@ def confirm(declared: Sequence[Consumer], *, migrates: bool = False) -> Unconfir
 def declare_one(consumer: Consumer, *, lock_timeout: str | None = None) -> None:
     """Store a consumer's stream and then its group, without retrying after a conflict. Locks: streams, stream_groups."""
     keeps_retention = declarations.is_retained_longer(consumer.stream)
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         set_lock_timeout(lock_timeout)
         ensure(consumer.stream, keeps_retention=keeps_retention)
     _declare(consumer, lock_timeout=lock_timeout)
@@ -116,7 +117,7 @@ def _terms(consumer: Consumer) -> Terms:
 
 def _declare(consumer: Consumer, *, migrates: bool = False, lock_timeout: str | None = None) -> None:
     terms = _terms(consumer)
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         set_lock_timeout(lock_timeout)
         log = logs.find(consumer.stream)
         stream = log.id
@@ -341,7 +342,7 @@ def rewind(stream: Stream | str, group: str, position: int | datetime, *, by: st
     target = f"{position} (position {after:,})" if by_time else f"{after:,}"
 
     def transition() -> int:
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             partitions.keep_entries(found.stream)
             claimed = group_sql.LOCK_CURSOR.row(group=found.id).claimed
             if after > claimed:
@@ -421,7 +422,7 @@ def repair(stream: Stream | str, group: str) -> tuple[int, int]:
     rows = probe([found.id], str(sql.SESSION.row().system))
     if rows and halt_reason(f"{stream}/{group}", rows[0]) is None:
         return int(rows[0].claimed), int(rows[0].committed)
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         ((claimed, committed),) = group_sql.REPAIR.tuples(group=found.id, fence=FENCE_VERSION)
         resuming_sql.ANCHOR.of(found.stream).count(group=found.id)
     signals.cursor_repaired.send_robust(sender=None, stream=stream, group=group, claimed=claimed, committed=committed)

@@ -22,6 +22,7 @@ from django_pgbus import signals
 from django_pgbus.conf import database, is_test_run
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.postgres import retrying
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import logs_sql, partitions
 from django_pgbus.streams.logs_sql import log_table
@@ -183,7 +184,7 @@ def ensure(name: str, *, retention: timedelta | None = None, partition_size: int
         return False
 
     def transition() -> bool:
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             _skip_ids(logs_sql.ORPHANED_TABLES.rows())
             made = logs_sql.INSERT_STREAM.row(name=name, retention=retention, partition_size=partition_size)
             if made is None:
@@ -237,7 +238,7 @@ def drop_orphaned_tables(wanted: Iterable[StreamSpec] = ()) -> int:
     if not rows:
         return 0
     by_comment = {_comment(stream.name, stream.partition_size): stream for stream in wanted}
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         tables = [row.table_name for row in rows if not _reuse_table(row, by_comment.pop(row.comment, None))]
         if tables:
             _drop(tables)

@@ -22,6 +22,7 @@ from django.db import DatabaseError, connections, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.postgres import retrying
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.pooler import is_pooled
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.statement import execute
@@ -116,7 +117,7 @@ def create_spare(stream: int, size: int) -> int:
 
     def transition() -> int:
         autocommit = in_autocommit()
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             if autocommit:
                 set_lock_timeout(LOCK_TIMEOUT)
             return _create_missing(logs_sql.TRY_LOCK_STREAM.row(stream=stream), size, 0)
@@ -136,7 +137,7 @@ def create_for_append(stream: int, size: int, entries: int = 1) -> int:
         return 0
 
     def transition() -> int:
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             return _create_missing(logs_sql.LOCK_STREAM.row(stream=stream), size, entries)
 
     return retrying(transition)
@@ -242,7 +243,7 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
 
     def transition() -> int:
         autocommit = in_autocommit()
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             if autocommit:
                 set_lock_timeout(LOCK_TIMEOUT)
             locked_row = logs_sql.TRY_LOCK_STREAM.row(stream=stream)
@@ -271,7 +272,7 @@ def _detach_concurrently(stream: int, detach: Callable[..., None]) -> None:
 
 def _detach_with_short_lock(stream: int, detach: Callable[..., None]) -> None:
     """Detach partitions in one transaction with a short lock timeout, because appends are blocked while it waits."""
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         set_lock_timeout(SHORT_LOCK_TIMEOUT)
         if logs_sql.TRY_LOCK_STREAM.row(stream=stream) is not None and try_retention_lock(stream):
             detach()

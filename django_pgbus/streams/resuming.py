@@ -12,6 +12,7 @@ from typing import Any, Final
 from django.db import transaction
 
 from django_pgbus.conf import database
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import claiming_sql, group_sql, groups, logs, resuming_sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
@@ -43,7 +44,7 @@ def resume(group: int) -> bool:
     # A running append may have taken its position before the sequence was advanced.
     if not _is_complete(_evidence(stream, group)) or not _wait_for_appends(stream):
         return False
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         group_sql.LOCK_CURSOR.tuples(group=group)
         if (
             resuming_sql.STREAM_CURSORS.row(group=group, is_moved=True, limit=1) is None  # Another worker was faster.
@@ -64,7 +65,7 @@ def anchor_all() -> int:
     """Update the anchors that older workers have left behind their cursors, and return how many. Locks: stream_cursors."""
     anchored = 0
     for row in resuming_sql.STREAM_CURSORS.rows(group=None, is_moved=False, limit=MAX_CURSORS):
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             if resuming_sql.TRY_LOCK_CURSOR.tuples(group=row.id):
                 anchored += resuming_sql.ANCHOR.of(row.stream_id).count(group=row.id)
     return anchored

@@ -37,6 +37,7 @@ from django_pgbus.isolation.thread_health import ThreadHealth
 from django_pgbus.joblogs import capturing
 from django_pgbus.jobs.outcomes import Rescheduled, Success
 from django_pgbus.plugins.loops import Loop, Outage
+from django_pgbus.postgres import idle_transactions
 from django_pgbus.postgres.listen import Calm
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
@@ -269,6 +270,7 @@ class WorkerProcess:
         """Start the loops, wait for a reason to exit, shut down and return the exit code."""
         own.forget()  # An embedded worker may follow another one in its process, which has imported more since.
         event_names.forget()
+        idle_transactions.is_worker = True
         self._report_consumer_groups()
         for group in self._child_groups if self._plan.starts_children else ():
             group.children.add_children(group.spec.threads)
@@ -294,6 +296,7 @@ class WorkerProcess:
             code = self._wait_for_exit_reason()
         code = self._shut_down(code)
         own.forget()  # The process of an embedded worker goes on.
+        idle_transactions.is_worker = False
         return code
 
     def _start_loop(self, loop: Loop) -> None:

@@ -15,6 +15,7 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.formats.document import Document, to_store
 from django_pgbus.jobs.sql import ALLOCATE_IDS
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.queues.requirements import ON_FAILURE
 from django_pgbus.tasks import create, default_keys, middleware, on_failure, rules, tracing
 from django_pgbus.workflows import links
@@ -66,7 +67,7 @@ class Chain:
         context = middleware.capture()
         trace = tracing.Sending(operation="send", destination=first.task.queue_name, task=first.path)
         # One transaction, because a standby that is promoted between the two statements could issue the ids again.
-        with tracing.sending(trace), transaction.atomic(using=database()):
+        with tracing.sending(trace), transaction.atomic(using=database()), bounded():
             ids = tuple(row.id for row in ALLOCATE_IDS.rows(count=len(self._links)))
             around = Document(
                 chain=links.encoded(links.StoredChain(ids, remaining)), context=context, trace=trace.headers

@@ -19,6 +19,7 @@ from django_pgbus.execution import backoff
 from django_pgbus.execution.outcomes import StepExcused
 from django_pgbus.execution.runnable import Call, load
 from django_pgbus.jobs import hooks
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.workflows.outages import with_reconnects
 from django_pgbus.workflows.run import MAX_NAME_LENGTH, WorkflowRun, decode
 from django_pgbus.workflows.store import WAITING
@@ -50,7 +51,7 @@ def retry_later(run: WorkflowRun, name: str, error: Exception, max_attempts: int
     run.register(row_name, "sleep", earlier)
 
     def replace_row() -> None:
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             run.forget(row_name)
             run.write(row_name, state=WAITING, value=json.dumps({"failures": failures}), due=delay)
 

@@ -38,6 +38,7 @@ from django_pgbus.execution.timeouts import INTERRUPTS, Aborted
 from django_pgbus.formats import payload
 from django_pgbus.jobs.outcomes import AwaitedStep, ChildJobs
 from django_pgbus.locking import InterruptSafeLock
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.retrying import is_outage
 from django_pgbus.postgres.values import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery, Stop
@@ -252,7 +253,7 @@ class WorkflowRun:
             return
 
         def note() -> None:
-            with transaction.atomic(using=database()):
+            with transaction.atomic(using=database()), bounded():
                 self.fence()
                 store.note_cancellation(
                     self.delivery.id,
@@ -441,7 +442,7 @@ class WorkflowRun:
 
     def forget(self, *names: str) -> None:
         """Delete waiting steps, or the cancellations of steps. Raises TaskSuperseded. Locks: messages, steps."""
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             self.fence()
             store.forget(self.delivery.id, *names)
 

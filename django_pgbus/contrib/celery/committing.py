@@ -25,6 +25,7 @@ from django_pgbus.contrib.celery.errbacks import Errbacks
 from django_pgbus.execution import endings, shortages, timeouts
 from django_pgbus.jobs import end
 from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Enqueued, NewJob, Success
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.retrying import (
     DISK_FULL,
     MAX_BUSY_SECONDS,
@@ -252,7 +253,7 @@ class Commit:
 @contextmanager
 def _atomic(alias: str) -> Iterator[None]:
     """Like `atomic()`, but tell a lost connection from a closed one, although the first error may have been caught."""
-    with transaction.atomic(using=alias):
+    with transaction.atomic(using=alias), bounded() if alias == database() else nullcontext():
         first = connections[alias].connection
         try:
             yield

@@ -6,7 +6,6 @@ import json
 import secrets
 import time
 from collections.abc import Iterator
-from contextlib import nullcontext
 from datetime import timedelta
 from itertools import chain
 from typing import Any, Final
@@ -20,6 +19,7 @@ from django_pgbus.contrib.celery import sending_sql as sql
 from django_pgbus.jobs import inserting
 from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, NewJob
 from django_pgbus.jobs.sql import FIND
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.retrying import is_connection_loss, is_login_failure
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.tasks import create
@@ -43,8 +43,10 @@ def store(job: NewJob, task_id: str, source: create.Source = SENT, mark: timedel
         job.id = outcome.id if isinstance(outcome, Enqueued) else None
         return outcome
     [(job.id,), *_] = register.tuples(**params, mark=NO_MARK)  # A mark says that the job exists.
-    with transaction.atomic(using=database()) if job.batch else nullcontext():
-        if job.batch and not finish.reopen(job.batch):  # The member that sends it has lost its lease.
+    if not job.batch:
+        return create.create([job], source)[0]
+    with transaction.atomic(using=database()), bounded():
+        if not finish.reopen(job.batch):  # The member that sends it has lost its lease.
             job.batch = None
         return create.create([job], source)[0]
 
@@ -61,7 +63,7 @@ def commit(job: NewJob, task_id: str, pauses: Iterator[float], *, leaves_transac
     def first() -> AdmissionResult | None:
         if not (leaves_transaction and job.constraints.rules):
             return store(job, task_id, mark=mark)
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             set_lock_timeout(KEY_TIMEOUT)
             return store(job, task_id)
 

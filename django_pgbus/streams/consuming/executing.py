@@ -25,6 +25,7 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import Snooze, TaskSuperseded
 from django_pgbus.log import logger, with_traceback
 from django_pgbus.postgres.after_commit import isolate_commit_hooks
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.retrying import is_busy, is_conflict, is_lock_timeout, is_server_trouble
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.backing_off import BackoffRequest, request_in
@@ -159,8 +160,9 @@ def _call_in_transaction(
                     "queries that may fail in their own atomic() block."
                 )
             has_returned = True
-            if not store():
-                raise TaskSuperseded("The handler lost its lease, so its transaction is rolled back.")
+            with bounded():
+                if not store():
+                    raise TaskSuperseded("The handler lost its lease, so its transaction is rolled back.")
             isolate_commit_hooks(connection, partial(report_hook_failure, consumer, entries))
     except BaseException as error:
         if has_committed:

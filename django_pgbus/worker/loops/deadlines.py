@@ -8,6 +8,7 @@ from typing import Final
 
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.plugins.loops import Loop
+from django_pgbus.postgres import idle_transactions
 
 # If the loop wakes up late by this many seconds, the whole process was stalled: either a C call held the GIL or the
 # process was suspended.
@@ -34,6 +35,7 @@ class DeadlineLoop(Loop):
         # that starts with a timeout wakes this thread.
         if time.monotonic() >= self._next_check:
             self._next_check = time.monotonic() + self._check_leases()
+            idle_transactions.keep_alive()
         now = time.monotonic()
         if now > self._next_step + STALLED_AFTER_SECONDS:
             self._watch.reprieve(now)

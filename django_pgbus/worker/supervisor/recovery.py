@@ -26,7 +26,7 @@ from django_pgbus.jobs import outcomes, recover
 from django_pgbus.limits import sweeps
 from django_pgbus.plugins.loops import Loop, backoff
 from django_pgbus.postgres import is_conflict, is_connection_loss
-from django_pgbus.postgres.own_connection import close, own_connection
+from django_pgbus.postgres.own_connection import close, connect, own_connection
 from django_pgbus.queues import queue
 from django_pgbus.streams.consuming import leases
 from django_pgbus.worker import sql
@@ -265,3 +265,4 @@ class DatabaseRepairs:
         # Use a dedicated connection, which bypasses Django's pool and has a short connect timeout.
         if self._connection is None:
             self._connection = own_connection("supervisor")
+            connect(self._connection)

@@ -19,6 +19,7 @@ from typing import Final
 
 from django_pgbus import signals
 from django_pgbus.plugins.loops import backoff
+from django_pgbus.postgres import idle_transactions
 from django_pgbus.worker.config import ProcessPlan, WorkerPlan
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage, shutdown_requests
 from django_pgbus.worker.supervisor.exit_codes import (
@@ -189,6 +190,7 @@ class Supervisor:
             for supervised in self._all_supervised():
                 supervised.reported_at = now
         self._last_iteration_at = now
+        idle_transactions.keep_alive()
         if (asked := self._shutdown.settle()) > self.level:
             self._enter_stage(asked, now)
         for slot in self.slots:
