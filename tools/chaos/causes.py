@@ -19,11 +19,13 @@ LATE: Final = timedelta(seconds=1)
 AROUND: Final = timedelta(seconds=15)  # that are told before and after what is wrong
 DYING: Final = timedelta(seconds=3)  # from the beginning of a job that ends its process until the process is gone
 
-KILLS: Final = frozenset({"kill_child", "kill_worker", "kill_pool_child", "poison"})
+# The worker is stopped and continued until it is caught in a transaction, and then never runs again.
+FOR_GOOD: Final = frozenset({"freeze_for_good", "vanish"})
+KILLS: Final = FOR_GOOD | {"kill_child", "kill_worker", "kill_pool_child", "poison"}
 STOPS: Final = frozenset({"deploy", "skew", "kill_supervisor"})  # SIGTERM: what does not end in time is handed back
 RESTARTS: Final = frozenset({"restart", "restart_cleanly"})
 # The process itself did not run, so any time may have passed between two of its instructions.
-FREEZES: Final = frozenset({"stop_child", "stop_briefly", "stop_worker", "starved"})
+FREEZES: Final = FOR_GOOD | {"stop_child", "stop_briefly", "stop_worker", "starved"}
 # Silence: leases lapse.
 SILENCES: Final = FREEZES | RESTARTS | {"stall", "stall_and_reset", "refuse"}
 TERMINATIONS: Final = frozenset({"end_job_sessions", "end_pgbus_sessions", "end_some_sessions"})

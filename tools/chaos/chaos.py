@@ -14,7 +14,7 @@ from django.db import connection, transaction
 
 from tests.processes.harness import RunWorker, execute
 from tests.processes.server import Server
-from tools.chaos import events, records, schedules, tables, usage
+from tools.chaos import bystanders, events, records, schedules, tables, usage
 from tools.chaos.causes import RESTARTS, Causes
 from tools.chaos.checks import check
 from tools.chaos.faults import Faults
@@ -259,7 +259,12 @@ class Chaos:
         found.wrong["producers"] = [
             f"{sender.name}: {sender.failed!r}" for sender in (*producers, *attendants) if sender.failed is not None
         ]
+        silences, waits = self.faults.silences, sampler.samples.waits.values()
+        found.wrong["bystanders"] = list(bystanders.check(silences, waits, seen.faults))
+        if self.plan.kinds == DEFAULT_KINDS:  # Another workload may have no transactions to catch.
+            found.wrong["bystanders"] += bystanders.untested(silences)
         found.seen = seen.seen() | usage.summary(seen) | {"jobs of killed children": len(victims(seen))}
+        found.seen |= bystanders.summary(silences, waits)
 
 
 def _end(producers: Iterable[Sender]) -> None:

@@ -16,9 +16,9 @@ NOTE: Final = "INSERT INTO chaos_faults (name, pids, after, before, detail) VALU
 
 
 class Lasting(NamedTuple):
-    """A fault that is still active: when and how it ends, and what to record then."""
+    """A fault that is still active: whether it is over, how it ends, and what to record then."""
 
-    due: float
+    is_over: Callable[[], bool]
     end: Callable[[], list[int] | None]
     name: str
     pids: list[int]
@@ -30,8 +30,8 @@ class Deck:
     """
     The faults, by name.
 
-    A fault returns the affected process ids and an optional detail. A lasting fault also returns its length in seconds
-    and a function that ends it, which may return more affected processes.
+    A fault returns the affected process ids and an optional detail. A lasting fault also returns its length in seconds,
+    or a function that says whether it is over, and a function that ends it, which may return more affected processes.
     """
 
     def __init__(self, seed: int, faults: dict[str, Callable[[], Any]]) -> None:
@@ -49,27 +49,36 @@ class Deck:
         if not self._deck:
             self._deck = self.random.sample(self.names, len(self.names))
         name = self._deck.pop()
-        if name in WAY and any(lasting.name in WAY for lasting in self.lasting):
-            self._deck.insert(0, name)  # one at a time
+        if any(self.must_wait(name, lasting) for lasting in self.lasting):
+            self._deck.insert(0, name)
             return
         self.happened[name] += 1
         after = now()
         done = self.faults[name]()
         pids, detail = done[0], str(done[1]) if len(done) > 1 else ""
         if len(done) > 2:
-            seconds, end = done[2], done[3]
-            self.lasting.append(Lasting(time.monotonic() + seconds, end, name, pids, after, detail))
+            is_over = done[2] if callable(done[2]) else _timer(done[2])
+            self.lasting.append(Lasting(is_over, done[3], name, pids, after, detail))
         else:
             patiently(NOTE, name, pids, after, detail)
         self.decks += not self._deck
 
+    def must_wait(self, name: str, lasting: Lasting) -> bool:
+        """Return whether a fault cannot begin while another one lasts."""
+        return name in WAY and lasting.name in WAY
+
     def end(self, *, all_of_them: bool = False) -> None:
         """End the lasting faults whose time is over."""
         for lasting in self.lasting[:]:
-            if lasting in self.lasting and (all_of_them or time.monotonic() >= lasting.due):
+            if lasting in self.lasting and (all_of_them or lasting.is_over()):
                 self.lasting.remove(lasting)  # first: ending may take a while, in which others end
                 pids = dict.fromkeys([*lasting.pids, *(lasting.end() or ())])
                 patiently(NOTE, lasting.name, list(pids), lasting.after, lasting.detail)
+
+
+def _timer(seconds: float) -> Callable[[], bool]:
+    due = time.monotonic() + seconds
+    return lambda: time.monotonic() >= due
 
 
 def now() -> datetime:

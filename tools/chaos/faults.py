@@ -19,10 +19,13 @@ from django.db import connection
 from django_pgbus.tasks import lifecycle
 from tests.processes.harness import JOBS, alive, execute, terminate, until
 from tests.processes.server import Server
-from tools.chaos.deck import NOTE, Deck, now
+from tools.chaos.bystanders import Silence
+from tools.chaos.causes import FOR_GOOD, RESTARTS, TERMINATIONS
+from tools.chaos.deck import NOTE, WAY, Deck, Lasting, now
 from tools.chaos.fleet import LEASE, PROCESSES, SKEW, Fleet, Member
 from tools.chaos.producers import QUEUES
 from tools.chaos.recording import patiently
+from tools.chaos.silent_workers import SilentWorker
 from tools.chaos.tables import CHILD
 
 LONGER: Final = LEASE + 2.5  # than a lease
@@ -45,6 +48,16 @@ class Faults(Deck):
         self.fleet, self.server = fleet, server
         self.wrong: list[str] = []  # workers that ended by themselves, or did not when they were asked to
         self.revived = 0
+        self.silences: list[Silence] = []
+
+    def must_wait(self, name: str, lasting: Lasting) -> bool:
+        """Also keep away the faults that would wake a silent worker, or end its transactions for it."""
+        if lasting.name in FOR_GOOD:
+            return name in FOR_GOOD | RESTARTS | TERMINATIONS
+        if name in FOR_GOOD:
+            is_on_its_host = lasting.name in WAY or not set(lasting.pids).isdisjoint(self.fleet.proxied())
+            return is_on_its_host or lasting.name == "kill_supervisor"  # Its orphans may still use the proxy.
+        return super().must_wait(name, lasting)
 
     def revive(self) -> None:
         """Restart workers that exited. That is allowed only if the database was down when they started."""
@@ -139,6 +152,33 @@ class Faults(Deck):
         member = self.random.choice(self.fleet.members)
         return self._stop(member.pids(), member.name)
 
+    def freeze_for_good(self) -> Any:
+        """Freeze a worker inside one of our transactions. Its supervisor freezes too, or it might end the process."""
+        return self._silence("freeze_for_good")
+
+    def vanish(self) -> Any:
+        """Let a worker's host vanish inside a transaction of the user's code."""
+        return self._silence("vanish")
+
+    def _silence(self, fault: str) -> Any:
+        self.revive()
+        (member,) = (member for member in self.fleet.members if member.proxied)
+        silent, pids = SilentWorker(fault, member.worker, self.fleet.proxy), member.pids()
+        silent.catch(self.random, self.end)
+        pids += member.pids()
+        self.silences.append(silent.silence)
+        if fault == "vanish":
+            silent.proxy.vanish()
+            self._kill(silent.processes())
+        self.fleet.replace_host(member)
+
+        def end() -> None:
+            self._kill(silent.processes())
+            silent.worker.process.wait()
+            silent.proxy.close()
+
+        return pids, member.name, silent.is_over, end
+
     def _replace(self, member: Member) -> list[int]:
         """Stop a worker as a deploy does, and start it with its current configuration."""
         pids = member.pids()
@@ -173,6 +213,9 @@ class Faults(Deck):
 
     def calm(self) -> None:
         """End all faults, and restore the version that has every task."""
+        while any(lasting.name in FOR_GOOD for lasting in self.lasting):
+            self.end()  # Only the server may end a silent worker's transactions.
+            time.sleep(0.05)
         self.end(all_of_them=True)
         for member in self.fleet.members:
             if member.version != "both":
@@ -291,6 +334,8 @@ FAULTS: Final[dict[str, Callable[[Faults], Any]]] = {
         Faults.stop_child,
         Faults.stop_briefly,
         Faults.stop_worker,
+        Faults.freeze_for_good,
+        Faults.vanish,
         Faults.skew,
         Faults.deploy,
         Faults.restart,

@@ -14,7 +14,7 @@ from tests.processes.server import Server
 from tests.settings import WORKER_APPS
 from tools.chaos import clocks
 from tools.chaos.pools import Pools
-from tools.chaos.proxy import Proxy
+from tools.chaos.proxy import HOST, Proxy
 from tools.chaos.usage import THREADS
 
 LEASE: Final = 5.0
@@ -62,7 +62,7 @@ class Fleet:
         self._start = start
         self._settings = settings or {}
         self._dsn = server.postgres.dsn
-        self.proxy = Proxy(f"{self._dsn['host']}/.s.PGSQL.{self._dsn['port']}")
+        self.proxy = Proxy(int(self._dsn["port"]))
         self.library = clocks.library(folder)
         self.members = [
             Member("direct"),
@@ -72,7 +72,7 @@ class Fleet:
 
     def start(self, member: Member) -> None:
         """Start a worker with its current configuration."""
-        there = {"HOST": "127.0.0.1", "PORT": str(self.proxy.port)} if member.proxied else {}
+        there = {"HOST": HOST, "PORT": str(self.proxy.port)} if member.proxied else {}
         settings: dict[str, Any] = {
             "INSTALLED_APPS": APPS,
             "NOTES": self._dsn,
@@ -88,6 +88,12 @@ class Fleet:
             database_more=there,
             environment=clocks.environment(self.library, member.skew),
         )
+
+    def replace_host(self, member: Member) -> None:
+        """Start the proxied worker again behind a new proxy. The caller must end the old worker and its proxy."""
+        passed, self.proxy = self.proxy.passed, Proxy(self.proxy.upstream)
+        self.proxy.passed += passed
+        self.start(member)
 
     def begin(self) -> None:
         """Start all workers and wait until they are ready."""

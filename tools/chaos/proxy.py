@@ -1,7 +1,7 @@
 """
 A proxy before PostgreSQL that drops, refuses, delays, stalls silently, and cuts in the middle of a reply.
 
-It runs in a thread of its own, listens on a TCP port of this machine and leads to the socket of the server. What stalls is
+It runs in a thread of its own, listens on a TCP port of this machine and leads to the TCP port of the server. What stalls is
 not lost: it stays in the kernel's buffers, acknowledged, as with a host that froze; after it the bytes flow on, or the
 connection is reset.
 """
@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import ctypes
 import socket
 import struct
 import threading
@@ -17,14 +18,17 @@ from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar
 
 CHUNK: Final = 65536
+HOST: Final = "127.0.0.1"
+SO_ATTACH_FILTER: Final = 26  # Linux
+DROP_ALL: Final = struct.pack("HBBI", 6, 0, 0, 0)  # the BPF program "return 0"
 T = TypeVar("T")
 
 
 class Proxy:
     """A way to the server that can be disturbed; `port` is where it listens."""
 
-    def __init__(self, upstream: str) -> None:
-        self.upstream = upstream  # path of the socket
+    def __init__(self, upstream: int) -> None:
+        self.upstream = upstream  # the server's port
         self.port = 0
         self.passed = 0  # connections
         self.delay = 0.0  # seconds, for each piece
@@ -42,6 +46,27 @@ class Proxy:
 
     def connections(self) -> int:
         return len(self._pairs)
+
+    def upstream_ports(self) -> list[int]:
+        """Return the `client_port` that the server sees for each connection."""
+
+        async def ports() -> list[int]:
+            return [back.get_extra_info("sockname")[1] for _, back in self._pairs]
+
+        return self._do(ports())
+
+    def vanish(self) -> None:
+        """Pass nothing on, and drop every packet from the server, so that not even its keepalives are answered."""
+
+        async def vanish() -> None:
+            program = ctypes.create_string_buffer(DROP_ALL)
+            option = struct.pack("HP", 1, ctypes.addressof(program))
+            for _, back in self._pairs:
+                if not back.is_closing():
+                    back.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, option)
+
+        self.stall()
+        self._do(vanish())
 
     def drop(self) -> int:
         """Reset all connections, and return how many there were."""
@@ -109,13 +134,13 @@ class Proxy:
 
     async def _listen(self) -> None:
         if self._server is None:
-            self._server = await asyncio.start_server(self._serve, "127.0.0.1", self.port)
+            self._server = await asyncio.start_server(self._serve, HOST, self.port)
             self.port = self._server.sockets[0].getsockname()[1]
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.passed += 1
         try:
-            there, back = await asyncio.open_unix_connection(self.upstream)
+            there, back = await asyncio.open_connection(HOST, self.upstream)
         except OSError:  # The server is down: so are we.
             _reset(writer)
             return
@@ -123,7 +148,9 @@ class Proxy:
         self._pairs.add(pair)
         try:
             await asyncio.gather(self._pass(reader, back, pair), self._pass(there, writer, pair, replies=True))
-        except (OSError, asyncio.CancelledError):
+        except OSError:
+            await self._flows.wait()  # A reset is held back like anything else.
+        except asyncio.CancelledError:
             pass
         finally:
             self._pairs.discard(pair)

@@ -20,6 +20,7 @@ import sys
 import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+from unittest import mock
 
 if TYPE_CHECKING:
     from tools.chaos.chaos import Chaos, Found, Plan
@@ -145,12 +146,17 @@ def run(scenario: type[Chaos], plan: Plan, logs: Path | None = None) -> Found:
     """Run a plan on a new PostgreSQL server."""
     from tests.processes.harness import started
     from tests.processes.server import SETTINGS, own_server
+    from tools.brokers.cluster import free_ports
+    from tools.chaos.proxy import HOST
 
+    (port,) = free_ports(1)
     with tempfile.TemporaryDirectory(prefix="pgbus-chaos-") as temporary:
         folder = logs or Path(temporary)
         folder.mkdir(parents=True, exist_ok=True)
         with (
-            own_server(options={**SETTINGS, **SERVER}) as server,
+            # Only TCP can lose a host. The embedded server's fixed port is meant for a socket, and may be taken.
+            mock.patch("django_pgbus.embedded.server.PORT", str(port)),
+            own_server(options={**SETTINGS, **SERVER, "listen_addresses": HOST}) as server,
             started(folder, server.settings, tell=False) as start,
         ):
             return scenario(plan, start, server, folder).run()

@@ -7,7 +7,8 @@ import time
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, Final
+from datetime import datetime
+from typing import Any, Final, NamedTuple
 
 import psycopg
 
@@ -25,10 +26,30 @@ SESSIONS: Final = """
     GROUP BY application_name
 """
 WAITED: Final = "SELECT count(*) FROM pg_locks WHERE NOT granted"
+WAITS: Final = r"""
+    SELECT pid,
+           application_name,
+           left(btrim(regexp_replace(query, '\s+', ' ', 'g')), 200),
+           ARRAY(SELECT application_name FROM pg_stat_activity WHERE pid = ANY (pg_blocking_pids(waiter.pid))),
+           query_start,
+           statement_timestamp()
+    FROM pg_stat_activity AS waiter
+    WHERE datname = current_database() AND backend_type = 'client backend' AND wait_event_type = 'Lock'
+"""
 SIZES: Final = """
     SELECT relname, pg_total_relation_size(oid) FROM pg_class WHERE relname LIKE 'pgbus%%' AND relkind = 'r'
 """
 STARVED: Final = 2.0  # seconds late: this machine gave nobody a processor
+
+
+class Wait(NamedTuple):
+    """A statement that began at `since`, and was last seen waiting for a lock at `seen`."""
+
+    session: str  # its application_name
+    query: str
+    holders: list[str]
+    since: datetime
+    seen: datetime
 
 
 @dataclass(slots=True)
@@ -39,6 +60,7 @@ class Samples:
     in_transaction: list[int] = field(default_factory=list)
     memory: dict[int, list[tuple[float, int]]] = field(default_factory=dict)  # KiB of each process over time
     waited: list[int] = field(default_factory=list)
+    waits: dict[tuple[int, datetime], Wait] = field(default_factory=dict)  # by session and start
     sizes: dict[str, int] = field(default_factory=dict)  # the largest of each table
     unbalanced: list[str] = field(default_factory=list)
     looks: int = 0
@@ -94,6 +116,9 @@ class Sampler(threading.Thread):
         self.samples.sessions.append(Counter({name: number for name, number, _ in rows}))
         self.samples.in_transaction.append(sum(open for *_, open in rows))
         self.samples.waited.append(self._connection.execute(WAITED).fetchone()[0])
+        for pid, *rest in self._connection.execute(WAITS).fetchall():
+            wait = Wait(*rest)
+            self.samples.waits[pid, wait.since] = wait
         for id, outstanding, members in self._connection.execute(UNBALANCED).fetchall():
             self.samples.unbalanced.append(f"batch {id}: {outstanding} outstanding, {members} are somewhere")
         self.samples.looks += 1
