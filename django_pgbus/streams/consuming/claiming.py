@@ -70,6 +70,10 @@ class StreamClaimer:
                 if claim.range is not None:
                     known = keys.keys_of(runner.consumer, claim.range.rows)
                     keys.hold(runner.group, claim.range.lease, (key for key in known.values() if key is not None))
+                    # No heartbeat can see the lease before the commit, and a slow key function may have used it up.
+                    if (now := time.monotonic()) > sent + self._shared.plan.beat:
+                        leases.renew(claim.range.holds, self._shared.plan.lease)
+                        sent = now
         runner.pending_token = None
         if claim.freed:
             self._shared.release(runner, runner.done.popleft(), ended=True)
@@ -223,8 +227,9 @@ class StreamLoopState:
         """Pass previously claimed stream entries to the handler. If they keep crashing workers, retry them one by one."""
         self.start_lease(found, confirmed_at)
         try:
-            known = keys.keys_of(runner.consumer, found.rows) if runner.consumer.key is not None else {}
-        except Exception:  # The key function has met a lock, and nothing would renew the lease meanwhile.
+            with runner.renewing(found):
+                known = keys.keys_of(runner.consumer, found.rows) if runner.consumer.key is not None else {}
+        except Exception:  # The key function has met a lock.
             leases.requeue(found.token, found.low)
             raise
         if found.reclaims >= SPLIT_AFTER_CLAIMS:
