@@ -5,6 +5,7 @@ from __future__ import annotations
 import psycopg
 import pytest
 from django.db import connection, connections
+from django.db.backends.signals import connection_created
 
 from django_pgbus import consume, signals
 from django_pgbus.postgres import pooler
@@ -175,6 +176,29 @@ def test_the_timeout_does_not_apply_to_receivers(is_pooled, monkeypatch):
             assert (timeouts, worker.session.do(execute, query)) == ([("0",), ("0",)], [("100ms",)])
     finally:
         signals.entry_failed.disconnect(receive)
+        signals.range_handled.disconnect(receive)
+
+
+@pytest.mark.needs_session("it sets lock_timeout for a session")
+def test_a_receiver_keeps_the_lock_timeout_of_the_project():
+    timeouts = []
+
+    def set_timeout(connection, **named):
+        connection.connection.execute("SET lock_timeout = '7s'")
+
+    def receive(**named):
+        timeouts.extend(execute("SELECT current_setting('lock_timeout')"))
+
+    a_stream(entries=1)
+    signals.range_handled.connect(receive)
+    try:
+        with followed(a_group(takes)) as worker:
+            connection_created.connect(set_timeout)
+            worker.session.do(worker.follower.disconnect)
+            worker.until_handled(1)
+            assert timeouts == [("7s",)]
+    finally:
+        connection_created.disconnect(set_timeout)
         signals.range_handled.disconnect(receive)
 
 

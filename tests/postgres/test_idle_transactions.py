@@ -1,0 +1,96 @@
+"""The limit for idle transactions applies only to those of pgbus in a worker, and a ping changes nothing."""
+
+from __future__ import annotations
+
+import threading
+
+import psycopg
+import pytest
+from django.db import connection, connections, transaction
+from psycopg.pq import TransactionStatus
+
+from django_pgbus.postgres import idle_transactions
+from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.own_connection import close, connect, own_connection
+from tests.support.queueing import COMMITTED
+from tests.support.sessions import execute
+
+pytestmark = COMMITTED
+
+
+def limit():
+    return execute("SELECT current_setting('idle_in_transaction_session_timeout')")[0][0]
+
+
+@pytest.fixture
+def in_worker(monkeypatch, settings):
+    settings.PGBUS = {"VISIBILITY_TIMEOUT": 47}
+    monkeypatch.setattr(idle_transactions, "is_worker", True)
+
+
+@pytest.fixture
+def dedicated():
+    before = connections["default"]
+    own = own_connection("test")
+    connect(own)
+    yield own
+    close(own)
+    connections["default"] = before
+
+
+def test_the_limit_lasts_from_the_first_statement_to_the_commit(in_worker):
+    own_limit = limit()
+    with transaction.atomic():
+        with bounded():
+            assert execute("SELECT %s::text -- a comment", ["100%"]) == [("100%",)]
+        assert limit() == "47s"
+    assert limit() == own_limit
+
+
+def test_the_limit_costs_no_round_trip(in_worker, django_assert_num_queries):
+    binds_on_server = bool(connection.settings_dict["OPTIONS"].get("server_side_binding"))
+    with transaction.atomic(), django_assert_num_queries(2 + binds_on_server), bounded():
+        execute("SELECT 1")
+        assert limit() == "47s"
+
+
+def test_the_limit_outlasts_a_savepoint_that_is_rolled_back(in_worker):
+    with transaction.atomic(), bounded():
+        with transaction.atomic():
+            transaction.set_rollback(True)
+        assert limit() == "47s"
+
+
+def test_a_transaction_of_the_project_gets_no_limit(in_worker):
+    own_limit = limit()
+    with transaction.atomic():
+        with transaction.atomic(), bounded():
+            execute("SELECT 1")
+        assert limit() == own_limit
+
+
+def test_a_process_that_sends_no_pings_sets_no_limit():
+    own_limit = limit()
+    with transaction.atomic(), bounded():
+        execute("SELECT 1")
+        assert limit() == own_limit
+
+
+def test_a_dedicated_connection_has_the_limit_in_every_transaction(in_worker, dedicated):
+    assert limit() == "47s"
+
+
+def test_a_lease_beyond_the_range_of_the_setting_is_accepted(in_worker, settings):
+    settings.PGBUS = {"VISIBILITY_TIMEOUT": 30 * 86400}
+    with transaction.atomic(), bounded():
+        execute("SELECT 1")
+        assert limit() == "2147483647ms"
+
+
+def test_a_ping_that_follows_the_commit_begins_no_transaction(dedicated):
+    dedicated.set_autocommit(False)  # as between the COMMIT and the end of an atomic() block
+    cursor = psycopg.Cursor(dedicated.connection)
+    ping = threading.Thread(target=cursor.execute, args=[idle_transactions.PING], name=idle_transactions.PING_THREAD)
+    ping.start()
+    ping.join()
+    assert dedicated.connection.info.transaction_status == TransactionStatus.IDLE
