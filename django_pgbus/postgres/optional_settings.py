@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import psycopg
 from psycopg.pq import TransactionStatus
-from psycopg.rows import namedtuple_row
+from psycopg.rows import dict_row
 
 from django_pgbus.postgres.statement import Statement
 
@@ -18,13 +18,11 @@ from django_pgbus.postgres.statement import Statement
 APPLY = Statement(
     sql="""
     SELECT pg_backend_pid() = %(pid)s::bigint AS is_direct,
-           count(set_config(wanted.key, wanted.value, false)) AS applied
-    FROM json_each_text(%(settings)s::json) AS wanted
+           count(set_config(name, %(settings)s::jsonb ->> name, false)) AS applied
+    FROM pg_settings
     WHERE pg_backend_pid() = %(pid)s::bigint
-      AND (
-          wanted.key = ANY (%(overriding)s::text[])
-          OR wanted.key IN (SELECT name FROM pg_settings WHERE source = 'default')
-      )
+      AND %(settings)s::jsonb ? name
+      AND (source = 'default' OR name = ANY (%(overriding)s::text[]))
     """
 )
 _REFUSALS: Final = (psycopg.DataError, psycopg.NotSupportedError, psycopg.ProgrammingError)
@@ -53,7 +51,7 @@ def apply(session: Any, settings: Mapping[str, int], *, overriding: Collection[s
 def _send(session: Any, settings: Mapping[str, int], overriding: Collection[str]) -> bool:
     params = {"pid": session.pgconn.backend_pid, "settings": json.dumps(settings), "overriding": list(overriding)}
     # The statement may wait for a full pooler. It goes through psycopg, because a wait inside libpq could not be ended.
-    with psycopg.ClientCursor(session, row_factory=namedtuple_row) as cursor:
+    with psycopg.ClientCursor(session, row_factory=dict_row) as cursor:
         if session.autocommit and session.pgconn.transaction_status == TransactionStatus.IDLE:
             cursor.execute(APPLY.sql.encode(), params)
         else:  # A refusal must not abort the transaction.
@@ -63,4 +61,4 @@ def _send(session: Any, settings: Mapping[str, int], overriding: Collection[str]
                 cursor.execute("ROLLBACK TO pgbus; RELEASE pgbus")
                 raise
             cursor.nextset()
-        return any(row.is_direct for row in cursor.fetchall())
+        return any(row["is_direct"] for row in cursor.fetchall())
