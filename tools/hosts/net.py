@@ -31,6 +31,10 @@ class Host:
         inside = ["unshare", "--uts", "sh", "-c", 'hostname "$0"; exec "$@"', self.name]
         return ["ip", "netns", "exec", self.name, *inside]
 
+    def limit_retries(self, number: int) -> None:
+        """Set `net.ipv4.tcp_retries2` on this host only."""
+        _ip("netns", "exec", self.name, "sh", "-c", f"echo {number} > /proc/sys/net/ipv4/tcp_retries2")
+
     def cut_off(self) -> None:
         """Pull the cable out at the far end: nothing arrives any more, and nobody is told."""
         _ip("link", "set", self.port, "nomaster")

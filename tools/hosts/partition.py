@@ -61,7 +61,7 @@ class Found:
     refused: int = 0  # results that came too late
     sessions: int = 0  # of the host at the server when it was cut off
     sessions_left: dict[str, int] = field(default_factory=dict)  # of these, at the last look
-    own_sessions_ended_after: float | None = None  # seconds; those of jobs depend on the project's settings
+    own_sessions_ended_after: float | None = None  # seconds; those of jobs last longer
     went_on_after: float | None = None  # seconds from the return to the first run on the host
     runs_after_return: int = 0
     full: int = 0

@@ -4,8 +4,8 @@ Cut one of three hosts off for three leases, by hand, and say what came of it (a
 
     python tools/hosts/run.py [--seconds 30] [--lease 6] [--seed 1] [--recommended] [--json]
 
-Ends with 1 if anything was lost, done twice, above a limit, or not told. `--recommended` gives the
-connections of jobs the settings that the documentation recommends; without, they have those of the system.
+Ends with 1 if anything was lost, done twice, above a limit, or not told. `--recommended` applies the
+TCP settings that the documentation recommends.
 """
 
 from __future__ import annotations
