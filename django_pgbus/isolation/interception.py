@@ -203,6 +203,14 @@ execute = _in_scope(_execute)
 
 
 @_in_scope
+def stream(scope: Scope, original: Any, cursor: Any, /, *args: Any, **kwargs: Any) -> Any:
+    """Lift the TCP timeout for the rest of the job, which may pause between the rows for any time."""
+    if cancelling.is_direct(cursor.connection):
+        psycopg.Cursor(cursor.connection).execute(cancelling.RESET_TCP_TIMEOUT, prepare=False)
+    return _execute(scope, original, cursor, *args, **kwargs)
+
+
+@_in_scope
 def declare(scope: Scope, original: Any, cursor: Any, /, *args: Any, **kwargs: Any) -> Any:
     """Record a server-side cursor that the job opens."""
     if (state := state_of(cursor.connection)) is not None:

@@ -34,6 +34,7 @@ _JOB_SETTINGS: Final = {
     # This timeout would fail a job that pauses before a query.
     "idle_session_timeout": 0,
 }
+RESET_TCP_TIMEOUT: Final = b"RESET tcp_user_timeout"
 
 
 def is_direct(session: Any) -> bool:

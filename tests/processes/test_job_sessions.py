@@ -57,3 +57,16 @@ def test_every_kind_of_job_has_the_timeouts(runworker, options):
     jobs = {each.name: each.enqueue() for each in (in_thread, in_transaction, in_event_loop, in_child)}
     results = {name: json.loads(archived(finished(job).id)["result"]) for name, job in jobs.items()}
     assert [name for name, found in results.items() if not all(found)] == []
+
+
+@task
+def streams_rows():
+    with connection.cursor() as cursor:
+        rows = list(cursor.stream("SELECT 7"))
+    return [rows, has_timeout()]
+
+
+def test_only_a_job_that_streams_rows_loses_the_timeout(runworker):
+    runworker("--threads=1")
+    results = [json.loads(archived(finished(each.enqueue()).id)["result"]) for each in (streams_rows, in_transaction)]
+    assert results == [[[[7]], False], [True]]
