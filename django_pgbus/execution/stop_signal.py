@@ -50,8 +50,9 @@ def is_to_blame(delivery: Delivery, error: BaseException) -> bool:
     if not Excuses.of(delivery).are_allowed or isinstance(error, GiveUp | TaskTimeout):
         return False
     programs = Programs.of(delivery)
+    codes = {code for number in (signal.SIGTERM, signal.SIGHUP) for code in (-number, 128 + number)}
     is_terminated = isinstance(error, BrokenExecutor) or (
-        isinstance(error, CalledProcessError) and error.returncode in {-signal.SIGTERM, 128 + signal.SIGTERM}
+        isinstance(error, CalledProcessError) and error.returncode in codes
     )
     deadline = time.monotonic() + (ARRIVAL_SECONDS if is_terminated else HANDLER_SECONDS * programs.were_started)
     while not StopSignal.received and time.monotonic() < deadline:
