@@ -6,7 +6,7 @@ from typing import Final
 
 from django_pgbus.failure_tasks import sql
 from django_pgbus.failure_tasks.enqueueing import JOBS_PER_STATEMENT, enqueue_after
-from django_pgbus.postgres import atomically
+from django_pgbus.postgres.idle_transactions import atomically
 from django_pgbus.queues.sweeps import Sweep
 
 

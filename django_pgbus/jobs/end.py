@@ -29,9 +29,9 @@ from django_pgbus.jobs.outcomes import (
     is_expired_parent,
 )
 from django_pgbus.jobs.sql import DISCARD_IF_REQUESTED
-from django_pgbus.postgres import atomically, retrying
+from django_pgbus.postgres import retrying
 from django_pgbus.postgres.early_commit import can_append_commit
-from django_pgbus.postgres.idle_transactions import bounded
+from django_pgbus.postgres.idle_transactions import atomically, bounded
 from django_pgbus.postgres.values import from_microseconds, seconds, texts
 from django_pgbus.queues import outcome_sql
 from django_pgbus.queues.message import Delivery, token_arrays

@@ -3,14 +3,15 @@ Low-level PostgreSQL helpers that the rest of pgbus builds on.
 
 - `Statement` holds SQL and the names of the tables whose rows it locks. It runs in the caller's transaction.
 - `LOCK_ORDER` is the order in which all pgbus transactions lock tables.
-- `retrying` reruns a transaction after a deadlock, a serialization failure or a lock timeout. `atomically` also begins it.
+- `retrying` reruns a transaction after a deadlock, a serialization failure or a lock timeout.
+- `idle_transactions.py` ends the transactions of a frozen worker.
 - `own_connection.py` gives a worker thread a dedicated connection.
 - `listen.py` waits for notifications.
 """
 
 from django_pgbus.postgres import driver  # noqa: F401  (first, because it explains a missing psycopg)
 from django_pgbus.postgres.locks import LOCK_ORDER
-from django_pgbus.postgres.retrying import atomically, is_conflict, is_connection_loss, retrying
+from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, retrying
 from django_pgbus.postgres.statement import Statement
 
-__all__ = ["LOCK_ORDER", "Statement", "atomically", "is_conflict", "is_connection_loss", "retrying"]
+__all__ = ["LOCK_ORDER", "Statement", "is_conflict", "is_connection_loss", "retrying"]

@@ -13,17 +13,20 @@ from __future__ import annotations
 import contextlib
 import threading
 import time
-from collections.abc import Iterator
-from typing import Any, Final
+from collections.abc import Callable, Iterator
+from typing import Any, Final, TypeVar
 
 import psycopg
-from django.db import connections
+from django.db import connections, transaction
 from psycopg.pq import TransactionStatus
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres.cleanup import depth
 from django_pgbus.postgres.pooler import PREFIXED_COMMANDS
+from django_pgbus.postgres.retrying import retrying
 from django_pgbus.postgres.sql_text import command_of
+
+T = TypeVar("T")
 
 MAX_MILLISECONDS: Final = 2**31 - 1  # the most that PostgreSQL accepts
 PINGS_PER_LEASE: Final = 3
@@ -97,6 +100,11 @@ def bounded() -> Iterator[None]:
         return
     with contextlib.closing(Watch(connection.connection)), connection.execute_wrapper(_LimitCarrier()):
         yield
+
+
+def atomically(transition: Callable[[], T]) -> T:
+    """Call `transition` in a bounded transaction, or in a savepoint of the caller's, and retry it as `retrying` does."""
+    return retrying(transaction.atomic(using=database())(bounded()(transition)))
 
 
 class _LimitCarrier:

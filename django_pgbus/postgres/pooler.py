@@ -11,8 +11,7 @@ from django_pgbus.postgres.statement import Statement
 
 BACKEND_PID = Statement(sql="SELECT pg_backend_pid() AS backend")
 # Settings that are not sent through a pooler. SET LOCAL ends with the transaction, so settings that matter between
-# transactions would have no effect. The `tcp_*` settings are skipped too, since the client's connection ends at the
-# pooler.
+# transactions would have no effect.
 SKIPPED_SETTINGS = frozenset({"idle_session_timeout", "plan_cache_mode"})
 TRANSACTION_EQUIVALENTS = {"default_transaction_isolation": "transaction_isolation"}
 PREFIXED_COMMANDS = ("SELECT", "WITH", "INSERT", "UPDATE", "DELETE")
@@ -43,7 +42,7 @@ class LocalSettingsWrapper:
         self._settings |= {
             TRANSACTION_EQUIVALENTS.get(name, name): value
             for name, value in settings.items()
-            if name not in SKIPPED_SETTINGS and not name.startswith("tcp_")
+            if name not in SKIPPED_SETTINGS
         }
         self._text = "".join(f"SET LOCAL {name} = '{value}';\n" for name, value in self._settings.items())
 

@@ -9,10 +9,9 @@ from collections.abc import Callable
 from typing import TypeVar
 
 import psycopg
-from django.db import InterfaceError, OperationalError, connections, transaction
+from django.db import InterfaceError, OperationalError, connections
 
 from django_pgbus.conf import database
-from django_pgbus.postgres.idle_transactions import bounded
 
 T = TypeVar("T")
 
@@ -101,8 +100,3 @@ def retrying(transition: Callable[[], T], *, attempts: int = MAX_ATTEMPTS) -> T:
                 raise
             time.sleep(random.uniform(0, 0.01 * 2**attempt))  # noqa: S311
     raise AssertionError("unreachable")
-
-
-def atomically(transition: Callable[[], T]) -> T:
-    """Call `transition` in a transaction, or in a savepoint of the caller's, and retry it as `retrying` does."""
-    return retrying(transaction.atomic(using=database())(bounded()(transition)))

@@ -7,7 +7,8 @@ from typing import Final, NamedTuple
 
 from django_pgbus import features
 from django_pgbus.conf import get_settings
-from django_pgbus.postgres import Statement, atomically
+from django_pgbus.postgres import Statement
+from django_pgbus.postgres.idle_transactions import atomically
 from django_pgbus.queues import level_sql, queue, retention_sql, wake
 from django_pgbus.queues.message import Level
 from django_pgbus.queues.purging import Bookmark, next_batch

@@ -15,7 +15,7 @@ from django_pgbus.jobs.constraints import Bound, Constraints
 from django_pgbus.jobs.outcomes import (
     StoredJobRow,
 )
-from django_pgbus.postgres import atomically
+from django_pgbus.postgres.idle_transactions import atomically
 from django_pgbus.queues import requirements
 from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import report_error

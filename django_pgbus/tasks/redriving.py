@@ -16,7 +16,7 @@ from django_pgbus.jobs.outcomes import (
     StoredJobRow,
     notify_ready,
 )
-from django_pgbus.postgres import atomically
+from django_pgbus.postgres.idle_transactions import atomically
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import operation_sql
 from django_pgbus.tasks.create import (

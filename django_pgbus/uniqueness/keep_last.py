@@ -38,8 +38,8 @@ from django_pgbus.jobs.blocked_executions import Awaited
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, KeyConflict
-from django_pgbus.postgres import atomically
 from django_pgbus.postgres.after_commit import collect
+from django_pgbus.postgres.idle_transactions import atomically
 from django_pgbus.queues.message import Delivery
 from django_pgbus.uniqueness import keep_last_sql as sql
 from django_pgbus.uniqueness.policy import KeepLastKey

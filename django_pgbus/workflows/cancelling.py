@@ -12,7 +12,8 @@ from django_pgbus.execution.outcomes import WorkerStopping
 from django_pgbus.execution.runnable import scrubber_of
 from django_pgbus.formats.document import Document
 from django_pgbus.jobs.outcomes import NewJob
-from django_pgbus.postgres import atomically, retrying
+from django_pgbus.postgres import retrying
+from django_pgbus.postgres.idle_transactions import atomically
 from django_pgbus.queues import wake
 from django_pgbus.tasks import create, default_keys, middleware
 from django_pgbus.tasks.masking import receiving_secrets

@@ -13,7 +13,7 @@ from typing import Final
 
 from django_pgbus.jobs import constraints
 from django_pgbus.jobs.outcomes import NewJob
-from django_pgbus.postgres import atomically
+from django_pgbus.postgres.idle_transactions import atomically
 from django_pgbus.postgres.values import numbers
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery

@@ -24,7 +24,7 @@ from django_pgbus.contrib.celery.lookup import celery_app, node_name
 from django_pgbus.contrib.celery.sending import MAX_NAME_CHARACTERS, queue_name
 from django_pgbus.execution.threads import calling_job
 from django_pgbus.jobs import operations
-from django_pgbus.postgres import atomically
+from django_pgbus.postgres.idle_transactions import atomically
 from django_pgbus.reporting.workers import NO_JOBS, WorkerJobs, running_jobs
 from django_pgbus.worker.config import parse_queues
 from django_pgbus.worker.stats import Health, WorkerStats, workers
