@@ -22,6 +22,8 @@ pytestmark = [
 ]
 
 GROUPS = ("plain", "transactional")
+LONG_LEASE = 600  # No test can wait for it.
+SHORT_LEASE = 10  # for a process that may freeze in a transaction, which the server ends after a lease
 IS_DRAINED = """
     SELECT (SELECT count(*) FROM pgbus_stream_cursors WHERE claimed = %s) = 2
         AND NOT EXISTS (SELECT FROM pgbus_stream_leases) AND NOT EXISTS (SELECT FROM pgbus_stream_exceptions)
@@ -43,12 +45,12 @@ def stream(transactional_db):
 
 @pytest.fixture
 def start(stream, runworker, released):  # noqa: F811
-    def start(side):
+    def start(side, *, will_freeze=False):
         paths = [released, ROOT] if side == "old" else [ROOT]
         worker = runworker(
             "--threads=1",
             "--interval=0.2",
-            pgbus={"VISIBILITY_TIMEOUT": 600},
+            pgbus={"VISIBILITY_TIMEOUT": SHORT_LEASE if will_freeze and side == "new" else LONG_LEASE},
             settings={"INSTALLED_APPS": [*WORKER_APPS, "tests.compatibility.mixed_streams"]},
             environment={"PYTHONPATH": os.pathsep.join(map(str, paths))},
             logs_drain=True,
@@ -64,15 +66,15 @@ def handled(group, side="%"):
     return [position for (position,) in found]
 
 
-def suspend_between_transactions(pid):
-    """A process that freezes during a keyed claim keeps the cursor locked, so no other could take the group."""
+def freeze(pid, side):
+    """Up to 0.8.0, a process that freezes during a keyed claim keeps the cursor locked, so an old one must be idle."""
 
     def try_to_suspend():
         suspend(pid)
-        is_idle = value(OTHER_TRANSACTIONS) == 0
-        if not is_idle:
+        may_stay_frozen = side == "new" or value(OTHER_TRANSACTIONS) == 0
+        if not may_stay_frozen:
             os.kill(pid, signal.SIGCONT)
-        return is_idle
+        return may_stay_frozen
 
     until(try_to_suspend)
 
@@ -115,14 +117,16 @@ def test_the_other_release_takes_over_a_half_finished_range(
     def wait_until_held(position):
         until(lambda: all((tmp_path / f"held {group} {position}").exists() for group in GROUPS))
 
-    stores_each_call = leaving == "new" or request.node.callspec.params["released"] != "0.6.0"
+    release = request.node.callspec.params["released"]
+    stores_each_call = leaving == "new" or release != "0.6.0"
+    claims_ahead = staying == "old" and release in {"0.6.0", "0.7.0"}
     # In the range 3-12, entries 3 and 4 finish in order, 6 and 8 overtake the waiting key "a", and 10 is held.
     keys = list("aabbabababab")
     with holding(f"{staying} 1"):
         successor = start(staying)
-        stream.append_many(keys[:2] if staying == "new" else keys[:1])
+        stream.append_many(keys[:1] if claims_ahead else keys[:2])
         wait_until_held(1)
-        if staying == "old":  # It claims one range ahead, and then has no room for the third.
+        if claims_ahead:  # It claims one range ahead, and then has no room for the third.
             stream.append(keys[1])
             until(lambda: count("pgbus_stream_leases") == 2 * len(GROUPS))
         with holding(f"{leaving} 10"):
@@ -167,11 +171,11 @@ def test_the_others_go_on_without_the_process_that_has_a_group(leaving, staying,
             keys.extend(more)
             until(lambda: value(IS_DRAINED, len(keys)))
 
-    successor = start(staying)
-    worker = start(leaving)
+    successor = start(staying, will_freeze=True)
+    worker = start(leaving, will_freeze=ending == signal.SIGSTOP)
     (process,) = worker.children()
     (standing_by,) = successor.children()
-    suspend_between_transactions(standing_by)  # The other process thus gets both groups.
+    freeze(standing_by, staying)  # The other process thus gets both groups.
     trickle()
     os.kill(standing_by, signal.SIGCONT)
     if ending == signal.SIGTERM:
@@ -179,7 +183,7 @@ def test_the_others_go_on_without_the_process_that_has_a_group(leaving, staying,
     else:
         worker.send(signal.SIGSTOP)  # The supervisor would replace the process.
         if ending == signal.SIGSTOP:
-            suspend_between_transactions(process)
+            freeze(process, leaving)
         else:
             os.kill(process, ending)
     trickle()
