@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Final, NamedTuple
 
 from tools.chaos.causes import FOR_GOOD, FREEZES
@@ -69,7 +69,7 @@ def check(silences: list[Silence], waits: Iterable[Wait], faults: Iterable[Fault
         if _time_outside(excused, wait.since, wait.seen) > OUR_BOUND:
             yield (
                 f"{wait.session or 'a producer'} waited {(wait.seen - wait.since).total_seconds():.1f} s from"
-                f" {wait.since:%H:%M:%S.%f} for a lock of {wait.holders}: {wait.query}"
+                f" {wait.since.astimezone(UTC):%H:%M:%S.%f} for a lock of {wait.holders}: {wait.query}"
             )
 
 

@@ -261,7 +261,8 @@ class Chaos:
         ]
         silences, waits = self.faults.silences, sampler.samples.waits.values()
         found.wrong["bystanders"] = list(bystanders.check(silences, waits, seen.faults))
-        if self.plan.kinds == DEFAULT_KINDS:  # Another workload may have no transactions to catch.
+        # A short run or another workload may have too few transactions to catch one.
+        if self.plan.seconds >= WHOLE_DECK_FROM and self.plan.kinds == DEFAULT_KINDS:
             found.wrong["bystanders"] += bystanders.untested(silences)
         found.seen = seen.seen() | usage.summary(seen) | {"jobs of killed children": len(victims(seen))}
         found.seen |= bystanders.summary(silences, waits)
