@@ -26,6 +26,7 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import GiveUp, TaskTimeout
 from django_pgbus.execution import aborting
 from django_pgbus.execution.scope import Scope
+from django_pgbus.postgres import idle_transactions
 from django_pgbus.postgres.retrying import (
     DISK_FULL,
     TRANSACTION_TIMEOUTS,
@@ -303,7 +304,10 @@ def excuses_bookkeeping(delivery: Delivery, error: BaseException, *, is_final: b
     Return whether the run uses no attempt, because the database could not record its work.
 
     The job itself may have caused a conflict or a lost connection, so those are excused only if they would end it.
+    It is not to blame if the server has ended one of our transactions because this process was silent.
     """
+    if is_connection_loss(error) and idle_transactions.was_silent_since(delivery.started_at):
+        return _has_excuses_left(delivery)
     return "pgbus_bookkeeping" in vars(error) and (is_final or is_busy(error)) and _has_excuses_left(delivery)
 
 

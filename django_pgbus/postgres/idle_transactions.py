@@ -6,11 +6,13 @@ session. A job's connection gets it for one transaction at a time, and never whi
 
 The server cannot tell a frozen process from a slow key function or signal receiver that runs inside such a transaction.
 So while a transaction is idle, another thread of the process sends an empty query, which restarts the server's timer.
+It cannot tell slow code from code that hangs, so it gives up after `MAX_PAUSE_SECONDS`.
 """
 
 from __future__ import annotations
 
 import contextlib
+import os
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -30,18 +32,35 @@ T = TypeVar("T")
 
 MAX_MILLISECONDS: Final = 2**31 - 1  # the most that PostgreSQL accepts
 PINGS_PER_LEASE: Final = 3
+MAX_PAUSE_SECONDS: Final = 300.0
 PING: Final = b"-- pgbus is waiting for the project's code"
 PING_THREAD: Final = "pgbus-ping"
 _IDLE_IN_TRANSACTION: Final = (TransactionStatus.INTRANS, TransactionStatus.INERROR)
 
-# Whether this process runs jobs, and so calls `keep_alive()`. Elsewhere a limit could end a healthy transaction.
-is_worker = False
 _watched: Final[set[Watch]] = set()
+
+
+class Process:
+    """What this process knows about its calls of `keep_alive()`. Times are monotonic."""
+
+    # Its pid, if it runs jobs. Elsewhere, as in a process that a job has forked, nothing would ping a healthy transaction.
+    worker_pid = 0
+    checked_at = float("inf")
+    silent_until = 0.0  # the end of the last gap between two calls in which the server may have ended a transaction
 
 
 def milliseconds() -> str:
     """Return the value of `idle_in_transaction_session_timeout`."""
     return str(min(round(get_settings().VISIBILITY_TIMEOUT * 1000), MAX_MILLISECONDS))
+
+
+def _interval() -> float:
+    return get_settings().VISIBILITY_TIMEOUT / PINGS_PER_LEASE
+
+
+def _long_gap() -> float:
+    """Return the shortest gap between two checks that can cost a transaction, whose last ping may be overdue by then."""
+    return get_settings().VISIBILITY_TIMEOUT / 2
 
 
 class Watch:
@@ -50,17 +69,25 @@ class Watch:
     def __init__(self, session: Any) -> None:
         self._session = session
         self._pinging = threading.Lock()
-        self._active_at = time.monotonic()
+        self._sent_at = time.monotonic()  # when the server's timer was last seen to be restarted, or not to run
+        self.paused_at = self._sent_at  # when the session's owner was last seen to make progress
         _watched.add(self)
 
     def check(self, now: float) -> None:
         """Start a ping if one is due. It gets its own thread, because the server may not answer."""
+        if self._pinging.locked():
+            return
         if self._session.pgconn.transaction_status not in _IDLE_IN_TRANSACTION:
-            self._active_at = now
-        elif now >= self._active_at + get_settings().VISIBILITY_TIMEOUT / PINGS_PER_LEASE:
+            self._sent_at = self.paused_at = now
+        elif self._sent_at + _interval() <= now < self.paused_at + MAX_PAUSE_SECONDS:
             with contextlib.suppress(RuntimeError):  # No thread can be started, so the next check tries again.
                 threading.Thread(target=self._ping, name=PING_THREAD, daemon=True).start()
-                self._active_at = now
+                self._sent_at = now
+
+    @property
+    def paused_for(self) -> float:
+        """Return for how many seconds the transaction has been idle, as far as `check()` has seen."""
+        return max(0.0, self._sent_at - self.paused_at)
 
     def close(self) -> None:
         """Send no further ping, and wait for one that is under way."""
@@ -77,8 +104,27 @@ class Watch:
 
 def keep_alive() -> None:
     """Keep the server from ending this process's transactions. Call this at least `PINGS_PER_LEASE` times in a lease."""
+    now = time.monotonic()
+    if now - Process.checked_at > _long_gap():
+        Process.silent_until = now
+    Process.checked_at = now
     for watch in _watched.copy():
-        watch.check(time.monotonic())
+        watch.check(now)
+
+
+def was_silent_since(began: float) -> bool:
+    """Return whether no thread could ping for a while after `began`, as when a C call held the GIL."""
+    if Process.worker_pid != os.getpid():
+        return False
+    now = time.monotonic()
+    silent_until = now if now - Process.checked_at > _long_gap() else Process.silent_until
+    return silent_until - began > _long_gap()
+
+
+def note_progress() -> None:
+    """Record that a key or routing function is about to be called, so that `MAX_PAUSE_SECONDS` applies to each call."""
+    if watch := getattr(connections[database()], "pgbus_watch", None):
+        watch.paused_at = time.monotonic()
 
 
 def is_late_ping(pgconn: Any) -> bool:
@@ -87,15 +133,15 @@ def is_late_ping(pgconn: Any) -> bool:
 
 
 @contextlib.contextmanager
-def bounded() -> Iterator[None]:
+def bounded(alias: str | None = None) -> Iterator[None]:
     """
     Limit the current transaction from the block's first statement on. Use this last in an `atomic()` block of pgbus.
 
     It does nothing outside a worker, or in a savepoint, because that transaction is the project's.
     """
-    connection: Any = connections[database()]
+    connection: Any = connections[alias or database()]
     is_dedicated = hasattr(connection, "pgbus_answers")
-    if not is_worker or is_dedicated or depth(connection) != 1 or not connection.commit_on_exit:
+    if Process.worker_pid != os.getpid() or is_dedicated or depth(connection) != 1 or not connection.commit_on_exit:
         yield
         return
     with contextlib.closing(Watch(connection.connection)), connection.execute_wrapper(_LimitCarrier()):

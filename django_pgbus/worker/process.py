@@ -12,6 +12,7 @@ rest after the process has exited.
 from __future__ import annotations
 
 import multiprocessing
+import os
 import random
 import threading
 import time
@@ -270,7 +271,7 @@ class WorkerProcess:
         """Start the loops, wait for a reason to exit, shut down and return the exit code."""
         own.forget()  # An embedded worker may follow another one in its process, which has imported more since.
         event_names.forget()
-        idle_transactions.is_worker = True
+        idle_transactions.Process.worker_pid = os.getpid()
         self._report_consumer_groups()
         for group in self._child_groups if self._plan.starts_children else ():
             group.children.add_children(group.spec.threads)
@@ -296,7 +297,7 @@ class WorkerProcess:
             code = self._wait_for_exit_reason()
         code = self._shut_down(code)
         own.forget()  # The process of an embedded worker goes on.
-        idle_transactions.is_worker = False
+        idle_transactions.Process.worker_pid = 0
         return code
 
     def _start_loop(self, loop: Loop) -> None:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import os
 import threading
+import time
 
 import psycopg
 import pytest
 from django.db import connection, connections, transaction
 from psycopg.pq import TransactionStatus
 
+from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres import idle_transactions
 from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.own_connection import close, connect, own_connection
@@ -25,7 +28,7 @@ def limit():
 @pytest.fixture
 def in_worker(monkeypatch, settings):
     settings.PGBUS = {"VISIBILITY_TIMEOUT": 47}
-    monkeypatch.setattr(idle_transactions, "is_worker", True)
+    monkeypatch.setattr(idle_transactions.Process, "worker_pid", os.getpid())
 
 
 @pytest.fixture
@@ -69,7 +72,9 @@ def test_a_transaction_of_the_project_gets_no_limit(in_worker):
         assert limit() == own_limit
 
 
-def test_a_process_that_sends_no_pings_sets_no_limit():
+@pytest.mark.parametrize("worker_pid", [0, os.getppid()], ids=["no worker", "forked by a job"])
+def test_a_process_that_sends_no_pings_sets_no_limit(worker_pid, monkeypatch):
+    monkeypatch.setattr(idle_transactions.Process, "worker_pid", worker_pid)
     own_limit = limit()
     with transaction.atomic(), bounded():
         execute("SELECT 1")
@@ -94,3 +99,26 @@ def test_a_ping_that_follows_the_commit_begins_no_transaction(dedicated):
     ping.start()
     ping.join()
     assert dedicated.connection.info.transaction_status == TransactionStatus.IDLE
+
+
+def test_code_that_hangs_in_a_transaction_is_reported_and_then_gets_no_more_pings(monkeypatch):
+    pings, before, loop = [], connections["default"], ConnectedLoop()
+    monkeypatch.setattr(idle_transactions.Watch, "_ping", lambda self: pings.append(self))
+    monkeypatch.setattr(threading.Thread, "start", threading.Thread.run)
+    loop.connect()
+    try:
+        watch, now = connections["default"].pgbus_watch, time.monotonic()
+        with transaction.atomic():
+            limit()
+            watch.check(now + 60)
+            assert (len(pings), loop.trouble() is not None) == (1, True)
+            watch.check(now + idle_transactions.MAX_PAUSE_SECONDS + 1)
+            assert len(pings) == 1
+            watch.paused_at = now + 100  # as note_progress() does
+            watch.check(now + idle_transactions.MAX_PAUSE_SECONDS + 1)
+            assert len(pings) == 2
+        watch.check(now + 1000)
+        assert loop.trouble() is None
+    finally:
+        loop.disconnect()
+        connections["default"] = before

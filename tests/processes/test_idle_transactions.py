@@ -11,6 +11,7 @@ from tests.processes.harness import (
     archived,
     count,
     execute,
+    finished,
     is_archived,
     runs,
     session_members,
@@ -82,6 +83,12 @@ def test_a_long_task_and_a_slow_receiver_after_its_outcome_keep_their_transactio
 
     assert archived(first) == {"delivery": 1, "attempts": 1, "result": f'"{own_limit}"'}
     assert (runs("long"), runs("receiver in our transaction")) == (1, 1)
+
+
+def test_a_job_uses_no_attempt_if_a_c_call_has_cost_it_a_transaction(runworker):
+    runworker(pgbus={"VISIBILITY_TIMEOUT": 2 * tasks.LEASE}, settings=APPS)
+    job = finished(tasks.enqueues_a_chain.enqueue())
+    assert archived(job.id) == {"delivery": 2, "attempts": 1, "result": "null"}
 
 
 @pytest.mark.parametrize("stream", ["keyed", "routed"])

@@ -253,7 +253,7 @@ class Commit:
 @contextmanager
 def _atomic(alias: str) -> Iterator[None]:
     """Like `atomic()`, but tell a lost connection from a closed one, although the first error may have been caught."""
-    with transaction.atomic(using=alias), bounded() if alias == database() else nullcontext():
+    with transaction.atomic(using=alias), bounded(alias):
         first = connections[alias].connection
         try:
             yield

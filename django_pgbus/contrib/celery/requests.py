@@ -16,6 +16,7 @@ from django_pgbus.contrib.celery import payloads, process, task_classes
 from django_pgbus.contrib.celery.lookup import celery_app
 from django_pgbus.exceptions import TaskTimeout
 from django_pgbus.jobs.outcomes import FoundJobRow
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.results import history
 
@@ -94,7 +95,8 @@ def _uncount(backend: Any, group: str, ids: set[str]) -> bool:
         return False
     from django_celery_results.models import ChordCounter
 
-    with transaction.atomic(using=router.db_for_write(ChordCounter)):
+    alias = router.db_for_write(ChordCounter)
+    with transaction.atomic(using=alias), bounded(alias):
         is_open = bool(ChordCounter.objects.filter(group_id=group).update(count=F("count") + 1))
         for id in ids if is_open else ():
             backend.forget(id)

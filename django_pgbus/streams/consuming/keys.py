@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidKey
+from django_pgbus.postgres import idle_transactions
 from django_pgbus.postgres.cleanup import savepoint_per_query
 from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.postgres.retrying import is_lock_timeout
@@ -46,6 +47,7 @@ def keys_of(consumer: Consumer, rows: Sequence[Row]) -> dict[int, str | None]:
     with savepoint_per_query(database()):
         for row in rows:
             position, _, _ = row
+            idle_transactions.note_progress()
             try:
                 value = consumer.key(entry_of(consumer.stream, row))
                 found[position] = None if value is None else _checked_key(str(value))

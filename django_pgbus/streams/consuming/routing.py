@@ -20,6 +20,7 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.formats import payload
+from django_pgbus.postgres import idle_transactions
 from django_pgbus.postgres.cleanup import savepoint_per_query
 from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.postgres.values import texts
@@ -194,6 +195,7 @@ def _queue(consumer: Consumer, row: Row) -> str | None:
         return consumer.route_to
     assert consumer.route_to is not None
     position, at, text = row
+    idle_transactions.note_progress()
     try:
         queue = consumer.route_to(Entry(consumer.stream, position, payload.decode_value(text), at))
         return None if queue is None else route_queue(queue)

@@ -177,7 +177,8 @@ def _values(owner: object, flags: tuple[str, ...], others: tuple[str, ...]) -> d
 
 def main(setup: Setup, jobs: Connection, checks: Connection) -> None:
     """Prepare this process, and run jobs until it is told to exit or reaches a limit. The stop signals are blocked."""
-    patches.is_child = idle_transactions.is_worker = True
+    patches.is_child = True
+    idle_transactions.Process.worker_pid = os.getpid()
     process_group.mark_child(process_group.marker_of(setup.worker))
     _volunteer_for_oom_kill()
     shrink_connection_pools()

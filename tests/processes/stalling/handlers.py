@@ -15,7 +15,7 @@ from django.dispatch import receiver
 from django_pgbus import consume, signals
 from django_pgbus.compat import task_enqueued
 from tests.processes.harness import session_members
-from tests.processes.stalling.tasks import FROZEN, outlast_a_lease
+from tests.processes.stalling.tasks import FROZEN, hold_the_gil_once, outlast_a_lease
 from tests.processes.tasks import record, sleep
 
 HOLDS = "SELECT pg_backend_pid() FROM pg_locks WHERE pid = pg_backend_pid() AND relation = %s::regclass LIMIT 1"
@@ -64,6 +64,8 @@ def announce_slowly(task_result, **named):
     """A transactional link of a chain sends this signal after the statement that records its outcome."""
     if task_result.task.name == "successor" and connection.in_atomic_block:
         outlast_a_lease("receiver in our transaction")
+    if task_result.task.name == "blocks_the_process":
+        hold_the_gil_once()
 
 
 @receiver(signals.range_handled)

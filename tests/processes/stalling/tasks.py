@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import ctypes
 import time
+from pathlib import Path
 
 from django.db import connection
 
@@ -63,3 +65,20 @@ def long():
 @task
 def successor(previous):
     pass
+
+
+@task
+def blocks_the_process(previous=None):
+    pass
+
+
+@task(max_attempts=1)
+def enqueues_a_chain():
+    workflows.chain(blocks_the_process, successor).enqueue()
+
+
+def hold_the_gil_once():
+    """Stand for another job's C call, which begins while this thread is in a transaction."""
+    if not Path("held").exists():
+        Path("held").touch()
+        ctypes.PyDLL(None).sleep(3 * LEASE)
