@@ -14,6 +14,7 @@ from django_pgbus.execution.failures import FailureDescription, describe, path_o
 from django_pgbus.execution.runnable import Call
 from django_pgbus.formats.document import for_error_entry, options_in
 from django_pgbus.jobs.outcomes import (
+    EXPECTED,
     EXPIRED,
     AwaitedStep,
     BareOutcome,
@@ -69,6 +70,13 @@ class RetryAs(BaseException):
     def __init__(self, error: BaseException, replacement: NewJob, delay: float) -> None:
         super().__init__("The job is retried.")
         self.error, self.replacement, self.delay = error, replacement, delay
+
+
+def is_failure(outcome: Outcome) -> bool:
+    """Return whether the run has used an attempt and failed, in a way that its task does not expect."""
+    if isinstance(outcome, DeadLettered):
+        return not outcome.not_run and outcome.reason != EXPECTED
+    return isinstance(outcome, Rescheduled) and outcome.reason == "retry"
 
 
 def outcome_if_skipped(delivery: Delivery) -> Superseded | Cancelled | None:

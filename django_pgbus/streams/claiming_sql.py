@@ -58,6 +58,15 @@ PROBE = Statement(
                WHERE lease.group_id = groups.id AND lease.until < statement_timestamp()
                OFFSET 0
            ) AS expired,
+           (SELECT count(*) FROM pgbus_stream_leases AS lease WHERE lease.group_id = groups.id) AS leased_ranges,
+           CASE WHEN groups.id = ANY (%(failing)s::bigint[]) THEN EXISTS (
+               SELECT FROM pgbus_workers AS peer
+               JOIN pgbus_streams AS stream ON stream.id = groups.stream_id
+               WHERE peer.id <> %(worker)s::uuid
+                 AND peer.beat_at > statement_timestamp() - peer.lease
+                 AND peer.state NOT IN ('draining', 'stopping')
+                 AND stream.name || '/' || groups.name = ANY (string_to_array(peer.streams, ', '))
+           ) END AS has_peers,
            (
                SELECT extract(epoch FROM min(exception.due_at) - statement_timestamp())::float8
                FROM pgbus_stream_exceptions AS exception

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from functools import partial
 from typing import Any, Final, NamedTuple
+from uuid import UUID
 
 from django.db import connections, transaction
 
@@ -201,9 +202,13 @@ def find(stream: str, group: str) -> GroupId:
     return found[stream, group]
 
 
-def probe(groups: Sequence[int], system: str) -> list[Any]:
-    """Return the current state of each of these groups, using one read-only statement."""
-    return claiming_sql.PROBE.rows(groups=list(groups), system=system)
+def probe(groups: Sequence[int], system: str, *, failing: Sequence[int] = (), worker: UUID | None = None) -> list[Any]:
+    """
+    Return the current state of each of these groups, using one read-only statement.
+
+    For the `failing` groups, `has_peers` says whether a process other than `worker` runs them.
+    """
+    return claiming_sql.PROBE.rows(groups=list(groups), system=system, failing=list(failing), worker=worker)
 
 
 def halt_reason(name: str, row: Any) -> str | None:

@@ -29,7 +29,7 @@ from django_pgbus.events import names as event_names
 from django_pgbus.events import subscriptions
 from django_pgbus.execution.aborting import LeasedWork as Leased
 from django_pgbus.execution.executor import Executor, Outcome
-from django_pgbus.execution.outcomes import Committed
+from django_pgbus.execution.outcomes import Committed, is_failure
 from django_pgbus.execution.shortages import ConnectionWait, Shortage
 from django_pgbus.execution.stop_signal import Grace, StopSignal
 from django_pgbus.execution.timeouts import TimeoutWatch
@@ -568,6 +568,12 @@ class WorkerProcess:
         return count
 
     def _on_outcome(self, outcome: Outcome) -> None:
+        if isinstance(outcome, (Success, Committed)):
+            self._consumer.on_run_ended(has_failed=False)
+            if self._broken_modules.names:
+                self._broken_modules.note_success(outcome.delivery.task)
+        elif is_failure(outcome):
+            self._consumer.on_run_ended(has_failed=True)
         if isinstance(outcome, Rescheduled):
             self._consumer.due_in(outcome.delivery.queue, outcome.delay)
             self._broken_modules.note(outcome.need)
@@ -579,8 +585,6 @@ class WorkerProcess:
                 shortage = Shortage(outcome.shortage)
                 # A refused connection has already lowered the limit, when the job began to wait.
                 self._throttle.on_shortage(shortage, not ConnectionWait.of(outcome.delivery).waited_for)
-        elif self._broken_modules.names and isinstance(outcome, (Success, Committed)):
-            self._broken_modules.note_success(outcome.delivery.task)
         self._completer.put(outcome)
 
     def _on_settled(self) -> None:

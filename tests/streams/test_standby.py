@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import itertools
 import math
 import threading
 from contextlib import contextmanager
+from types import SimpleNamespace
 
 import pytest
 
+from django_pgbus import Snooze
 from django_pgbus.streams.consuming import standby
 from tests.streams.producing import append, append_in_vain, cursor, followed
 from tests.support.consumer_groups import _only_these, failed, top  # noqa: F401
-from tests.support.following import a_group, a_stream
+from tests.support.factories import WorkerFactory
+from tests.support.following import Claimer, a_group, a_stream
 from tests.support.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.support.sessions import execute, sessions
 from tests.support.waiting import until
@@ -105,17 +109,99 @@ def test_an_open_append_does_not_count_against_the_process_that_has_the_group(st
         assert cursor()[0] == 1
 
 
-def test_a_retry_is_left_to_the_process_that_has_the_group_until_it_is_overdue(stream):
-    @top
-    def fails_once(entry):
-        assert entry.attempt > 1
+@top
+def fails_once(entry):
+    assert entry.attempt > 1
 
-    with fleet(stream, a_group(fails_once, backoff=3600)) as (_, second):
+
+def with_a_peer():
+    WorkerFactory(streams="other/group, ledger/totals")
+
+
+def end_head_start(worker):
+    assert worker.runner.standby.step_back.turn_at < math.inf
+    worker.runner.standby.step_back.turn_at = 0.0
+
+
+def test_a_retry_goes_to_another_process_than_the_one_in_which_it_failed(stream):
+    with_a_peer()
+    with fleet(stream, a_group(fails_once, backoff=3600)) as (first, second):
         execute("UPDATE pgbus_stream_exceptions SET due_at = now()")
-        second.steps(2)
+        first.steps(2)
         assert [one.status for one in failed()] == ["ready"]
-        execute("UPDATE pgbus_stream_exceptions SET due_at = now() - interval '1 hour'")
         until(lambda: second.steps() or not failed())
+
+
+def test_a_process_in_which_a_call_has_failed_claims_only_what_the_others_leave(stream):
+    with_a_peer()
+    with fleet(stream, a_group(fails_once, backoff=3600)) as (first, _):
+        append(stream, 3)
+        first.steps(2)
+        assert cursor()[0] == 1
+        end_head_start(first)
+        first.until_handled(4)
+
+
+def test_a_failing_process_takes_single_entries_of_a_backlog_on_which_another_works(stream):
+    with_a_peer()
+    with fleet(stream, a_group(fails_once, backoff=3600)) as (first, _):
+        append(stream, 300)
+        assert len(Claimer().poll()) == 100
+        for claimed in (102, 103):
+            until(lambda: first.steps() or not first.runner.busy)
+            first.steps()
+            end_head_start(first)
+            first.steps(2)
+            assert cursor()[0] == claimed
+
+
+@pytest.mark.parametrize(
+    "peer", [None, {"streams": "ledger/other"}, {"streams": "ledger/totals", "state": "stopping"}], ids=str
+)
+def test_a_failure_costs_no_time_if_no_other_process_runs_the_group(stream, peer):
+    if peer:
+        WorkerFactory(**peer)
+    with followed(a_group(fails_once, backoff=0)) as worker:
+        append(stream)
+        worker.until_handled(1)
+        until(lambda: worker.steps() or not failed())
+
+
+def test_a_snooze_is_no_failure(stream):
+    @top
+    def snoozes(entry):
+        raise Snooze(3600)
+
+    with_a_peer()
+    with fleet(stream, a_group(snoozes)) as (first, _):
+        append(stream)
+        first.until_handled(2)
+
+
+def test_a_process_stands_by_only_while_one_thread_is_enough(monkeypatch):
+    clock = SimpleNamespace(now=1000.0, monotonic=lambda: clock.now)
+    monkeypatch.setattr(standby, "time", clock)
+    watching, positions = standby.Standby(), itertools.count()
+    for seconds in (3.0, 0.1):  # One call was slow because the host was busy.
+        watching.see_calls(succeeded=1, failed=0, seconds=seconds)
+
+    def stands_by_at(rate):
+        for _ in range(10 * rate):
+            clock.now += 1 / rate
+            watching.see_cursor(next(positions))
+        return watching.is_active
+
+    assert [stands_by_at(rate) for rate in (2, 12, 2)] == [True, False, True]
+
+
+def test_a_process_joins_a_group_that_two_others_work_on(stream):
+    with fleet(stream, a_group()) as (_, second):
+        for position in (2, 3):
+            append(stream)
+            assert Claimer().poll() == [position]
+        append(stream)
+        second.steps(2)
+        assert cursor()[0] == 4
 
 
 def test_a_busy_process_claims_ahead_only_in_a_backlog(stream):

@@ -276,6 +276,95 @@ def test_one_process_for_each_list_of_queues_looks_for_a_rate_limited_job(site, 
     assert looked == {first.loop._pacer.scanner, second.loop._pacer.scanner, other.loop._pacer.scanner}
 
 
+def fail(site, w, times=1):
+    """Let jobs fail in a process, and let it tell the others."""
+    for _ in range(times):
+        w.loop.on_run_ended(has_failed=True)
+    site.run(turns.FAILURE_NEWS_SECONDS)
+
+
+def test_a_process_whose_job_has_failed_goes_last_until_a_job_succeeds(site):
+    first, second = site.start("default", "default")
+    fail(site, first)
+    for _ in range(3):
+        ids = put()
+        site.run()
+        assert finish(second) == ids
+        site.run(2)
+    first.loop.on_run_ended(has_failed=False)
+    site.run(2)
+    ids = put()
+    site.run()
+    assert finish(first) == ids
+
+
+def test_a_busy_process_with_a_free_thread_goes_before_an_idle_one_whose_job_has_failed(site):
+    first, second = site.start("default", "default")
+    fail(site, first)
+    ids = put()
+    site.run()
+    site.run(1)
+    ids += put()
+    site.run()
+    assert finish(second) == ids
+
+
+def test_a_process_whose_job_has_failed_passes_its_retry_on(site):
+    first, second = site.start("default", "default")
+    fail(site, first)
+    delay_a_job()
+    first.loop.due_in("default", 0.0)
+    site.run()
+    assert finish(second) == [7]
+
+
+def test_a_failing_process_takes_one_job_of_a_backlog_after_each_head_start(site):
+    first, _ = site.start("default", "default", size=5)
+    fail(site, first, times=20)
+    put(20)
+    site.run()
+    taken = []
+    for seconds in (0.5, 0.6, 0.5, 0.6):
+        site.run(seconds)
+        taken.append(len(finish(first)))
+        site.run()
+    assert taken == [0, 1, 0, 1]
+    first.loop.on_run_ended(has_failed=False)
+    site.run()
+    assert len(finish(first)) == 5
+
+
+def test_if_jobs_fail_everywhere_one_process_claims_at_once_and_the_longest_rested_goes_first(site):
+    processes = site.start(*["default"] * 3)
+    for w in processes:
+        fail(site, w)
+    for w in processes * 2:
+        site.claims.clear()
+        ids = put(2)
+        site.run()
+        assert (finish(w), len(site.claims)) == (ids, 1)
+        fail(site, w)
+
+
+@pytest.mark.parametrize("others", [(), ("mail",)], ids=["alone", "other queues"])
+def test_a_failure_costs_no_time_if_no_other_process_serves_the_queue(site, others):
+    w, *_ = site.start("default", *others)
+    fail(site, w, times=20)
+    ids = put(3)
+    site.run()
+    assert finish(w) == ids
+    assert site.sent == ["ready"]
+
+
+def test_nobody_leaves_work_to_a_process_that_is_stopping(site):
+    first, second = site.start("default", "default")
+    second.loop.drain()
+    fail(site, first, times=20)
+    ids = put(3)
+    site.run()
+    assert finish(first) == ids
+
+
 @pytest.mark.needs_session("it listens")
 def test_running_workers_find_each_other_and_agree_on_a_line():
     with a_worker("default") as one, a_worker("default") as other:

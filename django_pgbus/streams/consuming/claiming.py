@@ -30,7 +30,10 @@ class StreamClaimer:
         found = False
         if runner.consumer.route_to is not None:
             return self._route_claimed(runner) or self._route(runner)
-        if runner.may_have_work or runner.has_expired_range or runner.due_at <= time.monotonic():
+        has_work = runner.may_have_work or runner.has_expired_range or runner.due_at <= time.monotonic()
+        if not runner.standby.has_turn(time.monotonic(), has_work=has_work):
+            return False
+        if has_work:
             runner.start()
         ranges_are_next = runner.claimed_retries_last and (runner.may_have_work or runner.has_expired_range)
         if runner.capacity and runner.due_at <= time.monotonic() and not ranges_are_next:
@@ -44,6 +47,8 @@ class StreamClaimer:
         if runner.capacity and runner.may_have_work and not runner.has_expired_range:
             runner.claimed_retries_last = False
             found |= self._claim_range(runner)
+        if runner.standby.claims_singly or not (found or runner.busy):
+            runner.standby.step_back.end_turn()
         return found
 
     def _claim_range(self, runner: GroupRunner) -> bool:
@@ -100,7 +105,7 @@ class StreamClaimer:
             runner.fence,
             runner.claimed,
             system=self._shared.system,
-            limit=runner.consumer.limit,
+            limit=1 if runner.standby.claims_singly else runner.consumer.limit,
             worker=self._shared.worker,
             lease=self._shared.plan.lease,
             token=token,

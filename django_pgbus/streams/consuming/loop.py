@@ -346,6 +346,9 @@ class StreamLoop(ConnectedLoop):
                 waits.append(runner.checkpoint_at - now)
             if runner.backs_off:  # The probe has set `next_probe` to the end of the wait.
                 continue
+            if now < (turn_at := runner.standby.step_back.turn_at) < float("inf"):
+                waits.append(turn_at - now)
+                continue
             # After a notification, keep checking for entries until one check has started after `fast_poll_until`.
             if runner.capacity and self._probed_at < runner.fast_poll_until:
                 waits.append(runner.fast_poll_until - now if runner.standby.is_active else FAST_POLL_PAUSE_SECONDS)
@@ -439,7 +442,8 @@ class StreamLoop(ConnectedLoop):
         is_poll = now >= self._poll_at
         self._poll_at = now + seconds_until_poll(self._shared.plan.poll * IDLE_POLL_FACTOR)
         self._shared.next_probe = self._poll_at
-        rows = groups.probe(list(runners), self._shared.system)
+        failing = [id for id, runner in runners.items() if runner.standby.step_back.failures]
+        rows = groups.probe(list(runners), self._shared.system, failing=failing, worker=self._shared.worker)
         # The server has changed. A connection pooler kept this connection open during a failover.
         if rows and rows[0].server != self._shared.server:
             self.connected()

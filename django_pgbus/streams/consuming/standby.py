@@ -3,7 +3,8 @@ Keep a consumer group with one process under light load, so that the others need
 
 The process that last moved the cursor has the group. The others stand by, and claim only in a backlog, or if the cursor
 stands still before an entry that was *announced*: by a notification, or by a poll, which all processes make at the same
-time. This is only a hint. Any process may claim at any time.
+time. Nobody stands by while the group's load is too much for one thread, and a process whose calls fail lets the others go
+first (`plugins/stepping_back.py`). This is only a hint. Any process may claim at any time.
 """
 
 from __future__ import annotations
@@ -11,10 +12,19 @@ from __future__ import annotations
 import math
 import random
 import time
-from typing import Final
+from collections import deque
+from typing import Any, Final
+
+from django_pgbus.plugins.stepping_back import StepBack
 
 # For how long the cursor must stand still. Each process has its own value, so that usually only one takes over.
 PATIENCE_SECONDS: Final = (0.15, 0.4)
+TAKEOVER_SECONDS: Final = 0.5  # by when a process that stands by has heard of an entry and lost its patience
+LIGHT_LOAD: Final = (
+    0.5  # Processes stand by only while the group's calls would fill less than this share of one thread.
+)
+RATE_SECONDS: Final = 2.0  # over how long the rate of entries is averaged
+TIMED_RANGES: Final = 5
 
 
 def seconds_until_poll(interval: float) -> float:
@@ -34,11 +44,26 @@ class Standby:
         self._patience = random.SystemRandom().uniform(*PATIENCE_SECONDS)
         self._cursor: int | None = None
         self._announced = 0
+        self._seconds_per_entry: deque[float] = deque(maxlen=TIMED_RANGES)  # in this process's latest ranges
+        self._rate = 0.0  # the entries per second that all processes together claim, as of `_moved_at`
+        self._moved_at = 0.0
+        self.step_back = StepBack()
+        self.has_peers = is_allowed  # Another process runs the group. Only the probes after a failure check that.
+        self._is_in_use = False  # At the last probe, a process had entries of the group.
 
-    @property
-    def delay(self) -> float:
-        """Return for how many seconds a due retry is left to the process that has the group."""
-        return self._patience if self.is_active else 0.0
+    def see_calls(self, *, succeeded: int, failed: int, seconds: float) -> None:
+        """Record how many entries of one lease have succeeded and failed in this process, and how long they took."""
+        if self._is_allowed:
+            self.step_back.record(succeeded=succeeded, failed=failed)
+        if succeeded:
+            self._seconds_per_entry.append(seconds / (succeeded + failed))
+
+    def see_probe(self, row: Any) -> None:
+        """Record what the group's row of `claiming_sql.PROBE` shows of the other processes."""
+        self.see_cursor(row.claimed)
+        self._is_in_use = row.leased_ranges > 0 or row.expires_in is not None
+        if row.has_peers is not None:
+            self.has_peers = row.has_peers
 
     def announce(self, head: int) -> None:
         """Record that every process has been told of the entries up to `head`."""
@@ -47,14 +72,44 @@ class Standby:
     def see_cursor(self, position: int, *, is_own_move: bool = False) -> None:
         """Record where a probe has found the cursor, or where a claim has left it."""
         if is_own_move or (self._cursor is not None and position > self._cursor):
+            now = time.monotonic()
+            entries = 0 if self._cursor is None else max(0, position - self._cursor)
+            self._rate = self._rate_at(now) + entries / RATE_SECONDS
+            self._moved_at = now
             self.has_group = is_own_move
-            self.is_active = self._is_allowed and not is_own_move
+            self.is_active = self._is_allowed and not is_own_move and self._is_light(now)
             self.stop_waiting()
         self._cursor = position
 
+    def _rate_at(self, now: float) -> float:
+        return self._rate * math.exp((self._moved_at - now) / RATE_SECONDS)
+
+    def _is_light(self, now: float) -> bool:
+        # The quickest range counts, because the first call opens a connection, and a busy host delays others.
+        return self._rate_at(now) * min(self._seconds_per_entry, default=0.0) < LIGHT_LOAD
+
+    @property
+    def steps_back(self) -> bool:
+        """Return whether the last calls have failed here, and another process runs the group."""
+        return bool(self.step_back.failures) and self.has_peers
+
+    @property
+    def claims_singly(self) -> bool:
+        """Return whether to claim only one entry for each head start, because another process is at work."""
+        return self.steps_back and self._is_in_use
+
+    def has_turn(self, now: float, *, has_work: bool) -> bool:
+        """Return whether to claim now. Otherwise ask again at `step_back.turn_at`."""
+        if self.steps_back and has_work:
+            # Each process adds its own time, so that they do not all claim together if the calls fail everywhere.
+            takeover = TAKEOVER_SECONDS + self._patience / 4 if self._is_light(now) else 0.0
+            return self.step_back.has_turn(now, plus=takeover)
+        self.step_back.end_turn()
+        return not self.steps_back
+
     def allows_claim(self, now: float) -> bool:
         """Return whether to claim although there is no backlog. If not, ask again at `takes_over_at`."""
-        if not self.is_active:
+        if not self.is_active or self.steps_back:  # `has_turn()` makes it wait for longer.
             return True
         if self._announced > (self._cursor or 0):
             self.takes_over_at = min(self.takes_over_at, now + self._patience)

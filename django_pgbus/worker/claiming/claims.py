@@ -114,7 +114,7 @@ class Claims:
             capacity -= suspect_claim.capacity_used
             has_suspects = suspect_claim.has_more
 
-        limit = min(capacity, MAX_JOBS_PER_CLAIM)
+        limit = min(capacity, 1 if self.demand.turns.claims_singly else MAX_JOBS_PER_CLAIM)
         # Rate-limited jobs must start on time, so `pacer` may allow some even if prefetched jobs have filled the group.
         if rate_limited_capacity := min(self.pacer.rate_limited_to_claim(group), MAX_JOBS_PER_CLAIM):
             rate_limited_count = self._claim_rate_limited(group, levels, rate_limited_capacity)

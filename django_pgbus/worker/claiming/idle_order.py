@@ -2,8 +2,8 @@
 Track the order in which idle worker processes get the chance to claim a notified job.
 
 Each process *announces* which of its queue groups are idle, in a `turn` notification, and so becomes the first in the order.
-PostgreSQL delivers the announcements to everyone in the same sequence, so all processes agree. `turns.py` sends them, and
-decides how long to wait for the processes ahead.
+A process whose last job has failed becomes the last instead. PostgreSQL delivers the announcements to everyone in the same
+sequence, so all processes agree. `turns.py` sends them, and decides how long to wait for the processes ahead.
 """
 
 from __future__ import annotations
@@ -58,8 +58,9 @@ class IdleOrder:
         self._find_peers = find_peers
         self._peers: dict[str, Peer] = {}  # all live processes, by id
         self.queue_peers: set[str] = set()  # the other processes that share a queue with this one
-        # {process id: the numbers of its idle groups}, from the oldest announcement received to the newest.
+        # {process id: the numbers of its idle groups}, from the last in the order to the first.
         self._announcements: dict[str, list[int]] = {}
+        self._stepped_back: set[str] = set()  # the processes whose newest announcement put them last
         self.announced_idle: list[int] = []  # the numbers of the groups that this process last announced as idle
         # Every method that changes a field above must clear this cache.
         self.processes_ahead = lru_cache(MAX_CACHED_QUEUES)(self._find_processes_ahead)
@@ -71,6 +72,7 @@ class IdleOrder:
             return
         for id in self._peers.keys() - peers.keys():
             self._announcements.pop(id, None)
+        self._stepped_back &= self._announcements.keys()
         self._peers = peers
         self.queue_peers = {id for id, peer in peers.items() if id != self._own_id and self._shares_queue_with(peer)}
         self.processes_ahead.cache_clear()
@@ -79,12 +81,17 @@ class IdleOrder:
         """Return whether another process serves any queue of this one."""
         return any(_overlap(spec, own) for spec in peer.groups for own in self._own_groups)
 
-    def put_first(self, id: str, idle_group_numbers: list[int]) -> None:
-        """Store a process's announcement of its idle groups. As the newest, it makes that process the first to act."""
+    def put(self, id: str, idle_group_numbers: list[int], *, steps_back: bool) -> None:
+        """Store a process's announcement of its idle groups, which makes it the first to act, or else the last."""
         if id not in self._announcements and id not in self._peers:
             self._find_peers()  # The process is new, so its queues are not known yet.
         self._announcements.pop(id, None)  # Otherwise the entry would keep its old place in the dict.
-        self._announcements[id] = idle_group_numbers
+        if steps_back:
+            self._announcements = {id: idle_group_numbers, **self._announcements}
+            self._stepped_back.add(id)
+        else:
+            self._announcements[id] = idle_group_numbers
+            self._stepped_back.discard(id)
         if len(self._announcements) > MAX_PEERS:
             oldest_id = next(iter(self._announcements))
             del self._announcements[oldest_id]
@@ -103,11 +110,21 @@ class IdleOrder:
     def clear(self) -> None:
         """Forget all announcements received."""
         self._announcements.clear()
+        self._stepped_back.clear()
         self.processes_ahead.cache_clear()
 
     def unannounced_peers(self) -> set[str]:
         """Return the processes that share a queue with this one, and from which no announcement has arrived."""
         return self.queue_peers - self._announcements.keys()
+
+    def has_peer_to_go_first(self) -> bool:
+        """Return whether another process shares a queue with this one, and is not known to have stepped back."""
+        return not self.queue_peers <= self._stepped_back
+
+    def has_working_substitute(self) -> bool:
+        """Return whether another process serves every queue of this one, and has announced that its jobs do not fail."""
+        working = self.queue_peers.intersection(self._announcements) - self._stepped_back
+        return any(self._any_serves(list(self._peers[id].groups), None) for id in working)
 
     def _find_processes_ahead(self, queue: str | None) -> list[str]:
         """
@@ -125,7 +142,7 @@ class IdleOrder:
                 idle_groups = [self._own_groups[number] for number in last_sent if number in last_received]
                 if self._any_serves(idle_groups, queue):
                     break  # The remaining processes act after this one.
-            elif id in self.queue_peers:
+            elif id in self.queue_peers and (id not in self._stepped_back or self._own_id in self._stepped_back):
                 peer_groups = self._peers[id].groups
                 idle_groups = [spec for number, spec in enumerate(peer_groups) if number in idle_group_numbers]
                 if self._any_serves(idle_groups, queue):

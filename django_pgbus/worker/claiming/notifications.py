@@ -70,9 +70,12 @@ class Notifications:
             match notification:
                 case ["ready", str(queue), int(priority), bool(suspect), int(position)]:  # A job can be claimed.
                     self._on_ready(Level(queue, priority, suspect), position, is_calm=isinstance(notification, Calm))
-                case ["turn", str(worker), list(idle), list(late), int(emptied_position), bool(needs_help), *_]:
-                    # A process has become idle or busy. `on_turn()` describes the fields.
-                    self.demand.turns.on_turn(worker, idle, late, emptied_position, needs_help=needs_help)
+                case ["turn", str(worker), list(idle), list(late), int(emptied_position), bool(needs_help), *more]:
+                    # A process has become idle or busy. `on_turn()` describes the fields. Older workers omit the last.
+                    steps_back = more[:1] == [True]
+                    self.demand.turns.on_turn(
+                        worker, idle, late, emptied_position, needs_help=needs_help, steps_back=steps_back
+                    )
                 case ["due", str(queue), float() | int() as seconds] if self.levels.serves(queue):  # A job is delayed.
                     self.due_times.add(queue, seconds)
                 case ["rescheduled", str(queue), float() | int() as seconds]:  # This process has delayed a job.

@@ -9,6 +9,9 @@ act at once.
 For example, A, B and C become idle in that order, and then a job is enqueued. C claims at once, while B and A defer the
 notification. If B still finds the job at its turn, it announces that C is *late*, and C no longer counts as idle.
 
+A process whose last job has failed goes to the end of the order, and also gives busy processes a head start. See
+`plugins/stepping_back.py`.
+
 The idle order is only a hint. A process that has missed announcements acts early, and polls ignore the order.
 """
 
@@ -22,6 +25,7 @@ from uuid import UUID
 from django.db import DatabaseError
 
 from django_pgbus import signals
+from django_pgbus.plugins.stepping_back import StepBack
 from django_pgbus.postgres.retrying import is_connection_loss
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery, Level
@@ -36,6 +40,7 @@ OTHER_SUPERVISOR_SECONDS: Final = 0.075
 BUSY_AFTER_SECONDS: Final = 0.03  # A group counts as idle for this long into a job, so short jobs cost no notification.
 REJOIN_SECONDS: Final = 0.05  # the least time from announcing "busy" to announcing "idle", to limit notifications
 REJOIN_IF_LATE_SECONDS: Final = 5.0  # the least time from being reported as late to announcing "idle"
+FAILURE_NEWS_SECONDS: Final = 1.0  # the least time between announcements whose only news is a failure or a success
 STEP_ASIDE_SECONDS: Final = 0.01  # how long a busy process leaves a new job to peers that have announced nothing yet
 MAX_LATE_PEERS: Final = 100  # the most process ids to report as late, because a notification holds at most 8,000 bytes
 NEVER: Final = float("inf")
@@ -97,6 +102,7 @@ class Turns:
         self._reserved = reserved
         self.order = IdleOrder(self._id, [group.spec for group in self._groups], find_peers)
         self._takes_turns = False  # if False, this process acts on every notification at once
+        self.step_back = StepBack()
 
         # The notified work:
         self._deferred: dict[Work, _Deferred] = {}  # waits for this process's turn
@@ -107,6 +113,8 @@ class Turns:
         self._must_announce = False  # send one even if nothing has changed
         self._busy_since: dict[int, float] = {}  # by group number
         self._may_announce_idle_at = 0.0  # when a group that was announced as busy may be announced as idle again
+        self._announced_failures = 0
+        self._may_announce_failures_at = 0.0
 
         # The next announcement also reports these two, to spare the other processes a useless wait or claim.
         # The processes that missed their turn to claim a notified job. The others stop waiting for them.
@@ -117,7 +125,9 @@ class Turns:
 
     # --- receiving announcements ------------------------------------------------------------------------
 
-    def on_turn(self, id: str, idle: list[int], late: list[str], emptied_position: int, *, needs_help: bool) -> None:
+    def on_turn(
+        self, id: str, idle: list[int], late: list[str], emptied_position: int, *, needs_help: bool, steps_back: bool
+    ) -> None:
         """
         Apply a notification that `announce()` has sent, in this process or another.
 
@@ -126,8 +136,9 @@ class Turns:
         late: the processes that failed to claim a notified job in time. They no longer count as idle.
         emptied_position: the position of a notified job that the sender has claimed, leaving its level empty; or 0.
         needs_help: the sender has more jobs than it can take, so every process is to act at once.
+        steps_back: the sender's last job has failed, or it is stopping. It becomes the last in the order instead.
         """
-        self.order.put_first(id, idle)
+        self.order.put(id, idle, steps_back=steps_back)
         if late:
             self.order.mark_busy(late)
         if self._id in late:
@@ -180,6 +191,25 @@ class Turns:
             # The processes of one supervisor often die together, so do not wait for each of them in turn.
             delay = min(delay, OTHER_SUPERVISOR_SECONDS)
         return self._deferred[work].since + delay
+
+    # --- after a failure --------------------------------------------------------------------------------
+
+    @property
+    def steps_back(self) -> bool:
+        """Return whether the last job has failed here, and another process shares a queue with this one."""
+        return bool(self.step_back.failures and self.order.queue_peers)
+
+    def may_claim(self) -> bool:
+        """Return whether to claim now, or else at `step_back.turn_at`. If jobs fail everywhere, nobody gets a head start."""
+        if self.steps_back and self.order.has_peer_to_go_first():
+            return self.step_back.has_turn(time.monotonic())
+        self.step_back.end_turn()
+        return True
+
+    @property
+    def claims_singly(self) -> bool:
+        """Return whether to claim only one job for each head start, because a backlog can wait for another process."""
+        return self.steps_back and self.order.has_working_substitute()
 
     # --- deferred work ----------------------------------------------------------------------------------
 
@@ -280,7 +310,11 @@ class Turns:
 
     @property
     def could_rejoin(self) -> bool:
-        """Return whether a group that was announced as busy is idle again. Any thread may read this."""
+        """Return whether a group is idle again, or a job has changed this process's place. Any thread may read this."""
+        if self.step_back.turn_at < NEVER or (
+            self._takes_turns and self.step_back.failures != self._announced_failures
+        ):
+            return True
         return self._takes_turns and any(
             number not in self.order.announced_idle and self._is_idle(number) for number in range(len(self._groups))
         )
@@ -318,6 +352,12 @@ class Turns:
                     idle.append(number)
                     next_at = min(next_at, counts_as_busy_at)
         has_news = idle != self.order.announced_idle or bool(self._late_peers)
+        if self._takes_turns and self.step_back.failures != self._announced_failures:
+            if now >= self._may_announce_failures_at:
+                has_news = True
+                self._may_announce_failures_at = now + FAILURE_NEWS_SECONDS
+            else:
+                next_at = min(next_at, self._may_announce_failures_at)
         if has_news or (self._must_announce and self._takes_turns):
             self._send(idle, needs_help=needs_help)
         # The consumer must also wake when it is this process's turn to act on a deferred notification.
@@ -332,20 +372,32 @@ class Turns:
 
     def leave(self) -> None:
         """Drop the deferred work and stop counting as idle, because this process claims no more jobs."""
-        self._takes_turns = False
+        took_turns, self._takes_turns = self._takes_turns, False
         self._deferred.clear()
+        if took_turns:  # Its last job may run for hours, and nobody must leave work to it meanwhile.
+            self._send([], is_leaving=True)
 
     def _is_idle(self, number: int) -> bool:
         """Return whether a group has no jobs and could take one, both in its threads and in any children (`sibling`)."""
         group = self._groups[number]
         return all(one.empty and one.room() > self._reserved(one) for one in _with_sibling(group))
 
-    def _send(self, idle: list[int], *, needs_help: bool = False) -> None:
+    def _send(self, idle: list[int], *, needs_help: bool = False, is_leaving: bool = False) -> None:
         """Send a `turn` notification. `on_turn()` describes its fields."""
         newly_busy = set(self.order.announced_idle).difference(idle)
         if newly_busy:
             self._may_announce_idle_at = time.monotonic() + REJOIN_SECONDS
-        notification = ["turn", self._id, idle, sorted(self._late_peers), self._emptied_position, needs_help]
+        self._announced_failures = self.step_back.failures
+        steps_back = is_leaving or self._announced_failures > 0
+        notification = [
+            "turn",
+            self._id,
+            idle,
+            sorted(self._late_peers),
+            self._emptied_position,
+            needs_help,
+            steps_back,
+        ]
         self.order.set_announced_idle(idle)
         self._late_peers = set()
         self._emptied_position = 0

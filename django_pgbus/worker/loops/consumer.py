@@ -36,7 +36,7 @@ from django_pgbus.worker.claiming.poller import Poller
 from django_pgbus.worker.claiming.rate_pacer import RatePacer
 from django_pgbus.worker.claiming.requeuer import CONTENDED_RETRY_SECONDS, Requeuer
 from django_pgbus.worker.claiming.suspects import SuspectGate
-from django_pgbus.worker.claiming.turns import Due, Rates, Turns
+from django_pgbus.worker.claiming.turns import NEVER, Due, Rates, Turns
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.reports import Reporter
@@ -195,7 +195,7 @@ class Consumer(ConnectedLoop):
         if not self._poller.has_failed:
             self._poller.poll_if_due()  # before the claim, to learn which queues are paused
         self._pacer.refresh()
-        if self._demand.needs_claim(self._is_listening) and self._may_claim_now:
+        if self._demand.needs_claim(self._is_listening) and self._may_claim_now and self._turns.may_claim():
             has_more = self._claims.claim()
             if has_more:
                 return 0.0
@@ -267,13 +267,15 @@ class Consumer(ConnectedLoop):
         if self._plan.burst or not self._is_listening():  # Only a poll finds the parked jobs that have become ready.
             self._poller.poll_soon(within=POLL_AFTER_MOVE_SECONDS)
         levels = {Level(queue, priority, suspect) for queue, priority, suspect, _ in moved}
+        steps_back = self._turns.steps_back and self._is_listening()  # It then waits for its turn, like the others.
         for level in levels:
-            self._demand.notified.add(level)
+            if not steps_back:
+                self._demand.notified.add(level)
             self._demand.suspect_gate.waiting |= level.suspect
         wake.register_levels(levels)
         self._levels.add(levels)
         serving = (group for group in self._groups if any(group.spec.serves(level.queue) for level in levels))
-        if any(not self._may_claim_now or len(moved) > group.capacity() for group in serving):
+        if any(steps_back or not self._may_claim_now or len(moved) > group.capacity() for group in serving):
             wake.wake_for(moved)  # This process may not be able to run them all, so notify other workers.
 
     def _seconds_to_wait(self, retry_in: float) -> float:
@@ -283,7 +285,9 @@ class Consumer(ConnectedLoop):
         next_read_in = min(self._poller.next_at, self._due_times.read_at, self._demand.notified.next_recheck) - now
         wait = min(next_job_in, next_read_in, retry_in)
         fast_poll = self._demand.fast_poll
-        if fast_poll.is_open and self._may_claim_now:
+        if now < (turn_at := self._turns.step_back.turn_at) < NEVER:
+            wait = min(wait, turn_at - now)
+        elif fast_poll.is_open and self._may_claim_now:
             ahead = min((self._turns.count_ahead(level.queue) for level in fast_poll.levels), default=0)
             pause = fast_poll.pause(0 if self._demand.backlogged else ahead)
             if not (fast_poll.is_busy or ahead):  # The pause is so short that only a due job cannot wait for its end.
@@ -372,6 +376,11 @@ class Consumer(ConnectedLoop):
         """Resume claiming if too many job outcomes were waiting to be written, or rejoin the line of idle processes."""
         if self._waits_for_completer or self._turns.could_rejoin:
             self.wake()
+
+    def on_run_ended(self, *, has_failed: bool) -> None:
+        """Record a job's success or failure. After a failure, the other processes go first."""
+        if not self._plan.burst:
+            self._turns.step_back.record(succeeded=not has_failed, failed=has_failed)
 
     def due_in(self, queue: str, seconds: float) -> None:
         """Record that a job which this process rescheduled will be due in `seconds`."""
