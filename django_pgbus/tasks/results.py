@@ -20,7 +20,7 @@ from django.conf import settings
 from django.utils import timezone
 
 from django_pgbus.compat import AnyTask, AnyTaskResult, TaskError, TaskResult, TaskResultStatus
-from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobExpired
+from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobExpired, WorkerLost
 from django_pgbus.formats.document import options_in
 from django_pgbus.formats.payload import Payload, decode_leniently, decode_result
 from django_pgbus.jobs.outcomes import EXPIRED, Enqueued
@@ -38,6 +38,7 @@ STATUS: Final = {
     "dead": TaskResultStatus.FAILED,
 }
 
+_WORKER_LOST: Final = f"{WorkerLost.__module__}.{WorkerLost.__qualname__}"
 _MAX_ID: Final = 2**63 - 1
 When = TypeVar("When", datetime, datetime | None)
 
@@ -206,6 +207,11 @@ class History:
         return _parse_timestamp(self.entries[-1].get("started_at")) if self.entries else None
 
     @property
+    def last_failed_at(self) -> datetime | None:
+        """Return when the latest failed attempt ended."""
+        return _parse_timestamp(self.entries[-1].get("failed_at")) if self.entries else None
+
+    @property
     def errors(self) -> list[TaskError]:
         """Return the failures as Django's `TaskError` objects."""
         return [
@@ -216,6 +222,15 @@ class History:
     def of_attempts(self) -> History:
         """Return the history without the runs that used no attempt."""
         return History([entry for entry in self.entries if used_attempt(entry)])
+
+    def crashes(self, attempts: int) -> History:
+        """
+        Return the crashes among the job's `attempts` used attempts, as far as they are still stored.
+
+        Older entries are from before a redrive, or before a workflow's latest step. Both restart the count of attempts.
+        """
+        counted = self.of_attempts().entries[-attempts:] if attempts > 0 else []
+        return History([entry for entry in counted if entry.get("exception") == _WORKER_LOST])
 
     def workers(self, attempts: int) -> list[str]:
         """Return one worker id per attempt, with an empty string for attempts that are no longer stored."""
