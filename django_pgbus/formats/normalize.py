@@ -1,7 +1,7 @@
 """
 Convert a value to plain JSON types, or raise an error with the path of the part that cannot be converted.
 
-This is slow, so `payload.py` uses it only when its fast path fails. Error messages name types and paths but never
+Converting is slow, so `payload.py` does it only when its fast path fails. Error messages name types and paths but never
 values, because they end up in logs.
 """
 
@@ -28,6 +28,7 @@ MAX_DEPTH: Final = 100
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _BYTES = (bytes, bytearray, memoryview)
+_UNSIZED = frozenset({type(None), bool, int, float, datetime.datetime, *TYPED})
 
 
 class _InvalidValue(Exception):
@@ -65,6 +66,40 @@ def deeper_than(limit: int, value: Any) -> bool:
         if not level:
             return False
     return True
+
+
+def least_size(value: Any, enough: int, depth: int = 0) -> int:
+    """
+    Return a lower bound for the bytes that `value` takes as JSON, without copying any of it.
+
+    Counting stops once it exceeds `enough`. Raises RecursionError if the value is cyclic or nested too deeply.
+    `depth` is the number of containers around the value.
+    """
+    kind = type(value)
+    if kind is not list and kind is not dict:  # Exact types come first, because isinstance() is slow for an ABC.
+        if isinstance(value, (str, bytes)):
+            return len(value)
+        if kind in _UNSIZED or isinstance(value, _BYTES) or not isinstance(value, (Mapping, Sequence)):
+            return 0
+        kind = dict if isinstance(value, Mapping) else list
+    if depth > MAX_DEPTH:
+        raise RecursionError
+    size = len(value)  # A comma or a bracket follows each part.
+    if size > enough:
+        return size
+    if kind is dict:
+        for key in value:
+            size += len(key) if type(key) is str else least_size(key, enough, depth + 1)
+        value = value.values()
+    for part in value:
+        kind = type(part)
+        if kind is str:
+            size += len(part)
+        elif kind not in _UNSIZED:
+            size += least_size(part, enough - size, depth + 1)
+            if size > enough:
+                break
+    return size
 
 
 class _Walk:

@@ -8,15 +8,17 @@ other sequences become lists and other mappings become dicts.
 Arguments, results and event payloads may also contain typed values (`typed_values.py`), which are stored as text and
 listed beside the data, and UTF-8 bytes, which become strings. `encode_value` accepts only plain JSON.
 
-The fast path encodes, decodes and compares, all in C. Only if the result differs does `normalize.py` walk the value in
-Python, to convert it or to find the invalid part.
+A value is measured first, because encoding a huge one can use up the memory, and orjson then crashes the process. The
+fast path then encodes, decodes and compares, all in C. Only if the result differs does `normalize.py` convert the value
+in Python, or find the invalid part.
 """
 
 from __future__ import annotations
 
 import json
+import sys
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from importlib import import_module
 from importlib.util import find_spec
@@ -24,7 +26,7 @@ from typing import Any, Final, NamedTuple
 
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.formats.normalize import MAX_DEPTH, deeper_than, to_json_types
+from django_pgbus.formats.normalize import least_size, to_json_types
 from django_pgbus.formats.typed_values import TYPES, restore
 from django_pgbus.reprs import short_repr
 
@@ -43,6 +45,9 @@ _JSON_ERRORS = (TypeError, ValueError, OverflowError, RecursionError)
 # joined by this separator. The archive has a column for each. The JSON that is written here never contains a raw
 # newline.
 RESULT_SEPARATOR: Final = "\n"
+
+# A value that may be within this many bytes of the limit is still encoded, so that its error can give the exact size.
+_MARGIN_BYTES: Final = 64 * 1024
 
 _is_limited: Final = ContextVar("pgbus_payload_is_limited", default=True)
 
@@ -65,6 +70,20 @@ def any_size() -> Iterator[None]:
         _is_limited.reset(token)
 
 
+def size_limit() -> int:
+    """Return the most bytes that a value may take as JSON in this context."""
+    return get_settings().MAX_PAYLOAD_BYTES if _is_limited.get() else sys.maxsize
+
+
+def far_too_large(takes: str, path: str, culprit: str = "") -> InvalidPayload:
+    """Return the error for a value that is refused without being encoded, so that its exact size is unknown."""
+    return InvalidPayload(
+        f"{takes} more than the {size_limit():,} bytes that PGBUS['MAX_PAYLOAD_BYTES'] allows{culprit}. "
+        "Store the data and pass its key.",
+        path=path,
+    )
+
+
 def encode(args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
     """Return the arguments as JSON, or raise InvalidPayload naming the argument that cannot be stored."""
     return prepare(args, kwargs).text
@@ -72,11 +91,22 @@ def encode(args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
 
 def prepare(args: Sequence[Any], kwargs: Mapping[str, Any]) -> Payload:
     """Return the arguments as a `Payload`, or raise InvalidPayload naming the argument that cannot be stored."""
-    document = {"args": list(args), "kwargs": kwargs}
+    positional = list(args)
+    document = {"args": positional, "kwargs": kwargs}
+    limit = size_limit()
+    enough = limit + _MARGIN_BYTES
+    try:  # Measuring the document instead of its two parts would take three times as long for a typical call.
+        size = least_size(positional, enough, 1) if positional else 0
+        size += least_size(kwargs, enough, 1) if kwargs else 0
+    except _JSON_ERRORS:
+        return _prepare_slowly(document)
+    if size > enough:
+        path = _largest_argument(document, enough)
+        raise far_too_large("The arguments take", path, f", most of it {path}")
     if (fast := _fast(document)) is None:
         return _prepare_slowly(document)
     raw, decoded = fast
-    if len(raw) > get_settings().MAX_PAYLOAD_BYTES and _is_limited.get():
+    if len(raw) > limit:
         raise _too_large("The arguments take", raw, decoded)
     return Payload(raw.decode(), decoded["args"], decoded["kwargs"])
 
@@ -87,7 +117,7 @@ def _prepare_slowly(document: dict[str, Any]) -> Payload:
     if types:
         plain[TYPES] = _bounded(types, "The arguments take", "")
     raw, decoded = _round_trip(plain)
-    if len(raw) > get_settings().MAX_PAYLOAD_BYTES and _is_limited.get():
+    if len(raw) > size_limit():
         raise _too_large("The arguments take", raw, decoded)
     restore(decoded, types)
     return Payload(raw.decode(), decoded["args"], decoded["kwargs"])
@@ -152,14 +182,15 @@ def encode_typed(value: Any, name: str, takes: str, separator: str, root: str | 
 
     If there are any, append `separator` and a JSON list of their paths and types, which start with `root` or `name`.
     """
-    if fast := _fast(value):
+    limit = size_limit()
+    if fast := _measured(value, limit, takes, name):
         raw = fast[0]
     else:
         types: list[Any] = []
         raw, _ = _round_trip(to_json_types(value, name, types, root))
         if types:
             raw += separator.encode() + _round_trip(_bounded(types, takes, name))[0]
-    if len(raw) > get_settings().MAX_PAYLOAD_BYTES and _is_limited.get():
+    if len(raw) > limit:
         raise _too_large(takes, raw, {}, name)
     return raw.decode()
 
@@ -170,8 +201,9 @@ def encode_value(value: Any, name: str, takes: str) -> str:
 
     `name` is the value's name in that error. `takes` starts the message about its size, as in "The properties take".
     """
-    raw, _ = _fast(value) or _round_trip(to_json_types(value, name))
-    if len(raw) > get_settings().MAX_PAYLOAD_BYTES and _is_limited.get():
+    limit = size_limit()
+    raw, _ = _measured(value, limit, takes, name) or _round_trip(to_json_types(value, name))
+    if len(raw) > limit:
         raise _too_large(takes, raw, {}, name)
     return raw.decode()
 
@@ -205,29 +237,50 @@ def _bounded(types: list[Any], takes: str, name: str) -> list[Any]:
 
     Check this before encoding the list: each path repeats its dict keys, so the list can be far larger than the data.
     """
-    limit = get_settings().MAX_PAYLOAD_BYTES
-    if sum(len(step) for entry in types for step in entry[0] if isinstance(step, str)) > limit and _is_limited.get():
-        raise InvalidPayload(
-            f"{takes} more than the {limit:,} bytes that PGBUS['MAX_PAYLOAD_BYTES'] allows, counting the paths of "
-            f"{len(types):,} typed values. Store the data and pass its key.",
-            path=name,
-        )
+    if sum(len(step) for entry in types for step in entry[0] if isinstance(step, str)) > size_limit():
+        raise far_too_large(takes, name, f", counting the paths of {len(types):,} typed values")
     return types
 
 
+def _measured(value: Any, limit: int, takes: str, name: str) -> tuple[bytes, Any] | None:
+    """Do as `_fast`, but first raise InvalidPayload if the value is far over `limit`."""
+    enough = limit + _MARGIN_BYTES
+    try:
+        size = least_size(value, enough)
+    except _JSON_ERRORS:
+        return None
+    if size > enough:
+        raise far_too_large(takes, name)
+    return _fast(value)
+
+
 def _fast(value: Any) -> tuple[bytes, Any] | None:
-    """Return the JSON and its decoded value, or None if the value must go through `to_json_types` first."""
+    """Return a measured value's JSON and its decoded value, or None if it must go through `to_json_types` first."""
     try:
         raw, decoded = _through_orjson(value) or _through_json(value)
         # PostgreSQL cannot store NUL (\u0000). A literal backslash followed by "u0000" also fails this test, but the slow
-        # path, `to_json_types`, then accepts it.
-        if decoded == value and b"\\u0000" not in raw:
-            brackets = raw.count(b"[") + raw.count(b"{")
-            if brackets <= MAX_DEPTH or not deeper_than(MAX_DEPTH, value):
-                return raw, decoded
+        # path, `to_json_types`, then accepts it. `find()` is quicker than `in`.
+        if decoded == value and raw.find(b"\\u0000") < 0:
+            return raw, decoded
     except _JSON_ERRORS:
         pass
     return None
+
+
+def _largest_argument(document: dict[str, Any], enough: int) -> str:
+    sizes = {}
+    for path, argument in _arguments(document):
+        with suppress(*_JSON_ERRORS):  # Another argument may be invalid in some other way.
+            sizes[path] = least_size(argument, enough)
+    return max(sizes, key=lambda path: sizes[path], default="")
+
+
+def _arguments(document: dict[str, Any]) -> Iterator[tuple[str, Any]]:
+    """Yield the path and the value of each argument."""
+    for index, argument in enumerate(document.get("args", ())):
+        yield f"args[{index}]", argument
+    for name, argument in document.get("kwargs", {}).items():
+        yield f"kwargs[{short_repr(name)}]", argument
 
 
 def _round_trip(plain: Any) -> tuple[bytes, Any]:
@@ -262,8 +315,7 @@ def _read(text: str) -> Any:
 
 
 def _too_large(what: str, raw: bytes, document: dict[str, Any], name: str = "") -> InvalidPayload:
-    sizes = {f"args[{index}]": _size(part) for index, part in enumerate(document.get("args", ()))}
-    sizes |= {f"kwargs[{short_repr(name)}]": _size(part) for name, part in document.get("kwargs", {}).items()}
+    sizes = {path: _size(argument) for path, argument in _arguments(document)}
     path = max(sizes, key=lambda name: sizes[name], default=name)
     return InvalidPayload(
         f"{what} {len(raw):,} bytes as JSON{f', most of it {path} ({sizes[path]:,})' if sizes else ''}; "

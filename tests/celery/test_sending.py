@@ -7,6 +7,7 @@ import math
 import os
 import subprocess
 import sys
+import tracemalloc
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from datetime import UTC, date, datetime, time, timedelta, timezone
@@ -24,7 +25,7 @@ from kombu.common import Broadcast
 
 from django_pgbus import Batch
 from django_pgbus.compat import BaseTaskBackend
-from django_pgbus.contrib.celery import sweeps
+from django_pgbus.contrib.celery import payloads, sweeps
 from django_pgbus.contrib.celery.models import CeleryId
 from django_pgbus.exceptions import InvalidPayload, InvalidQueue
 from django_pgbus.formats import document
@@ -159,6 +160,20 @@ def test_bad_input_is_refused_before_any_sql(options, error, django_assert_num_q
     celery_conf()
     with django_assert_num_queries(0), pytest.raises(error):
         record.apply_async(**options)
+
+
+@pytest.mark.parametrize("content_type", ["application/json", "application/x-python-serialize"])
+def test_a_huge_body_is_refused_without_being_copied(settings, content_type):
+    settings.PGBUS = {**settings.PGBUS, "MAX_PAYLOAD_BYTES": 1000}
+    message = {"body": f'[["{"x" * 5_000_000}"], {{}}, {{}}]', "headers": {}, "content-type": content_type}
+    tracemalloc.start()
+    try:
+        with pytest.raises(InvalidPayload, match="MAX_PAYLOAD_BYTES"):
+            payloads.encode(message)
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak < 1_000_000
 
 
 def test_protocol_1_is_refused(celery_conf):

@@ -7,9 +7,11 @@ import json
 import math
 import pathlib
 import sys
+import tracemalloc
 from collections import OrderedDict, UserDict, deque, namedtuple
 from dataclasses import dataclass
 from types import MappingProxyType
+from uuid import UUID
 
 import pytest
 from django.contrib.auth.models import User
@@ -21,7 +23,8 @@ from hypothesis import strategies as st
 
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
 from django_pgbus.formats import payload
-from django_pgbus.formats.payload import decode, decode_result, encode, encode_result
+from django_pgbus.formats.normalize import least_size
+from django_pgbus.formats.payload import decode, decode_result, encode, encode_result, encode_value
 from tests.tasks.writers import writer as writer
 
 text = st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\x00"))
@@ -237,6 +240,48 @@ def test_size_is_bounded_and_the_largest_argument_named(writer, settings):
     assert error.path == "kwargs['csv']"
     assert "most of it kwargs['csv'] (202)" in str(error)
     assert "PGBUS['MAX_PAYLOAD_BYTES'] allows 200." in str(error)
+
+
+@pytest.mark.parametrize(
+    "build",
+    [
+        lambda text: text,
+        lambda text: text.encode(),
+        lambda text: mark_safe(text),
+        lambda text: {text: 1},
+        lambda text: [text[:1000]] * 5000,
+        lambda text: [0] * len(text),
+        lambda text: (UUID(int=1), UserDict(rows=deque([text]))),
+    ],
+    ids=["text", "bytes", "subclass", "key", "shared", "numbers", "converted"],
+)
+def test_a_huge_value_is_refused_without_being_copied(writer, settings, build):
+    settings.PGBUS = {"MAX_PAYLOAD_BYTES": 1000}
+    value = build("x" * 5_000_000)
+    for path, write in {
+        "args[1]": lambda: encode(["y" * 900, value], {"n": 1}),
+        "kwargs['file']": lambda: encode([1], {"file": value}),
+        "result": lambda: encode_result(value),
+        "entry": lambda: encode_value(value, "entry", "The entry takes"),
+    }.items():
+        tracemalloc.start()
+        try:
+            with pytest.raises(InvalidPayload, match="MAX_PAYLOAD_BYTES") as caught:
+                write()
+            _, peak = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+        assert caught.value.path == path
+        assert peak < 1_000_000
+
+
+@given(values)
+def test_measuring_never_overestimates(value):
+    assert least_size(value, sys.maxsize) <= len(encode_result(value).encode())
+
+
+def test_a_value_of_exactly_the_limit_is_accepted(writer):
+    assert len(encode_result("x" * (2**20 - 2))) == 2**20
 
 
 def test_error_messages_contain_no_value(writer):

@@ -25,6 +25,9 @@ from kombu.utils.encoding import str_to_bytes
 from django_pgbus.formats import payload as arguments
 
 SHARED_TYPES: Final = ("datetime", "date", "time", "decimal", "uuid")  # pgbus stores these of kombu's types itself
+# A body may be this many times MAX_PAYLOAD_BYTES and still fit. kombu writes up to six bytes for one that is stored, and
+# the arguments and the canvas each have the whole limit.
+MAX_BODY_RATIO: Final = 16
 HIDDEN_REPRS: Final = {"argsrepr": "(...)", "kwargsrepr": "{...}"}
 # A function that says, given a message's headers, whether the worker itself is passing that message on.
 passes_on: Final[ContextVar[Callable[[dict[str, Any]], bool] | None]] = ContextVar("pgbus_passes_on", default=None)
@@ -55,9 +58,9 @@ def _encode(message: dict[str, Any]) -> str:
             kept["headers"][name] = text.encode(errors="backslashreplace").decode().replace("\0", r"\x00")
     if message["content-type"] == "application/json":
         with suppress(ValueError, TypeError):  # The body has a value such as NaN, or fits only when it is compressed.
-            args, kwargs, embed = json.loads(_body(message), object_hook=_shared_type)
+            args, kwargs, embed = json.loads(_bounded(_body(message)), object_hook=_shared_type)
             return _stored(args, kwargs, kept | {"embed": json.loads(typed_json.dumps(embed))})
-    return _stored([], {}, kept | {"body": base64.b64encode(str_to_bytes(message["body"])).decode()})
+    return _stored([], {}, kept | {"body": base64.b64encode(str_to_bytes(_bounded(message["body"]))).decode()})
 
 
 def envelope(payload: str) -> dict[str, Any]:
@@ -107,6 +110,13 @@ def delivery_info(headers: dict[str, Any], properties: dict[str, Any], delivery:
 def time_in(headers: dict[str, Any], name: str) -> datetime | None:
     """Return the time in a header such as "eta", or None."""
     return maybe_make_aware(datetime.fromisoformat(headers[name])) if headers.get(name) else None
+
+
+def _bounded(body: Any) -> Any:
+    """Return a message's body, or raise InvalidPayload if it is too large to be worth decoding or copying."""
+    if len(body) > MAX_BODY_RATIO * arguments.size_limit():
+        raise arguments.far_too_large("The Celery message takes", "message")
+    return body
 
 
 def _stored(args: Any, kwargs: Any, kept: dict[str, Any]) -> str:
