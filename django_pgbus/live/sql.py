@@ -4,6 +4,7 @@ from django_pgbus.postgres import Statement
 from django_pgbus.progress.sql import READ as READ_PROGRESS
 from django_pgbus.queues.fragments import SERVER_IDENTITY
 from django_pgbus.streams.logs_sql import LogStatement
+from django_pgbus.streams.size_sql import last_to_load
 from django_pgbus.streams.sql import SERVER
 from django_pgbus.workflows.children_sql import STORED_LINKS
 
@@ -23,13 +24,10 @@ _IDENTITY = f"""left(encode(sha256(convert_to(
 
 # Reads the entries after `after`, up to the first missing position above `final`. Every row also describes the stream. If
 # there is no such entry, the only row has a NULL position. The entry that exceeds `bytes` is the last one returned.
-# The stored size limits the entries first, because the real size of a compressed payload is expensive to find.
 READ_ENTRIES = LogStatement(
     sql=f"""
     WITH visible AS (
-        SELECT entry.*,
-               count(*) FILTER (WHERE entry.position > %(final)s::bigint) OVER so_far AS above_final,
-               sum(pg_column_size(entry.payload)) OVER so_far - pg_column_size(entry.payload) AS stored_before
+        SELECT entry.*, count(*) FILTER (WHERE entry.position > %(final)s::bigint) OVER so_far AS above_final
         FROM (
             SELECT position, payload, appended_at
             FROM pgbus_stream_0
@@ -38,11 +36,12 @@ READ_ENTRIES = LogStatement(
             LIMIT %(limit)s::int
         ) AS entry
         WINDOW so_far AS (ORDER BY entry.position ROWS UNBOUNDED PRECEDING)
+    ), unbroken AS MATERIALIZED (
+        SELECT position, appended_at, payload FROM visible WHERE position <= %(final)s::bigint + above_final
     ), ready AS (
-        SELECT position, appended_at, payload::text AS payload,
-               sum(octet_length(payload::text)) OVER (ORDER BY position ROWS UNBOUNDED PRECEDING) AS bytes
-        FROM visible
-        WHERE position <= %(final)s::bigint + above_final AND stored_before < %(bytes)s::bigint
+        SELECT position, appended_at, payload::text AS payload
+        FROM unbroken
+        WHERE (position > {last_to_load("unbroken", max_bytes="%(bytes)s::bigint")}) IS NOT TRUE
     ), stream AS MATERIALIZED (
         SELECT {_IDENTITY} AS identity, ({SERVER.sql}) AS server,
                coalesce(pg_sequence_last_value('pgbus_stream_0_position'), 0) AS head,
@@ -64,7 +63,7 @@ READ_ENTRIES = LogStatement(
     SELECT stream.*, ready.position, ready.payload,
            (extract(epoch FROM ready.appended_at) * 1000000)::bigint AS appended_at
     FROM stream
-    LEFT JOIN ready ON ready.bytes - octet_length(ready.payload) < %(bytes)s::bigint
+    LEFT JOIN ready ON true
     ORDER BY ready.position
     """
 )

@@ -2,6 +2,7 @@
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
+from django_pgbus.streams.size_sql import last_to_load
 from django_pgbus.streams.sql import IS_SAME_SERVER, SERVER
 
 # Defines `appender`: for each sequence of this database, the other transactions that may have taken a value from it.
@@ -121,7 +122,7 @@ IS_REPARTITIONED = LogStatement(
 #   prune partitions that have entries if the cursor changed while the claim waited for it.
 # - `low` and `upper` prune the scan to one or two partitions before it starts. If the cursor is outside these bounds,
 #   nothing is claimed and the worker probes again.
-# - Only the leased entries, those up to `high`, are returned.
+# - Only the leased entries, those up to `high`, are returned. The byte limit can only lower `high`, so it skips nothing.
 # - The row with position 0 carries metadata, not an entry. Its last value is true if some of the entries may already
 #   have been routed to queues. The value is also true if the cursor changed after the snapshot was taken, because a
 #   routing worker may then have committed rows that only a later statement can see.
@@ -163,6 +164,8 @@ CLAIM = LogStatement(
           AND position - (SELECT claimed FROM proof) > 0
         ORDER BY position
         LIMIT %(limit)s::int
+    ), cut AS MATERIALIZED (
+        SELECT {last_to_load("visible")} AS position
     ), seen AS (
         SELECT count(*) AS entries, max(position) AS last FROM visible
     ), unbroken AS (
@@ -178,11 +181,14 @@ CLAIM = LogStatement(
         FROM proof, seen
     ), leap AS MATERIALIZED (
         SELECT proof.claimed AS low, proof.is_free, proof.settled,
-               greatest(
-                   unbroken.last,
-                   least(
-                       proof.settled,
-                       CASE WHEN seen.entries = %(limit)s::int THEN seen.last ELSE %(upper)s::bigint END
+               least(
+                   (SELECT position FROM cut),
+                   greatest(
+                       unbroken.last,
+                       least(
+                           proof.settled,
+                           CASE WHEN seen.entries = %(limit)s::int THEN seen.last ELSE %(upper)s::bigint END
+                       )
                    )
                ) AS high
         FROM proof, seen, unbroken
@@ -214,6 +220,7 @@ CLAIM = LogStatement(
     SELECT 0::bigint AS position, 0::bigint AS appended_at,
            json_build_array(
                (SELECT low FROM leap), (SELECT high FROM leap), (SELECT id FROM leased), (SELECT count(*) FROM freed),
+               (SELECT position FROM cut),
                coalesce(pg_sequence_last_value('pgbus_stream_0_position'), 0),
                pg_snapshot_xmin(pg_current_snapshot())::text::bigint,
                CASE WHEN EXISTS (SELECT FROM cursor) THEN pg_current_xact_id()::text::bigint END,

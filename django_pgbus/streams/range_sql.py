@@ -2,16 +2,24 @@
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
+from django_pgbus.streams.size_sql import last_to_load
 from django_pgbus.streams.sql import IS_SAME_SERVER
 
+# Reads a range that was claimed earlier. The payload is NULL for the entries beyond the byte limit.
 READ_RANGE = LogStatement(
-    sql="""
-    SELECT position, (extract(epoch FROM appended_at) * 1000000)::bigint, payload::text
-    FROM pgbus_stream_0
-    WHERE position > %(low)s::bigint
-      AND position <= %(high)s::bigint
+    sql=f"""
+    WITH leased AS MATERIALIZED (
+        SELECT position, appended_at, payload
+        FROM pgbus_stream_0
+        WHERE position > %(low)s::bigint
+          AND position <= %(high)s::bigint
+        ORDER BY position
+        LIMIT %(limit)s::int
+    )
+    SELECT position, (extract(epoch FROM appended_at) * 1000000)::bigint,
+           CASE WHEN position > {last_to_load("leased")} THEN NULL ELSE payload::text END
+    FROM leased
     ORDER BY position
-    LIMIT %(limit)s::int
     """
 )
 ROUTED_IN_RANGE = Statement(

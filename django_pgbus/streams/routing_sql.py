@@ -2,6 +2,7 @@
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
+from django_pgbus.streams.size_sql import MAX_BYTES, last_to_load
 from django_pgbus.streams.sql import IS_SAME_SERVER
 
 LOCK_TO_ROUTE = LogStatement(
@@ -25,16 +26,27 @@ LOCK_TO_ROUTE = LogStatement(
 # Reads the visible entries after a consumer group's cursor (its saved position), and whether each already has a job. An
 # earlier statement of this transaction has locked the cursor, so this one sees everything that previous lock holders
 # routed. The row with position 0 is not an entry: it carries the last issued position, the snapshot's xmin and this
-# transaction's id.
+# transaction's id. The payload is NULL for an entry that has a job, or is beyond the byte limit.
 UNROUTED = LogStatement(
-    sql="""
-    WITH visible AS MATERIALIZED (
+    sql=f"""
+    WITH visible AS (
         SELECT entry.position, entry.appended_at, entry.payload
         FROM pgbus_stream_0 AS entry
         WHERE entry.position > %(low)s::bigint
           AND entry.position <= %(upper)s::bigint
         ORDER BY entry.position
         LIMIT %(limit)s::int
+    ), marked AS MATERIALIZED (
+        SELECT visible.position, visible.appended_at,
+               CASE WHEN routed.position IS NULL THEN visible.payload END AS payload,
+               routed.position IS NOT NULL AS is_routed
+        FROM visible
+        LEFT JOIN LATERAL (
+            SELECT routed.position
+            FROM pgbus_stream_routed AS routed
+            WHERE routed.group_id = %(group)s::bigint AND routed.position = visible.position
+            OFFSET 0
+        ) AS routed ON true
     )
     SELECT 0::bigint AS position, 0::bigint AS appended_at,
            json_build_array(
@@ -44,16 +56,10 @@ UNROUTED = LogStatement(
            )::text AS payload,
            false AS is_routed
     UNION ALL
-    SELECT visible.position, (extract(epoch FROM visible.appended_at) * 1000000)::bigint,
-           CASE WHEN routed.position IS NULL THEN visible.payload::text END,
-           routed.position IS NOT NULL
-    FROM visible
-    LEFT JOIN LATERAL (
-        SELECT routed.position
-        FROM pgbus_stream_routed AS routed
-        WHERE routed.group_id = %(group)s::bigint AND routed.position = visible.position
-        OFFSET 0
-    ) AS routed ON true
+    SELECT position, (extract(epoch FROM appended_at) * 1000000)::bigint,
+           CASE WHEN position > {last_to_load("marked", max_bytes=str(MAX_BYTES))} THEN NULL ELSE payload::text END,
+           is_routed
+    FROM marked
     """
 )
 ROUTE = Statement(

@@ -7,6 +7,7 @@ The other statements of streams are grouped by subject:
 - `group_sql`: declare, pause and rewind groups, and restart halted ones.
 - `claiming_sql`: probe for work, and claim a range.
 - `range_sql`: read, renew, reclaim and end the leases of ranges.
+- `size_sql`: limit the bytes of the entries that are loaded together.
 - `key_sql`: keep entries with the same key in order.
 - `retry_sql`: retry single entries, and manage dead letters.
 - `backoff_sql`: make a group wait after TryLater.

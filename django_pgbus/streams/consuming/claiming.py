@@ -255,7 +255,8 @@ class StreamLoopState:
         if not ended:
             handling.release_lost(lease)
         runner.drop(lease)
-        if lease.recalled or not ended:
+        _, high = lease.span
+        if lease.recalled or not ended or lease.loaded_upto < high:
             self.next_probe = 0.0
         if not ended:
             signals.range_lost.send_robust(sender=self.sender, **self.signal_args(runner, lease))

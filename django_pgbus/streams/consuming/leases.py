@@ -89,6 +89,7 @@ class StreamLease:
     is_keyed: bool = False  # The group orders its entries by key.
     in_doubt: bool = False  # True once a statement that ends the lease has been sent, even if no reply arrived.
     recalled: bool = False  # The group must wait, so entries that have not started must be handed back.
+    is_cut: bool = False  # The byte limit has left out the entries that follow.
     progress: Progress | None = None  # Set when the handler's thread begins a range or a backlog.
 
     @property
@@ -100,6 +101,12 @@ class StreamLease:
     def span(self) -> tuple[int, int]:
         """Return the positions (low, high] that the lease covers."""
         raise NotImplementedError
+
+    @property
+    def loaded_upto(self) -> int:
+        """Return the position up to which the entries were loaded. Later ones are handed back when the lease ends."""
+        _, high = self.span
+        return high
 
     @property
     def is_single(self) -> bool:
@@ -134,6 +141,8 @@ class Range(StreamLease):
     high: int
     rows: Sequence[Row]
     reclaims: int = 0
+    # Set if the range exceeds the byte limit, as one that an older release has claimed can. `rows` then ends before it.
+    first_unloaded: int | None = None
 
     @property
     def holds(self) -> list[LeaseId]:
@@ -144,6 +153,11 @@ class Range(StreamLease):
     def span(self) -> tuple[int, int]:
         """Return (low, high): the lease covers the positions after `low`, up to and including `high`."""
         return self.low, self.high
+
+    @property
+    def loaded_upto(self) -> int:
+        """Return the position up to which `rows` covers the range."""
+        return self.high if self.first_unloaded is None else self.first_unloaded - 1
 
 
 @dataclass(slots=True)
@@ -238,7 +252,7 @@ def claim(
     )
     rows.sort(key=position_of)
     (_, _, header), *entries = rows
-    before, high, lease_id, freed, seen, xmin, xid, may_be_routed = json.loads(header)
+    before, high, lease_id, freed, cut, seen, xmin, xid, may_be_routed = json.loads(header)
     if xid is not None:
         fence.observe(head, xid)
     fence.prove(xmin)
@@ -249,7 +263,7 @@ def claim(
     if lease_id is not None:
         if may_be_routed:
             entries = _unrouted(group, before, high, entries)
-        held = Range(group=group, token=token, lease=lease_id, low=before, high=high, rows=entries)
+        held = Range(group=group, token=token, lease=lease_id, low=before, high=high, rows=entries, is_cut=high == cut)
     return RangeClaim(range=held, claimed=high, freed=bool(freed), has_moved=high > before)
 
 
@@ -279,10 +293,24 @@ def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> Ran
     if not found:
         return None
     id, low, high, reclaims = found[0]
-    rows = _unrouted(
-        group, low, high, range_sql.READ_RANGE.of(group.stream).tuples(low=low, high=high, limit=high - low)
+    rows, unloaded = loaded(range_sql.READ_RANGE.of(group.stream).tuples(low=low, high=high, limit=high - low))
+    return Range(
+        group=group,
+        token=token,
+        lease=id,
+        low=low,
+        high=high,
+        rows=_unrouted(group, low, high, rows),
+        reclaims=reclaims,
+        is_cut=bool(unloaded),
+        first_unloaded=min(unloaded, default=None),
     )
-    return Range(group=group, token=token, lease=id, low=low, high=high, rows=rows, reclaims=reclaims)
+
+
+def loaded(found: Sequence[tuple[int, int, str | None]]) -> tuple[list[Row], list[int]]:
+    """Return the rows that a statement has loaded, and the positions of those that were beyond the byte limit."""
+    rows = [(position, at, text) for position, at, text in found if text is not None]
+    return rows, [position for position, _, text in found if text is None]
 
 
 def _unrouted(group: GroupId, low: int, high: int, rows: list[Row]) -> list[Row]:
@@ -374,11 +402,14 @@ def split(held: Range, keys: dict[int, str], reason: str) -> int:
     """
     Replace a leased range by one row for each entry, so that each is retried separately. Return how many.
 
-    `keys` maps positions to keys.
+    `keys` maps positions to keys. The entries that were not loaded stay in the range, because their keys are unknown.
 
     Locks: stream_leases, stream_keys.
     """
     positions = [position_of(row) for row in held.rows]
+    if held.loaded_upto < held.high:
+        apart = [EntryFailure(position=one, attempts=0, delay=0.0, key=keys.get(one)) for one in positions]
+        return len(apart) if requeue(held.token, held.loaded_upto, apart) else 0
     return range_sql.SPLIT_RANGE.count(
         token=held.token, positions=positions, keys=[keys.get(position) for position in positions], reason=reason
     )

@@ -36,7 +36,7 @@ class Checkpoint:
 class Progress:
     """The progress under one lease. One thread settles entries, and one, which may be another, stores checkpoints."""
 
-    def __init__(self, positions: Sequence[int], high: int) -> None:
+    def __init__(self, positions: Sequence[int], high: int, *, loaded_upto: int | None = None) -> None:
         self.settled: set[int] = set()
         self.failures: list[EntryFailure] = []
         self.sent: set[int] = set()  # the positions that were part of a checkpoint
@@ -46,6 +46,7 @@ class Progress:
         self.stored_failures: list[EntryFailure] = []
         self._positions = positions
         self._high = high
+        self._loaded_upto = high if loaded_upto is None else loaded_upto
         self._first_unsettled = 0  # an index into `_positions`, which may lag behind
         self._unstored: list[int] = []
         self._announced: set[int] = set()
@@ -114,7 +115,7 @@ class Progress:
 
     def _upto(self, succeeding: Sequence[int]) -> int:
         if len(self.settled) + len(succeeding) == len(self._positions):
-            return self._high
+            return self._loaded_upto
         while self._positions[self._first_unsettled] in self.settled:
             self._first_unsettled += 1
         passing = set(succeeding)

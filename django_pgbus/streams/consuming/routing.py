@@ -77,7 +77,10 @@ def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, leas
         held = leases.reclaim(group, worker=worker, lease=lease, token=uuid.uuid4())
         if held is not None:
             _enqueue_jobs(consumer, held.rows)
-            leases.commit(held.token)
+            if held.loaded_upto < held.high:
+                leases.requeue(held.token, held.loaded_upto)
+            else:
+                leases.commit(held.token)
         retries = retry_entries.claim(group, limit=MAX_ROUTED_ENTRIES, token=uuid.uuid4(), lease=lease)
         _enqueue_jobs(consumer, [retry.row for retry in retries if retry.row is not None])
         for retry in retries:
@@ -120,10 +123,14 @@ def route_in_transaction(
     # Do not use another worker's result: it could come from a newer snapshot, which has entries that `rows` lacks.
     fence.prove(xmin, (cursor.pending_head, cursor.pending_xid))
     visible = [position for position, _, _, _ in rows]
-    unrouted = [(position, at, text) for position, at, text, is_routed in rows if not is_routed]
+    unrouted, unloaded = leases.loaded(
+        [(position, at, text) for position, at, text, is_routed in rows if not is_routed]
+    )
     end = upper
     if len(rows) == MAX_SCANNED_ENTRIES:
         end = visible[-1]
+    if unloaded:
+        end = unloaded[0] - 1
     if len(unrouted) > MAX_ROUTED_ENTRIES:
         end = position_of(unrouted[MAX_ROUTED_ENTRIES]) - 1
         unrouted = unrouted[:MAX_ROUTED_ENTRIES]
