@@ -269,3 +269,10 @@ AWAITED_QUEUES = Statement(
     (SELECT queue FROM pgbus_subscriptions LIMIT %(most)s::int)
     """
 )
+
+# Marks a database that a test runner has created. A table's comment survives `flush`, and is copied to a clone.
+_TEST_MARK = "'A test runner has created this database, so each run may delete the declarations of earlier runs.'"
+MARK_TEST_DATABASE = Statement(sql=f"COMMENT ON TABLE pgbus_releases IS {_TEST_MARK}")
+HAS_TEST_MARK = Statement(
+    sql=f"SELECT obj_description('pgbus_releases'::regclass, 'pg_class') IS NOT DISTINCT FROM {_TEST_MARK} AS is_marked"
+)

@@ -12,6 +12,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import OperationalError, connections
 from django.db.backends.base.creation import TEST_DATABASE_PREFIX
 from django.db.backends.signals import connection_created
+from django.db.migrations.recorder import MigrationRecorder
 
 from django_pgbus.conf import database_alias, get_settings
 from django_pgbus.conf import is_test_run as is_test_run
@@ -46,6 +47,13 @@ def has_switched_database(alias: str, configured_names: Mapping[str, str]) -> bo
     connection.ensure_connection()
     connected_to: str = connection.connection.info.dbname  # OPTIONS can override NAME.
     return connected_to == expected and connected_to not in configured_names.values()
+
+
+def was_never_migrated(alias: str) -> bool:
+    """Return whether a database has neither the record of any migration nor the tables of pgbus, as when it is new."""
+    connection = connections[alias]
+    has_tables = "pgbus_messages" in connection.introspection.table_names()
+    return not has_tables and not MigrationRecorder(connection).applied_migrations()
 
 
 def check_test_can_start_worker() -> None:

@@ -8,7 +8,7 @@ from unittest import mock
 
 import psycopg
 import pytest
-from django.core.management.sql import emit_post_migrate_signal
+from django.core.management.sql import emit_post_migrate_signal, emit_pre_migrate_signal
 from django.db import connection, connections
 from django.db.backends.signals import connection_created
 from django.utils import timezone
@@ -16,15 +16,18 @@ from django.utils import timezone
 from django_pgbus import apps
 from django_pgbus.models import ConsumerGroup, Schedule, Subscription
 from django_pgbus.testing import consume_stream
-from django_pgbus.worker import under_test
+from django_pgbus.worker import sql, under_test
 from tests.support.following import a_group, a_stream, empty_registries
+from tests.support.sessions import execute
 
 pytestmark = pytest.mark.django_db
 EVERYTHING = (1, 1, ["in code", "run time"])
 
 
 @pytest.fixture(autouse=True)
-def _test_name(monkeypatch):
+def _test_name(monkeypatch, db):
+    sql.MARK_TEST_DATABASE.count()
+    monkeypatch.setattr(apps, "_created_by_runner", set())
     monkeypatch.setitem(connection.settings_dict["TEST"], "NAME", connection.settings_dict["NAME"])
     monkeypatch.setattr(apps, "_configured_names", {"default": "shop"})
     with mock.patch.dict(os.environ):
@@ -33,6 +36,7 @@ def _test_name(monkeypatch):
 
 
 def migrate():
+    emit_pre_migrate_signal(verbosity=0, interactive=False, db="default", plan=[])
     emit_post_migrate_signal(verbosity=0, interactive=False, db="default", plan=[])
 
 
@@ -100,3 +104,34 @@ def test_a_connection_to_another_database_keeps_them(monkeypatch):
 def test_they_are_kept_outside_a_test_run(monkeypatch):
     monkeypatch.setattr(under_test, "is_test_run", lambda: False)
     assert survivors() == EVERYTHING
+
+
+def remove_mark():
+    execute("COMMENT ON TABLE pgbus_releases IS NULL")
+
+
+def test_a_database_that_no_runner_has_created_keeps_them_and_gets_no_mark():
+    remove_mark()
+    assert survivors() == EVERYTHING
+    assert not sql.HAS_TEST_MARK.row().is_marked
+
+
+def test_a_database_that_only_has_the_name_of_a_clone_keeps_them():
+    migrate()
+    remove_mark()
+    assert survivors(lambda: connect_to("_2")) == EVERYTHING
+
+
+def test_a_database_that_was_empty_gets_a_mark_which_survives_a_flush():
+    remove_mark()
+    execute("CREATE SCHEMA empty; SET LOCAL search_path = empty")
+    emit_pre_migrate_signal(verbosity=0, interactive=False, db="default", plan=[])
+    execute("RESET search_path")
+    emit_post_migrate_signal(verbosity=0, interactive=False, db="default", plan=[])
+    execute("TRUNCATE pgbus_releases")
+    assert sql.HAS_TEST_MARK.row().is_marked
+
+
+def test_a_database_that_lacks_only_pgbus_is_not_new():
+    execute("ALTER TABLE pgbus_messages RENAME TO moved")
+    assert not under_test.was_never_migrated("default")
