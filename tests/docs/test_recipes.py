@@ -77,6 +77,15 @@ class Recipes(TestCase):
         deliver_published()
         self.assertCountEqual([post.title for post in Post.objects.all()], ["1", "2"])
 
+    def test_webhook_with_values_that_postgresql_cannot_store(self):
+        for text in (rb"\ud83d", rb"\ud83e", rb"\u0000", b""):
+            body = b'{"id": "evt%s", "title": "%s", "more": [{"key%s": 1e999}]}' % (text, text, text)
+            headers = {"X-Signature": hmac.new(b"test", body, "sha256").hexdigest()}
+            request = RequestFactory().post("/", body, "application/json", headers=headers)
+            self.assertEqual(views.cms_webhook(request).status_code, 202)
+        deliver_published()
+        self.assertEqual(Post.objects.count(), 4)
+
     def test_upload(self):
         for content in (b"One\nTwo\n", b"\xff", b"Cancelled"):
             request = RequestFactory().post("/", {"file": SimpleUploadedFile("titles.txt", content)})
@@ -188,4 +197,4 @@ def test_the_recipes_pass_their_tests(tmp_path):
     command = [sys.executable, "-m", "django", "test", "--noinput"]
     done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "Ran 11 tests" in done.stderr
+    assert "Ran 12 tests" in done.stderr
