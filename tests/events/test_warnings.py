@@ -9,10 +9,10 @@ import pytest
 
 from django_pgbus import publish, subscribe
 from django_pgbus.checks import check_project, check_settings
-from django_pgbus.events import processed_events, subscriptions
+from django_pgbus.events import log, processed_events, subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.jobs.claim import pick_up
-from django_pgbus.models import Archived
+from django_pgbus.models import Archived, Subscription
 from tests.events.examples import nobody_subscribed, run_all, take  # noqa: F401
 from tests.support.queueing import COMMITTED
 
@@ -58,6 +58,14 @@ def test_the_event_is_skipped_quietly_once_the_first_job_is_deleted(warned):
     deliver("payment.refunded")
     assert Archived.objects.get().outcome == "skipped"
     assert warned() == []
+
+
+def test_an_undelivered_event_names_the_handler_whose_subscription_is_missing(warned, monkeypatch):
+    monkeypatch.setattr(log, "_warned_topics", set())
+    Subscription.objects.all().delete()
+    for topic in ("payment.captured", "payment.captured", "unheard.of"):
+        publish(topic)
+    assert [f"{__name__}.record" in text and "migrate" in text for text in warned()] == [True, False]
 
 
 @pytest.mark.parametrize(
