@@ -130,6 +130,16 @@ PUBLISH_ONE = Statement(
     """
 )
 
+# Insert one ready job for one handler. Handlers receive `enqueued_at` as the event's `published_at`, so it is kept.
+SEND_AGAIN = Statement(
+    sql="""
+    INSERT INTO pgbus_messages (queue, priority, task, backend, payload, constraints, event_id, topic, enqueued_at)
+    VALUES (%(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text, %(payload)s::json,
+            %(constraints)s::json, %(event)s::uuid, %(topic)s::text, %(published_at)s::timestamptz)
+    RETURNING id, position, timestamptz_send(enqueued_at) AS enqueued_at
+    """
+)
+
 # --- subscriptions ------------------------------------------------------------------------------------
 
 # Let one transaction at a time derive the subscriptions. Row locks would not cover the rows that another one inserts.
@@ -334,6 +344,18 @@ FIND = Statement(
     """
 )
 
+# Whether a pending claim has expired, and the run that took it no longer has a lease on its job.
+_IS_ABANDONED = f"""(coalesce(claim.leased_until, '-infinity') < statement_timestamp()
+               AND {LEASES_CAN_EXPIRE}
+               AND NOT EXISTS (
+                   SELECT 1
+                   FROM pgbus_messages AS message
+                   WHERE message.id = claim.message_id
+                     AND message.delivery = claim.delivery
+                     AND message.leased_until IS NOT NULL
+                   OFFSET 0
+               ))"""
+
 # Insert event claims for handlers that are about to run. DISTINCT ON keeps one request per claim, because ON CONFLICT
 # cannot change a row twice in one statement.
 #
@@ -361,16 +383,7 @@ TAKE = Statement(
         leased_until = excluded.leased_until
     WHERE claim.completed_at IS NULL
       AND ((claim.message_id = excluded.message_id AND claim.delivery = excluded.delivery)
-           OR (coalesce(claim.leased_until, '-infinity') < statement_timestamp()
-               AND {LEASES_CAN_EXPIRE}
-               AND NOT EXISTS (
-                   SELECT 1
-                   FROM pgbus_messages AS message
-                   WHERE message.id = claim.message_id
-                     AND message.delivery = claim.delivery
-                     AND message.leased_until IS NOT NULL
-                   OFFSET 0
-               )))
+           OR {_IS_ABANDONED})
     RETURNING claim.message_id
     """,
     locks=("processed_events",),
@@ -426,6 +439,24 @@ COMPLETE = Statement(
       AND claim.delivery = excluded.delivery
       AND claim.completed_at IS NULL
     RETURNING claim.message_id
+    """,
+    locks=("processed_events",),
+)
+
+# Store a completed claim, unless a live run holds a pending one. A claim that is already completed keeps its job. It gets
+# a new time, so that a purge that began before the caller's commit does not delete it.
+KEEP_COMPLETED = Statement(
+    sql=f"""
+    INSERT INTO pgbus_processed_events AS claim (event_id, handler, message_id, delivery, completed_at)
+    VALUES (%(event)s::uuid, %(handler)s::text, %(id)s::bigint, %(delivery)s::int, statement_timestamp())
+    ON CONFLICT (event_id, handler) DO UPDATE
+    SET message_id = CASE WHEN claim.completed_at IS NULL THEN excluded.message_id ELSE claim.message_id END,
+        delivery = CASE WHEN claim.completed_at IS NULL THEN excluded.delivery ELSE claim.delivery END,
+        completed_at = statement_timestamp(),
+        processed_at = statement_timestamp(),
+        leased_until = NULL
+    WHERE claim.completed_at IS NOT NULL
+       OR {_IS_ABANDONED}
     """,
     locks=("processed_events",),
 )

@@ -32,8 +32,10 @@ OVERRIDES: Final = "overrides"
 ORDERED: Final = "ordered"
 # Required by a job with an `on_failure` task, and by a link of a chain that has such a job.
 ON_FAILURE: Final = "on-failure"
+# Required by a job that an operator has made handle its event again. An older worker would skip it as a duplicate.
+EVENT_RERUN: Final = "event-rerun"
 # Add a name here when a version of django-pgbus stores jobs that earlier versions must not run. Never remove one.
-SUPPORTED: frozenset[str] = frozenset({ORDERED, UNBOUND_RULES, OVERRIDES, ON_FAILURE})
+SUPPORTED: frozenset[str] = frozenset({ORDERED, UNBOUND_RULES, OVERRIDES, ON_FAILURE, EVENT_RERUN})
 WAITS_FOR: Final = "feature"  # the `waits_for` value of a job that was parked because a worker lacked a feature
 # The trigger lets this worker id claim any job. The test helpers use it, because they have no row in `pgbus_workers`.
 UNREGISTERED_WORKER: Final = UUID(int=0)

@@ -153,7 +153,7 @@ REFUSED = {
     "unknown": lambda: 10**12,
     "unfinished": lambda: DelayedFactory().id,
     "dead": lambda: DeadLetterFactory().id,
-    "event": lambda: ArchivedFactory(**rows.event()).id,
+    "removed handler": lambda: ArchivedFactory(**rows.event(task="gone.handler")).id,
     "removed": lambda: ArchivedFactory(task="gone.task").id,
     "signature": lambda: ArchivedFactory(payload=rows.payload(1, 2, 3)).id,
     "malformed": lambda: ArchivedFactory(payload="[]").id,

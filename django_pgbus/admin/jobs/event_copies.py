@@ -24,6 +24,7 @@ from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.actions import JobActionAdmin, jobs_page
 from django_pgbus.events import stats
 from django_pgbus.events.models import Subscription
+from django_pgbus.events.processed_events import is_rerun
 from django_pgbus.events.stats import MAX_COPIES, Copy
 from django_pgbus.queues.models import Delayed
 from django_pgbus.reporting.formatting import path_html, topic_html
@@ -103,7 +104,8 @@ def _part(job: Any, name: str) -> Any:
 def _event_fields(job: Any) -> tuple[str, ...]:
     """Return the fields that describe a job's event and its handler."""
     fields = ["topic_text"]
-    if job.constraints is not None:  # The job of an idempotent handler has constraints.
+    # The job of an idempotent handler has constraints. So has a rerun, whatever its handler.
+    if job.constraints is not None and not is_rerun(job.constraints):
         fields.append("counts_once")
     if job.view.external_id:
         fields.append("external_id")

@@ -1,0 +1,70 @@
+"""
+Make one handler handle an event again, at an operator's request.
+
+A *rerun* leaves the handler's completed claim in place, so duplicates are skipped whatever becomes of the rerun. While it
+runs, it holds a claim under another name (see `processed_events.RERUN_SUFFIX`), for which other reruns wait.
+"""
+
+from __future__ import annotations
+
+from django_pgbus.events import processed_events, sql
+from django_pgbus.events.declarations import HANDLERS
+from django_pgbus.events.handlers import Handler, handler_named
+from django_pgbus.jobs.constraints import Constraints
+from django_pgbus.jobs.inserting import Allocation
+from django_pgbus.jobs.outcomes import Enqueued, NewJob
+from django_pgbus.jobs.stats import JobDetails
+from django_pgbus.queues import requirements
+from django_pgbus.releases import known
+from django_pgbus.tasks import create
+
+
+def handler_of(job: JobDetails) -> Handler | None:
+    """Return this code's version of a stored job's handler, which may have been renamed, or None."""
+    name = HANDLERS.resolve(job.task, known.view().names(HANDLERS.name).get(job.task))
+    return handler_named(name) if name else None
+
+
+def was_completed(job: JobDetails, handler: Handler) -> bool:
+    """Return whether the handler is known to have completed a finished job's event, in this job or in another."""
+    if job.state == "succeeded":
+        return True
+    assert job.event_id is not None
+    _, claim = processed_events.find_stored(job.event_id, handler.stored_name, job.payload)
+    return claim is not None and claim.completed
+
+
+def enqueue(job: JobDetails, handler: Handler, *, is_repeat: bool) -> Enqueued | None:
+    """
+    Enqueue a finished job's event for its handler, in the caller's transaction.
+
+    `is_repeat` says that the handler has completed the event before. Otherwise an idempotent handler gets an ordinary job,
+    which is skipped if a duplicate handles the event first.
+
+    Return None, and enqueue nothing, if a duplicate is running. That is possible once the completed claim has been purged.
+
+    Locks: processed_events.
+    """
+    assert job.event_id is not None
+    constraints = Constraints(idempotent=True)
+    if is_repeat or not handler.idempotent:
+        constraints = constraints.requiring(requirements.EVENT_RERUN)
+    if is_repeat and handler.idempotent:
+        key, _ = processed_events.find_stored(job.event_id, handler.stored_name, job.payload)
+        if not processed_events.keep_completed(key, job.id, job.delivery):
+            return None
+    new = NewJob(
+        task=handler.stored_name,
+        payload=job.payload,
+        queue=handler.queue,
+        priority=job.priority,
+        backend=job.backend,
+        constraints=constraints,
+    )
+    event = {"event": job.event_id.hex, "topic": job.topic, "published_at": job.enqueued_at}
+    # The job has no due time, so `send_later` is never run.
+    [outcome] = create.create(
+        [new], create.RERUN, Allocation(send=sql.SEND_AGAIN, send_later=sql.SEND_AGAIN, params=event)
+    )
+    assert isinstance(outcome, Enqueued)
+    return outcome
