@@ -393,7 +393,7 @@ entries_discarded = Signal()  # count, by
 # A `route_to` function raised an exception, so the entry goes to the queue @unrouted.
 route_broken = Signal()  # handler, position, exception
 
-# A consumer's key function raised an exception, so the entry is handled without ordering.
+# A consumer's key function has failed, so the entry is handled under the key that all such entries share.
 key_broken = Signal()  # handler, position, exception
 
 # --- Inboxes --------------------------------------------------------------------------------------------

@@ -34,8 +34,9 @@ from django_pgbus.exceptions import (
     TryLater,
 )
 from django_pgbus.postgres import is_connection_loss
+from django_pgbus.postgres.keys import key_problem
 from django_pgbus.reprs import short_repr
-from django_pgbus.streams.consumers import Key, Start, _checked_function, checked_key, consume, consumers
+from django_pgbus.streams.consumers import SHARED_KEY, Key, Start, _checked_function, checked_key, consume, consumers
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.groups import RELAY_HANDLER
 from django_pgbus.streams.stream import Stream, check_stream_name
@@ -257,11 +258,13 @@ class _Sender(threading.local):
 def _key_of(key: Key, entry: Entry) -> str | None:
     try:
         value = key(entry)
-        return None if value is None else str(value)
+        if value is None:
+            return None
+        return SHARED_KEY if key_problem(str(value)) else str(value)
     except TaskSuperseded:
         raise
-    except Exception:  # The group has already reported this error, and treats the entry as unordered.
-        return None
+    except Exception:  # The group has already reported this error, and given the entry the same key.
+        return SHARED_KEY
 
 
 def _relay_of(consumer: Any) -> Relay | None:

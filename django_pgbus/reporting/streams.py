@@ -22,7 +22,7 @@ from django_pgbus.reporting.job_status import StatusKind, SystemSnapshot, Text
 from django_pgbus.reporting.masking import Code, Contents, exception_class
 from django_pgbus.reprs import escaped
 from django_pgbus.streams import declarations
-from django_pgbus.streams.consumers import Consumer, consumer_of, consumers
+from django_pgbus.streams.consumers import SHARED_KEY, Consumer, consumer_of, consumers
 from django_pgbus.streams.stalls import FailingEntry, Stall, StallCause
 from django_pgbus.streams.stats import (
     FailedEntrySummary,
@@ -32,6 +32,7 @@ from django_pgbus.streams.stats import (
     HeldByGap,
     HeldByLease,
     Hold,
+    KeyFailure,
     StreamState,
     Writer,
 )
@@ -226,6 +227,19 @@ def _explain_failures(entry: FailingEntry) -> str:
     return text
 
 
+def explain_key_failure(failure: KeyFailure, age: Callable[[float], str]) -> str:
+    """Say whose key function has failed. Name only the error's class, because its message may contain a secret."""
+    return gettext(
+        "The key function of consumer group %(name)s failed with %(error)s for entry %(position)s, %(age)s ago. "
+        "Such entries share one key, so they are ordered only among themselves."
+    ) % {
+        "name": escaped(failure.name),
+        "error": exception_class(failure.exception).rpartition(".")[2] or MASK,
+        "position": number_format(failure.position, use_l10n=True, force_grouping=True),
+        "age": age(failure.seconds),
+    }
+
+
 def blockers(group: GroupState) -> list[tuple[Blocker, Hold]]:
     """Return what blocks the group, lowest position first. A halted or unstarted group has no blockers."""
     if group.refusal is not None or not group.begun:
@@ -239,9 +253,11 @@ def blockers(group: GroupState) -> list[tuple[Blocker, Hold]]:
 def explain_blockers(
     group: GroupState, situation: SystemSnapshot, clock: Callable[[datetime], str], age: Callable[[float], str]
 ) -> Iterator[str]:
-    """Explain the group's stall, if any, and then each blocker. `clock` and `age` format timestamps and durations."""
+    """Explain the group's stall, failed key function and blockers. `clock` and `age` format timestamps and durations."""
     if group.stall is not None:
         yield explain_stall(group.stall, age)
+    if group.key_failure is not None:
+        yield explain_key_failure(group.key_failure, age)
     number = partial(number_format, use_l10n=True, force_grouping=True)
     for blocker, hold in blockers(group):
         if isinstance(hold, HeldByLease):
@@ -320,5 +336,9 @@ def masked_entry(
     `shared_keys` are masked too. They are the stream's `sensitive_keys()`.
     """
     contents = Contents(Code("entry", consumer, shared_keys), payload)
-    key = entry.key and (MASK if contents.secrets is None else masked_key(entry.key, contents.secrets))
+    key: str | None
+    if entry.key == SHARED_KEY:
+        key = gettext("(key function failed)")
+    else:
+        key = entry.key and (MASK if contents.secrets is None else masked_key(entry.key, contents.secrets))
     return replace(entry, key=key, traceback=contents.text(entry.traceback)), contents.document

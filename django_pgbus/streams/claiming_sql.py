@@ -45,6 +45,7 @@ PROBE = Statement(
     sql="""
     SELECT groups.id, groups.stream_id, cursors.claimed, cursors.committed, cursors.settled_head, cursors.epoch,
            cursors.rewinds, cursors.pending_head, cursors.pending_xid::text::bigint AS pending_xid,
+           cursors.key_failed_at,
            cursors.fence, cursors.epoch = %(system)s::text || '/' || pg_relation_filenode(log.sequence) AS same_epoch,
            -- Read the sequence only if permitted. Before PostgreSQL 17, the error would stop all groups.
            coalesce(CASE WHEN log.may_read_sequence THEN pg_sequence_last_value(log.sequence) END, 0) AS head,

@@ -52,6 +52,10 @@ Route = str | Callable[[Entry], Any]
 DEFAULT_RANGE_ENTRIES: Final = 100
 MAX_BATCH_SIZE: Final = 100_000
 
+# The key of the entries for which the key function fails. No function can return it, because `postgres.keys.stored()` hashes
+# every key that looks like a hash.
+SHARED_KEY: Final = "sha256:" + "0" * 64
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Consumer:

@@ -14,7 +14,7 @@ from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.plugins.findings import Finding, Grade
 from django_pgbus.reporting.health import age
 from django_pgbus.reporting.job_status import SystemSnapshot, read_snapshot
-from django_pgbus.reporting.streams import explain_blockers
+from django_pgbus.reporting.streams import explain_blockers, explain_key_failure
 from django_pgbus.reprs import first_few
 from django_pgbus.streams import declarations, group_sql, groups, logs, logs_sql, partitions, range_sql, sql, stats
 from django_pgbus.streams.consumers import consumers
@@ -46,6 +46,7 @@ def check() -> Iterator[Finding]:
         *_halted_groups(known),
         *_groups(known, situation),
         *_stalled_groups(known, situation),
+        *_key_failures(known),
         *_never_followed(known, situation),
         *_never_declared(),
         *_pinned(known),
@@ -274,6 +275,19 @@ def _stalled_groups(known: list[StreamState], situation: SystemSnapshot) -> Iter
             )
         remedy = STALL_REMEDIES.get(group.stall.cause, 'See "Stalled groups" in the streams reference.')
         yield Finding(Grade.WARN, "streams", text.removesuffix("."), remedy, group.stall.name)
+
+
+def _key_failures(known: list[StreamState]) -> Iterator[Finding]:
+    for failure in (group.key_failure for stream in known for group in stream.groups if group.key_failure):
+        with override(None):
+            text = explain_key_failure(failure, age)
+        yield Finding(
+            Grade.WARN,
+            "streams",
+            text.removesuffix("."),
+            "Correct the function, or return None for an entry that needs no order. The worker's log has the traceback.",
+            failure.name,
+        )
 
 
 def _pinned(known: list[StreamState]) -> Iterator[Finding]:

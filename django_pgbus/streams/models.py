@@ -101,6 +101,7 @@ class Cursor(models.Model):
     - `anchor`, `anchored_at`: the position of the last claimed entry (0 if there is none), and when it was claimed. They
       show whether the stream is intact after the epoch has changed (`resuming.py`).
     - `advanced_at`: when the group last ended a call, routed entries, or was rewound or repaired (`stalls.py`).
+    - `key_failed_at`, `key_failed_position`, `key_exception`: the last failure of the key function, until it works again.
     """
 
     group = models.OneToOneField(ConsumerGroup, models.CASCADE, primary_key=True, related_name="cursor")
@@ -115,6 +116,9 @@ class Cursor(models.Model):
     anchored_at = models.DateTimeField(null=True)
     rewinds = models.IntegerField(_("rewinds"), db_default=0)
     advanced_at = models.DateTimeField(null=True)
+    key_failed_at = models.DateTimeField(null=True)
+    key_failed_position = models.BigIntegerField(null=True)
+    key_exception = models.TextField(null=True)  # noqa: DJ001  (the three columns are NULL together)
 
     class Meta:
         db_table = "pgbus_stream_cursors"

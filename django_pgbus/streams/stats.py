@@ -146,6 +146,23 @@ class GroupBackoff:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class KeyFailure:
+    """The last failure of a group's key function, `seconds` ago. `exception` is the path of the error's class."""
+
+    stream_id: int
+    stream: str
+    group: str
+    position: int
+    exception: str
+    seconds: float
+
+    @property
+    def name(self) -> str:
+        """Return the group's name as "stream/group"."""
+        return f"{self.stream}/{self.group}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class GroupState:
     """
     The state of one consumer group.
@@ -177,6 +194,7 @@ class GroupState:
     holds: tuple[Hold, ...]
     backoff: GroupBackoff | None = None
     stall: Stall | None = None
+    key_failure: KeyFailure | None = None
 
     @property
     def lag(self) -> int:
@@ -347,6 +365,7 @@ class Alarms:
     backing_off: tuple[str, ...] = ()
     holding_expired: tuple[str, ...] = ()  # groups without a worker, such as removed ones, that hold back retention
     stalled: tuple[Stall, ...] = ()
+    key_failures: tuple[KeyFailure, ...] = ()
     retrying: Count | None = None  # no problem in itself, so it is counted only on request
 
 
@@ -368,6 +387,7 @@ def alarms(dead_within: timedelta | None = None, *, count_retrying: bool = False
         backing_off=tuple(f"{row.stream}/{row.group}" for row in rows if row.backs_off),
         holding_expired=_holding_expired([row for row in rows if row.may_hold_entries]),
         stalled=tuple(stalls.values()),
+        key_failures=tuple(failure for row in rows if (failure := _key_failure(row, row.group))),
         retrying=retrying if count_retrying else None,
     )
 
@@ -633,6 +653,20 @@ def _group(
         holds=tuple(_holds(row, waiting, writer)),
         backoff=_backoff(row),
         stall=stall,
+        key_failure=_key_failure(row, row.name),
+    )
+
+
+def _key_failure(row: Any, group: str) -> KeyFailure | None:
+    if row.key_failed_seconds is None or not row.keyed:
+        return None
+    return KeyFailure(
+        stream_id=row.stream_id,
+        stream=row.stream,
+        group=group,
+        position=row.key_failed_position,
+        exception=row.key_exception,
+        seconds=max(0.0, row.key_failed_seconds),
     )
 
 

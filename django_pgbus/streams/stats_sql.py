@@ -144,9 +144,12 @@ NEWEST = LogStatement(
 GROUPS = Statement(
     sql="""
     SELECT groups.id, groups.stream_id, groups.name, groups.handler, groups.keyed, groups.routes, groups.paused_at,
+           (SELECT name FROM pgbus_streams WHERE id = groups.stream_id) AS stream,
            groups.declared_at, groups.backoff_since, groups.backoff_until, groups.backoff_tries, groups.backoff_reason,
            extract(epoch FROM statement_timestamp() - groups.backoff_since)::float8 AS backoff_seconds,
            statement_timestamp() - groups.created_at AS age,
+           cursors.key_failed_position, cursors.key_exception,
+           extract(epoch FROM statement_timestamp() - cursors.key_failed_at)::float8 AS key_failed_seconds,
            cursors.group_id IS NOT NULL AS has_cursor,
            coalesce(cursors.claimed, 0) AS claimed,
            greatest(
@@ -282,6 +285,8 @@ ALARMS = Statement(
     SELECT stream.name AS stream, groups.name AS "group", groups.paused_at IS NOT NULL AS is_paused,
            groups.backoff_since IS NOT NULL AND groups.paused_at IS NULL AS backs_off,
            statement_timestamp() - groups.created_at AS age,
+           groups.keyed, cursors.key_failed_position, cursors.key_exception,
+           extract(epoch FROM statement_timestamp() - cursors.key_failed_at)::float8 AS key_failed_seconds,
            cursors.group_id IS NOT NULL AND (
                cursors.fence <> %(fence)s::smallint
                OR NOT coalesce(
@@ -299,7 +304,7 @@ ALARMS = Statement(
                AND NOT EXISTS (SELECT FROM pgbus_workers AS worker WHERE {RUNS_GROUP}) AS may_hold_entries,
            dead.number AS dead, CASE WHEN %(scanned)s::int > 0 THEN ({_COUNT_RETRYING}) ELSE 0 END AS retrying
     FROM (
-        SELECT known.id, known.stream_id, known.name, known.paused_at, known.backoff_since, known.created_at
+        SELECT known.id, known.stream_id, known.name, known.keyed, known.paused_at, known.backoff_since, known.created_at
         FROM pgbus_stream_groups AS known
         ORDER BY known.id
         LIMIT %(most)s::int

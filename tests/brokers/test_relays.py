@@ -233,8 +233,17 @@ def test_an_unknown_broker_makes_the_relay_wait(broker):
         call_relay(1)
 
 
-def test_the_order_of_a_key_holds_across_a_failed_send(broker, monkeypatch):
-    relay("out", to="east", key=lambda entry: entry.payload[0])
+@pytest.mark.parametrize(
+    "key",
+    [
+        lambda entry: entry.payload[0],
+        lambda entry: {"b": "b"}[entry.payload[0]],
+        lambda entry: {"a1": "", "a2": "\x00", "a3": "\ud800"}.get(entry.payload, "b"),
+    ],
+    ids=["works", "raises", "invalid"],
+)
+def test_the_order_of_a_key_holds_across_a_failed_send(broker, monkeypatch, key):
+    relay("out", to="east", key=key)
     values, send = ["a1", "a2", "b1", "a3", "b2"], broker.send
 
     def losing_a1(messages):

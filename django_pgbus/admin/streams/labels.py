@@ -59,6 +59,8 @@ def stream_warnings(stream: StreamState, workers: Sequence[WorkerStats]) -> Iter
             group.lag_seconds is None or group.lag_seconds > TRANSACTION_WARNING_SECONDS
         ):
             yield {"kind": "waiting", "text": gettext("Group %(group)s is waiting for a transaction.") % params}
+        if group.key_failure is not None:
+            yield {"kind": "waiting", "text": gettext("Group %(group)s: its key function fails.") % params}
         if group.dead:
             text = ngettext(
                 "Group %(group)s: %(number)s dead letter.",

@@ -73,7 +73,7 @@ class StreamClaimer:
             with transaction.atomic(using=database()):
                 claim = self._send_claim(runner, token, None, is_first=True)
                 if claim.range is not None:
-                    known = keys.keys_of(runner.consumer, claim.range.rows)
+                    known = keys.keys_of_range(runner.consumer, claim.range)
                     keys.hold(runner.group, claim.range.lease, (key for key in known.values() if key is not None))
                     # No heartbeat can see the lease before the commit, and a slow key function may have used it up.
                     if (now := time.monotonic()) > sent + self._shared.plan.beat:
@@ -233,8 +233,8 @@ class StreamLoopState:
         self.start_lease(found, confirmed_at)
         try:
             with runner.renewing(found):
-                known = keys.keys_of(runner.consumer, found.rows) if runner.consumer.key is not None else {}
-        except Exception:  # The key function has met a lock.
+                known = keys.keys_of_range(runner.consumer, found) if runner.consumer.key is not None else {}
+        except Exception:  # The key function, or the record of its failure, has met a lock.
             leases.requeue(found.token, found.low)
             raise
         if found.reclaims >= SPLIT_AFTER_CLAIMS:

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Final
 
 from django_pgbus import signals
 from django_pgbus.conf import database
@@ -14,9 +17,12 @@ from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.postgres.values import first_missing, storable
 from django_pgbus.streams import key_sql
-from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.consumers import SHARED_KEY, Consumer
 from django_pgbus.streams.consuming.calling import describe_failure, entry_of
-from django_pgbus.streams.consuming.leases import GroupId, Row
+from django_pgbus.streams.consuming.leases import GroupId, Range, Row
+
+REVIEW_SECONDS: Final = 60.0
+QUIET_PERIOD: Final = timedelta(minutes=15)
 
 
 @dataclass(slots=True)
@@ -34,31 +40,90 @@ class BlockedKeys:
         return key in self.by_retry_entry or key in self.by_range
 
 
-def keys_of(consumer: Consumer, rows: Sequence[Row]) -> dict[int, str | None]:
+class EntryKeys(dict[int, str | None]):
+    """The ordering keys of entries by position. `last_failure` is a position and the path of the key function's error."""
+
+    last_failure: tuple[int, str] | None = None
+
+
+def keys_of_range(consumer: Consumer, held: Range) -> dict[int, str | None]:
+    """
+    Return the keys of a leased range by position, and record a failure of the key function for `pgbus status`.
+
+    Locks: stream_cursors (only after a failure).
+    """
+    found = keys_of(consumer, held.rows)
+    if found.last_failure is not None:
+        position, exception = found.last_failure
+        key_sql.RECORD_KEY_FAILURE.count(
+            group=held.group.id, token=held.token, key=SHARED_KEY, position=position, exception=exception
+        )
+    return found
+
+
+def keys_of(consumer: Consumer, rows: Sequence[Row]) -> EntryKeys:
     """
     Call the group's `key` function for each entry, and return the keys by position.
 
-    If the function raises or returns an invalid key, the `key_broken` signal is sent and the entry gets no key, so it
-    is not ordered.
+    If the function raises or returns an invalid key, the `key_broken` signal is sent and the entry gets `SHARED_KEY`.
     """
-    assert consumer.key is not None
-    found: dict[int, str | None] = {}
+    found = EntryKeys()
     broken: list[tuple[int, BaseException]] = []
     with savepoint_per_query(database()):
         for row in rows:
             position, _, _ = row
             idle_transactions.note_progress()
-            try:
-                value = consumer.key(entry_of(consumer.stream, row))
-                found[position] = None if value is None else _checked_key(str(value))
-            except BaseException as error:  # Includes SystemExit.
-                if is_lock_timeout(error):  # The stream loop has set that limit, and tries again.
-                    raise
-                found[position] = None
-                broken.append((position, describe_failure(consumer, row, error).exc_info))
+            found[position], error = _try_key_function(consumer, row)
+            if error is not None:
+                failure = describe_failure(consumer, row, error)
+                found.last_failure = (position, failure.path)
+                broken.append((position, failure.exc_info))
     for position, reason in broken:
         signals.key_broken.send_robust(sender=None, handler=consumer.path, position=position, exception=reason)
     return found
+
+
+def _try_key_function(consumer: Consumer, row: Row) -> tuple[str | None, BaseException | None]:
+    """Return an entry's key, and the error if the function has failed."""
+    assert consumer.key is not None
+    try:
+        value = consumer.key(entry_of(consumer.stream, row))
+        return (None if value is None else _checked_key(str(value))), None
+    except BaseException as error:  # Includes SystemExit.
+        if is_lock_timeout(error):  # The stream loop has set that limit, and tries again.
+            raise
+        return SHARED_KEY, error
+
+
+class FailureReview:
+    """
+    Ends the report of a failed key function once it works again. It checks a group at first, and then once a minute.
+
+    A success for another entry proves nothing, because a function may fail only for some. So it must work for the entry
+    for which it last failed. If the producer was corrected instead, it must not have failed for `QUIET_PERIOD`, and work
+    for the last claimed entry.
+    """
+
+    def __init__(self) -> None:
+        self._due_at: dict[str, float] = {}
+
+    def run(self, consumer: Consumer, group: GroupId, failed_at: datetime | None) -> None:
+        """Review the failure that the group's probe has shown, if any. Locks: stream_cursors."""
+        now = time.monotonic()
+        if now < self._due_at.get(consumer.name, 0.0):
+            return
+        self._due_at[consumer.name] = now + REVIEW_SECONDS
+        if failed_at is not None and (consumer.key is None or _works_again(consumer, group)):
+            key_sql.CLEAR_KEY_FAILURE.count(group=group.id, failed_at=failed_at)
+
+
+def _works_again(consumer: Consumer, group: GroupId) -> bool:
+    entry = key_sql.ENTRY_TO_TRY.of(group.stream).row(group=group.id, quiet=QUIET_PERIOD)
+    if entry is None:  # Retention has removed it.
+        return False
+    with savepoint_per_query(database()):
+        _, error = _try_key_function(consumer, (entry.position, entry.appended_at, entry.payload))
+    return error is None
 
 
 def _checked_key(key: str) -> str:

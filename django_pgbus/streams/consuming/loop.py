@@ -30,7 +30,7 @@ from django_pgbus.postgres.own_connection import PIN_PLANS, SessionSettings
 from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.streams import groups, logs, resuming, resuming_sql, sql
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.streams.consuming import leases
+from django_pgbus.streams.consuming import keys, leases
 from django_pgbus.streams.consuming.claiming import StreamClaimer, StreamLoopState
 from django_pgbus.streams.consuming.declaring import GroupDeclarer
 from django_pgbus.streams.consuming.fence import check_session
@@ -80,6 +80,7 @@ class StreamLoop(ConnectedLoop):
         self._shared = StreamLoopState(plan, worker, type(self), on_progress, self.silent_for, idle=not consumers)
         self._claimer = StreamClaimer(self._shared)
         self._results = ResultWriter(self._shared)
+        self._key_failures = keys.FailureReview()
         event_loop = event_loop or EventLoopThread("streams")
         self._runners = [
             GroupRunner(
@@ -480,6 +481,8 @@ class StreamLoop(ConnectedLoop):
             runner.suspend()
             return False
         runner.observe(row, now)
+        assert runner.group is not None
+        self._key_failures.run(runner.consumer, runner.group, row.key_failed_at)
         return runner.may_have_work
 
     def _apply_backoff(self, runner: GroupRunner, row: Any, now: float) -> None:
