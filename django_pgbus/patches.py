@@ -128,7 +128,7 @@ ON_OBJECTS: Final = (
     (
         "run_in_executor",
         "execution.awaiting",
-        "The worker's event loop tracks each job's `sync_to_async()` calls.",
+        "An event loop of the worker tracks each job's calls in threads.",
     ),
     ("wait", "postgres.stall_detection", "The worker's own connections notice a server that has stopped answering."),
     ("sleep", _CELERY, "A module of Celery tasks may have run `from time import sleep` before the worker's patch."),

@@ -54,7 +54,7 @@ def stop_of(job: Delivery) -> Stop | None:
 
 def may_have_been_aborted(job: Delivery) -> bool:
     """Return whether the lease can explain an `Aborted`, which may have been sent just before a renewal."""
-    return may_be_lost(job) or (job.superseded and _excludes_others(job))
+    return may_be_lost(job) or (job.superseded and excludes_others(job))
 
 
 def may_be_repeated(held: LeasedWork) -> bool:
@@ -64,10 +64,11 @@ def may_be_repeated(held: LeasedWork) -> bool:
 
 def must_abort(held: LeasedWork) -> bool:
     """Return whether the run must end. While the database cannot be asked, only a run that excludes others must."""
-    return may_be_repeated(held) and (is_gone(held) or _excludes_others(held))
+    return may_be_repeated(held) and (is_gone(held) or excludes_others(held))
 
 
-def _excludes_others(held: LeasedWork) -> bool:
+def excludes_others(held: LeasedWork) -> bool:
+    """Return whether the run holds a slot, a uniqueness key, an event's claim or the keys of stream entries."""
     if not isinstance(held, Delivery):
         return held.is_keyed
     constraints = readable(held.constraints)

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import socket
 import weakref
-from collections.abc import Awaitable, Callable, Iterable
-from concurrent.futures import Executor, Future
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from concurrent.futures import CancelledError, Executor, Future
 from contextvars import ContextVar
+from dataclasses import dataclass, field
 from types import CoroutineType
 from typing import Any, Final, TypeVar
 
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
-from django_pgbus.execution import aborting, timeouts
+from django_pgbus.execution import aborting, scope, timeouts
 from django_pgbus.queues.message import Delivery, Stop
 
 T = TypeVar("T")
@@ -145,40 +147,111 @@ async def await_with_timeout(seconds: float | None, call: Awaitable[T], *, decla
         raise
 
 
-# --- Track the `sync_to_async` calls of an async job --------------------------------------------------------
-# Cancelling the job does not stop the threads that run these calls. The job keeps its lease and its concurrency slot until
-# the calls end, so that they cannot overlap with a retry.
+# --- Track the calls that a coroutine makes in threads ------------------------------------------------------
+# Cancelling a coroutine does not stop these threads. The run keeps its lease and its keys until the calls end, so that they
+# cannot overlap with a retry or with the next holder of a key.
 
-_calls: Final[ContextVar[set[Future[Any]] | None]] = ContextVar("pgbus_sync_calls", default=None)
+
+@dataclass(slots=True)
+class _Calls:
+    """The unfinished calls of one run."""
+
+    holds_key: bool
+    in_given_executors: set[Future[Any]] = field(default_factory=set)  # includes the thread of `sync_to_async()`
+    in_default_executor: set[Future[Any]] = field(default_factory=set)  # recorded only if the run holds a key
+
+
+_calls: Final[ContextVar[_Calls | None]] = ContextVar("pgbus_sync_calls", default=None)
 
 
 def track(loop: asyncio.AbstractEventLoop) -> None:
-    """Patch `loop` to record which job made each sync_to_async() call, which neither asyncio nor asgiref does."""
+    """Patch `loop` to record which run made each call in a thread, which neither asyncio nor asgiref does."""
+    if "run_in_executor" in vars(loop):
+        return
     untracked = loop.run_in_executor
 
     def run_in_executor(executor: Executor | None, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
-        # Do not track calls to the loop's default executor, which also does DNS lookups. Waiting for a hanging lookup
-        # could push the job past its hard time limit, which ends the process.
-        if executor is None or (calls := _calls.get()) is None:
+        if (calls := _calls.get()) is None:
             return untracked(executor, func, *args)
-        call = executor.submit(func, *args)
-        calls.add(call)
-        call.add_done_callback(calls.discard)
-        return asyncio.wrap_future(call, loop=loop)
+        if executor is not None:
+            return asyncio.wrap_future(_record(calls.in_given_executors, executor.submit(func, *args)), loop=loop)
+        # Waiting for a hanging call can push the run past its hard time limit, which ends the process. Only a key is
+        # worth that, and a DNS lookup cannot harm the key's next holder.
+        if not calls.holds_key or _is_lookup(loop, func):
+            return untracked(None, func, *args)
+        call: Future[None] = Future()  # The loop does not reveal the future of its default executor.
+        awaited = untracked(None, _run_as, call, func, *args)
+        awaited.add_done_callback(lambda _: call.cancel())  # This affects only a call that has not started.
+        _record(calls.in_default_executor, call)
+        return awaited
 
     loop.run_in_executor = run_in_executor  # type: ignore[method-assign, assignment]
 
 
-def start_recording() -> set[Future[Any]]:
-    """Start recording the sync_to_async() calls made in this context, and return the live set of unfinished calls."""
-    calls: set[Future[Any]] = set()
-    _calls.set(calls)
-    return calls
+def _record(calls: set[Future[Any]], call: Future[T]) -> Future[T]:
+    calls.add(call)
+    call.add_done_callback(calls.discard)
+    return call
+
+
+def _is_lookup(loop: asyncio.AbstractEventLoop, func: Callable[..., Any]) -> bool:
+    # In debug mode, the loop calls getaddrinfo() through one of its own methods.
+    return func is socket.getaddrinfo or func is socket.getnameinfo or getattr(func, "__self__", None) is loop
+
+
+def _run_as(call: Future[None], func: Callable[..., T], /, *args: Any) -> T:
+    """Call `func` unless `call` was cancelled, and keep `call` running meanwhile."""
+    if not call.set_running_or_notify_cancel():
+        raise CancelledError("The job that submitted this call was stopped.")
+    try:
+        return func(*args)
+    finally:
+        call.set_result(None)
+
+
+@contextlib.asynccontextmanager
+async def with_its_calls(
+    held: aborting.LeasedWork, seconds: float | None, *, is_async_job: bool = False
+) -> AsyncIterator[None]:
+    """
+    Apply `scope.stoppable()` to a block that awaits a run's coroutine, and then wait for the run's calls in threads.
+
+    A run that holds a key waits for all of them. Any other async job waits for those of `wait_for_running()`. Other
+    coroutines need no such wait, because their own thread runs their `sync_to_async()` calls.
+    """
+    within = scope.current()
+    calls = _Calls(holds_key=aborting.excludes_others(held))
+    _calls.set(calls if calls.holds_key or is_async_job else None)
+    if calls.holds_key:
+        track(asyncio.get_running_loop())  # A coroutine that a sync function has returned has a loop of its own.
+    async with scope.stoppable(seconds):
+        try:
+            yield
+        finally:
+            if within is not None:
+                within.note_return()
+            # An asyncio task that outlives the run may add calls for ever, so take only those that exist now.
+            unfinished = [*calls.in_given_executors.copy(), *calls.in_default_executor.copy()]
+            if calls.in_given_executors:
+                await await_uncancelled(wait_for_running(calls.in_given_executors))
+            if calls.holds_key and unfinished:
+                await await_uncancelled(_wait_for_all(unfinished, within))
+
+
+async def _wait_for_all(calls: list[Future[Any]], within: scope.Scope | None) -> None:
+    """Wait until `calls` have ended. Once the run is stopped, drop those that have not started and stop the others."""
+    while not all(call.done() for call in calls):
+        if within is not None and within.stopped and not within.finished:
+            for call in calls:
+                call.cancel()
+            await within.afinish()
+        else:
+            await asyncio.sleep(LEASE_POLL_SECONDS)
 
 
 async def wait_for_running(calls: Iterable[Future[Any]]) -> None:
     """
-    Wait for this job's sync_to_async() calls that have started, ignoring their errors.
+    Wait for a run's calls in sync_to_async() or a given executor that have started, ignoring their errors.
 
     Calls that have not started are not awaited, because they may be queued behind a long call of another job.
     """

@@ -406,15 +406,10 @@ class Executor:
         runnable, call = run.runnable, run.call
         call.began = time.monotonic()
         positional, timeout = runnable.positional(call), runnable.policy.timeout
-        calls = awaiting.start_recording()
         with self._watch.awaiting(run.delivery, timeout, self._on_armed):
-            async with scope.stoppable(timeout):
-                try:
-                    coroutine = awaiting.await_with_steps(run.delivery, runnable.func(*positional, **call.kwargs))
-                    return await await_with_timeout(timeout, coroutine)
-                finally:
-                    if calls:
-                        await await_uncancelled(awaiting.wait_for_running(calls))
+            async with awaiting.with_its_calls(run.delivery, timeout, is_async_job=True):
+                coroutine = awaiting.await_with_steps(run.delivery, runnable.func(*positional, **call.kwargs))
+                return await await_with_timeout(timeout, coroutine)
 
     def _await_returned(self, run: JobRun, coroutine: Awaitable[Any]) -> Any:
         """
@@ -424,11 +419,14 @@ class Executor:
         """
         timeout = run.runnable.policy.timeout
         remaining = None if timeout is None else max(0.0, run.call.began + timeout - time.monotonic())
-        coroutine = awaiting.await_with_steps(run.delivery, coroutine)
+
+        async def awaited() -> Any:
+            async with awaiting.with_its_calls(run.delivery, remaining):
+                with_steps = awaiting.await_with_steps(run.delivery, coroutine)
+                return await await_with_timeout(remaining, with_steps, declared=timeout)
+
         with self._watch.awaiting(run.delivery, remaining, self._on_armed), aborting_queries(run.delivery):
-            return async_to_sync(await_while_leased)(
-                run.delivery, await_with_timeout(remaining, coroutine, declared=timeout)
-            )
+            return async_to_sync(await_while_leased)(run.delivery, awaited())
 
     def _run_transactional(self, run: JobRun) -> Outcome:
         """

@@ -27,7 +27,9 @@ from django_pgbus.queues.message import Delivery, current_job, handler_job
 T = TypeVar("T")
 
 POLL_SECONDS: Final = 0.01
-SEND_SECONDS: Final = 1.0  # how long a stop waits for libpq to report a statement that the job is just sending
+# How often a stop asks libpq about a statement that the job is just sending. A deadline could pass while the process is
+# suspended, before the job's thread has had a turn.
+SEND_POLLS: Final = 100
 # The most subprocesses that are tracked, per job and per worker process. Beyond that the oldest are forgotten.
 MAX_PROGRAMS: Final = 10_000
 
@@ -57,6 +59,8 @@ class Scope:
         self.stoppable = False
         self.stopped = False
         self.stopped_at: float | None = None  # the monotonic time of the first stop
+        self.timed_out = False  # the job's coroutine has reached its timeout
+        self.has_returned = False  # the job's coroutine has ended, but its calls in threads may go on
         self.held: LeasedWork | None = None  # set for a run that is interrupted if it loses its lease
         self.finished = False  # the job was stopped, and its function has returned
         self.closed = False
@@ -86,6 +90,17 @@ class Scope:
         """Start terminating the job's current subprocesses and statements. Its cleanup code may still start new ones."""
         if again or not self.stopped:
             self._terminate_running()
+
+    def time_out(self) -> None:
+        """Stop the job because its coroutine has reached its timeout."""
+        self.timed_out = True
+        self.stop()
+
+    def note_return(self) -> None:
+        """Record that the job's coroutine has ended. After a timeout, also terminate what its calls have started since."""
+        self.has_returned = True
+        if self.timed_out:
+            self.stop(again=True)
 
     def finish(self) -> None:
         """If the job was stopped, also terminate what its cleanup code started, and wait until everything has ended."""
@@ -139,14 +154,15 @@ class Scope:
 
     def _cancel(self, statements: dict[Any, object]) -> None:
         pending = {session: cancelling.Cancellation(session) for session in statements}
-        sent_by = time.monotonic() + SEND_SECONDS
+        polls = 0
         while pending:
             for session, cancellation in list(pending.items()):
                 with self.cancelling:
                     if self.statements.get(session) is not statements[session] or not (
-                        cancellation.advance() if cancelling.is_running(session) else time.monotonic() < sent_by
+                        cancellation.advance() if cancelling.is_running(session) else polls < SEND_POLLS
                     ):
                         del pending[session]
+            polls += 1
             time.sleep(POLL_SECONDS)
 
 
@@ -244,8 +260,8 @@ async def stoppable(seconds: float | None) -> AsyncIterator[None]:
     if (scope := current()) is None:
         yield
         return
-    timer = None if seconds is None else asyncio.get_running_loop().call_later(seconds, scope.stop)
-    scope.stoppable = True
+    timer = None if seconds is None else asyncio.get_running_loop().call_later(seconds, scope.time_out)
+    scope.stoppable, scope.has_returned = True, False
     try:
         yield
     finally:

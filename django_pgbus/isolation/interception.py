@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import inspect
 import os
+import sys
 from collections.abc import Callable
 from concurrent.futures import CancelledError
 from functools import partial, wraps
@@ -21,6 +22,7 @@ from django.db.backends.base import base
 from django.db.backends.signals import connection_created
 
 from django_pgbus import interrupts, patches
+from django_pgbus.exceptions import TaskTimeout
 from django_pgbus.execution import programs, shortages, threads
 from django_pgbus.execution.scope import Scope, current, of_process, thread_state
 from django_pgbus.execution.timeouts import QueryGuard
@@ -56,11 +58,20 @@ def _in_scope(handler: Callable[..., Any]) -> Callable[[Any], Any]:
 
 
 def _raise_if_job_stopped(scope: Scope) -> None:
-    """Raise CancelledError in an executor call whose job was interrupted, so that it cannot overlap the job's retry."""
+    """Raise an exception in an executor call whose job was interrupted, so that it cannot overlap the job's retry."""
     if scope.finished and thread_state.before_stop:
         raise CancelledError("The job that submitted this call was stopped.")
     if thread_state.query_guard is not None:
         thread_state.query_guard()
+        if scope.timed_out and scope.has_returned and _is_abandoned_work(scope):
+            raise TaskTimeout("The coroutine that made this call has timed out.")
+
+
+def _is_abandoned_work(scope: Scope) -> bool:
+    """Return whether this thread goes on with a call from before the timeout, and is neither cleaning up nor connecting."""
+    # A thread that waits for a coroutine runs its `sync_to_async()` calls itself.
+    is_earlier_call = thread_state.before_stop or thread_state.runs_jobs
+    return is_earlier_call and sys.exception() is None and _belongs_to_job(scope)
 
 
 # --- programs and threads -------------------------------------------------------------------------------

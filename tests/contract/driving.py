@@ -34,6 +34,7 @@ class Job:
     def __init__(self, kind, pool, folder):
         self.kind, self.pool, self.folder = kind, pool, folder
         self.id = None
+        self.needs_coroutine = False  # If set, a sync function returns one.
         self.name = str(uuid.uuid4())
 
     def create(self, variant="once", *, expires=None):
@@ -45,7 +46,9 @@ class Job:
 
     @property
     def _style(self):
-        return "async" if self.pool == "coroutine" else "sync"
+        if self.pool == "coroutine":
+            return "async"
+        return "decorated" if self.needs_coroutine else "sync"
 
     def _enqueue(self, variant, expires):
         options = TASK_OPTIONS[variant] | ({"expires": expires} if expires else {})
@@ -142,19 +145,28 @@ def exception_then_success(job):
     job.run("fail", "succeed")
 
 
-def timeout(job, order=None):
+def timeout(job, order=None, *, begins_with="run"):
     for _ in range(5):  # On a busy machine, the time can be up before the job's body begins.
         with transaction.atomic():
             job.create("timed")
             if order:
                 job.tell(order)
         until(job.has_ended)
-        if job.entries("run"):
+        if job.entries(begins_with):
             return
 
 
 def ignored_timeout(job):
     timeout(job, "ignore_interrupts")
+
+
+def timeout_during_call(job, order="outlive"):
+    job.needs_coroutine = True
+    timeout(job, order, begins_with="call")
+
+
+def timeout_between_queries(job):
+    timeout_during_call(job, "keep_querying")
 
 
 def crash(job):
@@ -172,6 +184,18 @@ def cancel(job):
     job.create("retried")
     job.wait_for_run()
     assert django_pgbus.cancel(job.id, force=True)
+
+
+def begin_call(job):
+    job.needs_coroutine = True
+    job.create("retried")
+    job.run("outlive")
+    until(lambda: job.entries("call"))
+
+
+def cancel_during_call(job):
+    begin_call(job)
+    assert django_pgbus.cancel(job.id)
 
 
 def cancel_before_start(job):
@@ -205,15 +229,23 @@ def expiry_after_snooze(job):
 
 def requeue(job, last_order=None):
     """Requeue a running job. The worker stops the old run, unless `last_order` ends it first."""
+    job.create("retried")
+    job.wait_for_run()
+    requeue_running(job, last_order)
 
+
+def requeue_during_call(job):
+    begin_call(job)
+    requeue_running(job)
+
+
+def requeue_running(job, last_order=None):
     def runs_again():
         # An idempotent handler would wait for the lease of the old run's claim.
         execute(DROP_CLAIM, job.name, old_delivery)
         operations.run_now([job.id])
         return len(job.entries("run")) > 1
 
-    job.create("retried")
-    job.wait_for_run()
     old_delivery = job.stored().delivery
     assert operations.requeue_running([job.id]) == [job.id]
     if last_order:

@@ -78,6 +78,11 @@ def keys_slots_and_claims_are_released(job, row):
 
 
 @promise
+def a_call_in_a_thread_ends_before_its_run(job, row):
+    return [entry.what for entry in job.entries("call")], list(row.calls)
+
+
+@promise
 def each_signal_is_sent_once(job, row):
     return written(job, "signal"), sorted(signals_for(job.kind, row))
 

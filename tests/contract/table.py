@@ -23,6 +23,7 @@ class Row:
     outcomes: tuple[str, ...] = ()  # what the middleware's on_outcome() gets
     reports: tuple[str, ...] = ()  # keys of `SIGNALS`
     kept_logs: tuple[int, ...] | None = ()  # the runs whose logs remain; None if a kill may come before they are stored
+    calls: tuple[str, ...] = ()  # what a call in a thread records; see `project/calls.py`
     celery_end: str | None = None  # what Celery reports, if that is not `end`
     except_for: Mapping[str, dict] = field(default_factory=dict)  # {kind or pool: the fields that differ}
     not_for: Mapping[str, str] = field(default_factory=dict)  # {kind or pool: why the ending does not apply}
@@ -47,6 +48,9 @@ REQUEUE = Row(
 FAILS_IN_CELERY = {"celery_end": "failed", "reports": ("cancel and failure",)}
 STOPS_AT_ONCE = {"coroutine": "A cancellation stops a coroutine at its next await."}
 NO_RULES = dict.fromkeys(["handler", "celery"], "Only a task can have a key or a limit.")
+# In the pools of sync jobs, these endings use a sync function that returns a coroutine.
+NO_COROUTINE = {"celery": "Celery has no async tasks."}
+AWAITS_CALL = {"calls": ("began", "awaited"), "not_for": NO_COROUTINE}
 
 ENDINGS = {
     "success": SUCCESS,
@@ -54,9 +58,16 @@ ENDINGS = {
     "exception_then_success": replace(RETRY, reports=("retry", "success"), kept_logs=(1,)),
     "timeout": TIMEOUT,
     "ignored_timeout": replace(TIMEOUT, kept_logs=None),
+    "timeout_during_call": replace(TIMEOUT, **AWAITS_CALL),
+    "timeout_between_queries": replace(
+        TIMEOUT,
+        calls=("began", "cleaned up"),
+        not_for={**NO_COROUTINE, "child": "A child does not watch its queries. It is killed instead."},
+    ),
     "crash": replace(FAILURE, error="WorkerLost"),
     "crash_then_success": replace(RETRY, reports=("lost process", "success"), kept_logs=None),
     "cancel": CANCEL,
+    "cancel_during_call": replace(CANCEL, **AWAITS_CALL),
     "cancel_before_start": replace(CANCEL, runs=0, outcomes=(), reports=("cancel of a waiting job",), kept_logs=()),
     "cancel_then_exception": replace(CANCEL, except_for={"celery": FAILS_IN_CELERY}, not_for=STOPS_AT_ONCE),
     "cancel_then_crash": replace(CANCEL, kept_logs=None, not_for=STOPS_AT_ONCE),
@@ -69,6 +80,7 @@ ENDINGS = {
         not_for={**EXPIRY.not_for, "celery": "A Celery task cannot snooze."},
     ),
     "requeue": REQUEUE,
+    "requeue_during_call": replace(REQUEUE, **AWAITS_CALL, in_ci=False),
     "requeue_then_success": replace(REQUEUE, in_ci=False),
     "requeue_then_exception": replace(REQUEUE, in_ci=False),
     "refused_requeue": replace(

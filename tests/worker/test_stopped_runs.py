@@ -144,15 +144,18 @@ async def aquery(name):
 
 async def aquery_before_any_timeout(name):
     """Block the event loop until the statement has begun, because connecting can take longer than a short timeout."""
-    connected = threading.Event()
+    connected, ended = threading.Event(), threading.Event()
 
     def work():
-        execute("SELECT 1")
-        connected.set()
-        query(name)
+        try:
+            execute("SELECT 1")
+            connected.set()
+            query(name)
+        finally:
+            ended.set()  # Otherwise an error would look like a statement that was not cancelled.
 
     async def block_the_loop():
-        until(lambda: connected.is_set() and scope.current().statements)
+        until(lambda: ended.is_set() or (connected.is_set() and scope.current().statements))
 
     blocking = asyncio.create_task(block_the_loop())
     await sync_to_async(work)()
@@ -278,6 +281,25 @@ def test_a_statement_is_cancelled_although_libpq_reports_it_late(worker, monkeyp
     assert type(outcome_of_stopped(worker)) is Requeued
 
 
+def test_a_statement_is_cancelled_although_the_process_was_suspended_while_it_was_sent(worker, monkeypatch):
+    job = worker.start(astarts, "aquery", "stopped")
+    until(lambda: running("stopped"))
+    is_running, suspensions = cancelling.is_running, []
+
+    def is_running_after_a_suspension(session):
+        if suspensions:
+            return is_running(session)
+        suspensions.append(60)
+        return False
+
+    clock = SimpleNamespace(monotonic=lambda: time.monotonic() + sum(suspensions), sleep=time.sleep)
+    monkeypatch.setattr(scope, "time", clock)
+    monkeypatch.setattr(cancelling, "is_running", is_running_after_a_suspension)
+    job.hand_back = True
+    worker.coroutines.cancel(job)
+    assert type(outcome_of_stopped(worker)) is Requeued
+
+
 @pytest.mark.parametrize("what", ["async_program", "async_programs_in_a_thread", "aquery", "aquery_in_a_thread"])
 def test_programs_and_statement_end_for_a_cancelled_async_run(worker, what):
     job = worker.start(astarts, what, "stopped")
@@ -323,6 +345,18 @@ def test_programs_and_statement_end_for_a_stream_handler_that_times_out(handler)
             until(lambda: EntryException.objects.filter(status="dead").exists())
             assert running("stopped") == []
         logs.forget()
+
+
+def test_the_statement_of_an_async_stream_handler_ends_although_its_start_was_slow(monkeypatch):
+    """The handler's deadline must not come before that of its statements."""
+    stoppable = scope.stoppable
+
+    def slow_stoppable(seconds):
+        time.sleep(0.25)
+        return stoppable(seconds)
+
+    monkeypatch.setattr(scope, "stoppable", slow_stoppable)
+    test_programs_and_statement_end_for_a_stream_handler_that_times_out(handles_async)
 
 
 def test_programs_are_found_without_proc(monkeypatch, tmp_path):

@@ -34,3 +34,13 @@ def sync_timed(event):
 @subscribe("contract.async.timed", idempotent=True, timeout=work.TIMEOUT_SECONDS)
 async def async_timed(event):
     await work.arun(event.payload)
+
+
+@subscribe("contract.decorated.retried", idempotent=True, max_attempts=2)
+def decorated_retried(event):
+    return work.arun(event.payload, work.sync_pool())
+
+
+@subscribe("contract.decorated.timed", idempotent=True, timeout=work.TIMEOUT_SECONDS)
+def decorated_timed(event):
+    return work.arun(event.payload, work.sync_pool())

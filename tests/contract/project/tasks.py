@@ -38,11 +38,26 @@ def sync_workflow(name):
     workflows.step("work", lambda: work.run(name))
 
 
-@constrained_task
-async def async_workflow(name):
+async def async_steps(name, pool):
     await workflows.aon_cancel("undo", (undo, [name]))
     await workflows.astep("first", lambda: journal.write("step", name, "first"))
-    await workflows.astep("work", lambda: work.arun(name))
+    await workflows.astep("work", lambda: work.arun(name, pool))
+
+
+@constrained_task
+async def async_workflow(name):
+    await async_steps(name, "coroutine")
+
+
+@constrained_task
+def decorated_task(name):
+    """Return a coroutine, as a sync decorator on an async function does."""
+    return work.arun(name, work.sync_pool())
+
+
+@constrained_task
+def decorated_workflow(name):
+    return async_steps(name, work.sync_pool())
 
 
 def much_later(exception, result):

@@ -23,8 +23,8 @@ class StreamContractConfig(AppConfig):
 
         probe = groups.probe
 
-        def recorded_probe(*arguments):
+        def recorded_probe(*arguments, **options):
             journal.write("poll", os.getpid(), "begun")
-            return probe(*arguments)
+            return probe(*arguments, **options)
 
         groups.probe = recorded_probe

@@ -13,6 +13,7 @@ from asgiref.sync import sync_to_async
 from django.db import connection, transaction
 
 from django_pgbus import GiveUp, Snooze, TryLater, consume
+from tests.contract.project import calls as thread_calls
 from tests.contract.project import journal
 from tests.contract.streams.table import BATCH_SIZE, ENDINGS, STREAM, TARGET
 
@@ -48,7 +49,7 @@ ACTS = {
 
 
 def events(shape, *kinds):
-    """Return a group's events in order. The kinds are "call", "exit" (by a return or an exception) and "hook"."""
+    """Return a group's events in order. The kinds are "call", "exit" (by a return or an exception), "thread" and "hook"."""
     return journal.read(shape.name, *kinds)
 
 
@@ -93,6 +94,12 @@ class Call:
     def record(self, kind, **details):
         journal.write(self.shape.name, kind, self.id, positions=self.positions, pid=os.getpid(), **details)
 
+    def record_in_thread(self, step):
+        self.record("thread", step=step)
+
+    def was_repeated(self):
+        return any(call.what != self.id and TARGET in call.positions for call in events(self.shape, "call"))
+
     def must_wait(self):
         return not RELEASED.exists() if self.act == "hold" else self.act not in ACTS
 
@@ -125,6 +132,10 @@ def declare(shape):
 
     async def ahandle(argument):
         with Call(shape, row, argument) as call:
+            if call.act == "outlive":
+                await thread_calls.outlive(call.record_in_thread, call.was_repeated)
+            if call.act == "keep_querying":
+                await thread_calls.keep_querying(call.record_in_thread)
             while call.must_wait():
                 with call.shield():
                     await asyncio.sleep(CHECK_SECONDS)

@@ -68,6 +68,11 @@ def each_key_keeps_its_order(shape, row):
 
 
 @promise
+def a_call_in_a_thread_ends_before_its_entries_are_retried(shape, row):
+    return [event.step for event in events(shape, "thread")], list(row.in_thread)
+
+
+@promise
 def attempts_are_counted(shape, row):
     if row.attempts is None or row.dead or not row.repeats:
         return None

@@ -38,12 +38,16 @@ class Shape(NamedTuple):
 
 @dataclass(frozen=True)
 class Row:
-    act: str  # what the target call does: a key of `handling.ACTS`, or "hold", "hang" or "ignore_interrupts"
+    # What the target call does: a key of `handling.ACTS`, a function of `project/calls.py`, or "hold", "hang" or
+    # "ignore_interrupts".
+    act: str
     repeats: bool = True  # whether the entries of the target call, and of held calls, get another call
     attempts: int | None = 0  # the attempts that a target call with one entry uses; None if the manual names no number
     dead: bool = False  # whether the target entry becomes a dead letter
     replays: bool = False  # whether the calls that had finished run again
     timeout: float | None = None
+    in_thread: tuple[str, ...] = ()  # what the target call's function of `project/calls.py` records
+    needs_key: bool = False
     needs_worker: bool = False
     needs_transaction: bool = False
 
@@ -61,6 +65,12 @@ ENDINGS = {
     "snooze": Row("snooze"),
     "try_later": Row("try_later"),
     "timeout": Row("hang", attempts=1, timeout=3, needs_worker=True),
+    "timeout_during_call": Row(
+        "outlive", attempts=1, timeout=3, in_thread=("began", "awaited"), needs_key=True, needs_worker=True
+    ),
+    "timeout_between_queries": Row(
+        "keep_querying", attempts=1, timeout=3, in_thread=("began", "cleaned up"), needs_worker=True
+    ),
     "ignored_timeout": Row("ignore_interrupts", attempts=None, timeout=3, needs_worker=True),
     "hanging_hook": Row("hang_in_hook", repeats=False, timeout=3, needs_worker=True, needs_transaction=True),
     "stop": Row("hold", repeats=False, needs_worker=True),
@@ -74,7 +84,10 @@ ENDINGS = {
 def applies(shape):
     if (shape.order, shape.source) == ("unkeyed", "postponed"):  # Only an entry with a key waits for another.
         return False
-    return shape.style == "transactional" or not ENDINGS[shape.ending].needs_transaction
+    row = ENDINGS[shape.ending]
+    if (row.in_thread and shape.style != "async") or (row.needs_key and shape.order != "keyed"):
+        return False
+    return shape.style == "transactional" or not row.needs_transaction
 
 
 def shapes_for(*endings):

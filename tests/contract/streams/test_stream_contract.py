@@ -30,7 +30,7 @@ def sample(*endings):
     every = shapes_for(*endings)
     chosen = covering_every_pair(every, prefer=lambda shape: shape.size == "single")
     chosen += [Shape("transactional", "single", "keyed", "range", ending) for ending in endings]
-    return sorted(set(chosen))
+    return sorted(set(chosen).intersection(every))
 
 
 def runs(endings):

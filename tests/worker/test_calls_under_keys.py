@@ -1,0 +1,107 @@
+"""Which calls in the event loop's default executor an async job waits for. The contracts cover each kind of work."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from django_pgbus import task
+from django_pgbus.execution.executor import Requeued
+from django_pgbus.jobs.constraints import Constraints
+from django_pgbus.jobs.outcomes import Success
+from tests.support.waiting import TIMEOUT_SECONDS, until
+from tests.worker.coroutines import CoroutineDeliveryFactory, outcomes, pool  # noqa: F401
+
+inside, gate, submitted = threading.Event(), threading.Event(), threading.Event()
+made = []
+
+
+@pytest.fixture(autouse=True)
+def executor(pool):  # noqa: F811
+    """Give the loop one thread, so that a second call must queue."""
+    for each in (inside, gate, submitted, made):
+        each.clear()
+    with ThreadPoolExecutor(1) as executor:
+        pool.event_loop.start().set_default_executor(executor)
+        yield executor
+        gate.set()
+
+
+def waits(*arguments):
+    inside.set()
+    gate.wait(TIMEOUT_SECONDS)
+
+
+@task
+async def blocks(number):
+    await asyncio.to_thread(waits)
+
+
+@task
+async def looks_up(number):
+    await asyncio.get_running_loop().getaddrinfo("localhost", 80)
+
+
+@task
+async def leaves_a_call(number):
+    asyncio.get_running_loop().run_in_executor(None, made.append, number)
+    submitted.set()
+
+
+def started(pool, function, *, holds_key):  # noqa: F811
+    job = CoroutineDeliveryFactory()
+    job.task = function.module_path
+    prepared = pool.executor.prepare(job)
+    job.constraints = Constraints(idempotent=holds_key).text()
+    pool.put(job, prepared)
+    return job
+
+
+def hand_back(pool, job):  # noqa: F811
+    job.hand_back = True
+    pool.cancel(job)
+
+
+def test_a_run_without_a_key_does_not_wait_for_its_call(pool, outcomes):  # noqa: F811
+    job = started(pool, blocks, holds_key=False)
+    assert inside.wait(TIMEOUT_SECONDS)
+    hand_back(pool, job)
+    until(lambda: outcomes, seconds=TIMEOUT_SECONDS / 2)
+    assert type(outcomes[0]) is Requeued
+
+
+@pytest.mark.parametrize("debug", [False, True])
+def test_a_run_with_a_key_does_not_wait_for_a_dns_lookup(pool, outcomes, monkeypatch, debug):  # noqa: F811
+    monkeypatch.setattr(socket, "getaddrinfo", waits)
+    pool.event_loop.start().set_debug(debug)
+    job = started(pool, looks_up, holds_key=True)
+    assert inside.wait(TIMEOUT_SECONDS)
+    hand_back(pool, job)
+    until(lambda: outcomes, seconds=TIMEOUT_SECONDS / 2)
+    assert type(outcomes[0]) is Requeued
+
+
+def test_a_run_with_a_key_succeeds_only_after_its_queued_call(pool, outcomes, executor):  # noqa: F811
+    executor.submit(waits)
+    started(pool, leaves_a_call, holds_key=True)
+    assert submitted.wait(TIMEOUT_SECONDS)
+    asyncio.run_coroutine_threadsafe(asyncio.sleep(0), pool.event_loop.start()).result(TIMEOUT_SECONDS)
+    assert outcomes == []
+    gate.set()
+    until(lambda: outcomes)
+    assert (type(outcomes[0]), made) == (Success, [1])
+
+
+def test_a_stopped_run_with_a_key_drops_its_queued_call(pool, outcomes, executor):  # noqa: F811
+    executor.submit(waits)
+    job = started(pool, leaves_a_call, holds_key=True)
+    assert submitted.wait(TIMEOUT_SECONDS)
+    hand_back(pool, job)
+    until(lambda: outcomes, seconds=TIMEOUT_SECONDS / 2)
+    gate.set()
+    executor.submit(int).result(TIMEOUT_SECONDS)
+    assert made == []
