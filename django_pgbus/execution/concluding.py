@@ -11,6 +11,7 @@ The code that decides an outcome leaves a function of `endings.py` in `Call.send
     the supervisor                   a hard timeout                           after the write
     recovery                         a cancelled job whose worker is gone     after the write
     the completer                    discarded, superseded, a refused result  after the write
+    an enqueue                       an expired job whose key or slot it took after the write
 
 A job that commits its own success reports it after that commit. A receiver that raises or exits never changes an outcome.
 """
@@ -203,6 +204,13 @@ def superseded(sender: type, delivery: Delivery) -> None:
     """Report that the run's outcome was not stored, because the job had lost its lease."""
     outcome = Superseded(delivery=delivery, ran_for=0.0)
     _send_after_run(signals.task_superseded, partial(endings.superseded, sender, delivery), outcome)
+
+
+def expired_while_waiting(delivery: Delivery) -> None:
+    """Report a job that an enqueue has archived as expired."""
+    outcome = DeadLettered(delivery=delivery, reason=EXPIRED, error=None, ran_for=0.0, ended=0.0, not_run=True)
+    send = partial(endings.expired, None, Call(delivery, None, time.monotonic()), None)
+    _send_after_run(signals.job_expired, send, outcome)
 
 
 def _discarded_by_recovery(delivery: Delivery) -> None:

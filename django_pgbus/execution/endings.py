@@ -77,7 +77,7 @@ def _send_failed(
             )
 
 
-def expired(sender: type, call: Call, failure: FailureDescription | None) -> None:
+def expired(sender: type | None, call: Call, failure: FailureDescription | None) -> None:
     """Report that the job has missed its deadline. `failure` describes the attempt that has just failed, if any."""
     with _telling_the_log(call.delivery, is_logged=call.is_logged):
         send_safely(

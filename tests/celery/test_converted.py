@@ -121,6 +121,22 @@ def test_the_job_expires(errors):
     assert (tasks.seen, result.state) == ([], "REVOKED")
 
 
+@ensures_uniqueness(key=lambda code: "login", on_conflict="discard")
+@task(expires=60)
+def login_code(code):
+    tasks.seen.append(code)
+
+
+@pytest.mark.parametrize("options", [{}, {"expires": -1}], ids=["of the task", "of the message"])
+def test_an_expired_job_does_not_refuse_a_fresh_one(options):
+    stale = signature(login_code, "stale").apply_async(**options)
+    execute("UPDATE pgbus_messages SET enqueued_at = enqueued_at - interval '1 hour'")
+    fresh = signature(login_code, "fresh").delay()
+    assert job_of(stale).note == "expired"
+    run_all()
+    assert (tasks.seen, stale.state, fresh.state) == (["fresh"], "REVOKED", "SUCCESS")
+
+
 def test_a_redriven_job_does_not_expire_and_replaces_its_failure():
     result = signature(perishable).delay()
     run_all()

@@ -117,7 +117,9 @@ class Examiner:
         payload = prepare_call(task, job.args, job.kwargs)
         # Ordered jobs of all tasks form one group, so that they get their ids in the order of the messages.
         is_ordered = rules.keeps_order(task)
-        group = "ordered" if is_ordered else (job.task, task.queue_name, task.priority, task.run_after)
+        # Late jobs are stored apart, because a job cannot replace an expired one that the same statement inserts.
+        is_late = job.expires_at is not None and job.expires_at <= self._now
+        group = "ordered" if is_ordered else (job.task, task.queue_name, task.priority, task.run_after, is_late)
         document = self._document(job.context, message)
         return JobToEnqueue(task, payload, document, group, is_ordered or self._takes_locks[job.task], has_secrets)
 
