@@ -69,6 +69,16 @@ PROBE = Statement(
                  AND peer.state NOT IN ('draining', 'stopping')
                  AND stream.name || '/' || groups.name = ANY (string_to_array(peer.streams, ', '))
            ) END AS has_peers,
+           -- A number that changes when leased entries are finished or claimed, or NULL if none are leased.
+           CASE WHEN groups.id = ANY (%(failing)s::bigint[]) THEN (
+               SELECT sum(leased.position)
+               FROM (
+                   SELECT lease.low AS position FROM pgbus_stream_leases AS lease WHERE lease.group_id = groups.id
+                   UNION ALL
+                   SELECT exception.position FROM pgbus_stream_exceptions AS exception
+                   WHERE exception.group_id = groups.id AND exception.status = 'running'
+               ) AS leased
+           ) END AS progress,
            (
                SELECT extract(epoch FROM min(exception.due_at) - statement_timestamp())::float8
                FROM pgbus_stream_exceptions AS exception

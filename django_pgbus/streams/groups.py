@@ -206,7 +206,7 @@ def probe(groups: Sequence[int], system: str, *, failing: Sequence[int] = (), wo
     """
     Return the current state of each of these groups, using one read-only statement.
 
-    For the `failing` groups, `has_peers` says whether a process other than `worker` runs them.
+    For the `failing` groups, `has_peers` says whether a process other than `worker` runs them, and `progress` is set.
     """
     return claiming_sql.PROBE.rows(groups=list(groups), system=system, failing=list(failing), worker=worker)
 

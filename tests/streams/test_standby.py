@@ -5,12 +5,14 @@ from __future__ import annotations
 import itertools
 import math
 import threading
+import time
 from contextlib import contextmanager
 from types import SimpleNamespace
 
 import pytest
 
 from django_pgbus import Snooze
+from django_pgbus.plugins import stepping_back
 from django_pgbus.streams.consuming import standby
 from tests.streams.producing import append, append_in_vain, cursor, followed
 from tests.support.consumer_groups import _only_these, failed, top  # noqa: F401
@@ -32,6 +34,8 @@ EVERY_KIND = pytest.mark.parametrize(
 @pytest.fixture
 def stream(monkeypatch):
     monkeypatch.setattr(standby, "PATIENCE_SECONDS", (600.0, 600.0))
+    monkeypatch.setattr(stepping_back, "FIRST_HEAD_START_SECONDS", 600.0)
+    monkeypatch.setattr(stepping_back, "MAX_HEAD_START_SECONDS", 600.0)
     return a_stream()
 
 
@@ -115,6 +119,7 @@ def fails_once(entry):
 
 
 def with_a_peer():
+    """Register another process, so that a failure begins a head start."""
     WorkerFactory(streams="other/group, ledger/totals")
 
 
@@ -142,16 +147,19 @@ def test_a_process_in_which_a_call_has_failed_claims_only_what_the_others_leave(
         first.until_handled(4)
 
 
-def test_a_failing_process_takes_single_entries_of_a_backlog_on_which_another_works(stream):
+@pytest.mark.parametrize(("seconds", "cursors"), [(600, [102, 103]), (0, [201])], ids=["working", "in a long call"])
+def test_a_failing_process_takes_single_entries_of_a_backlog_while_another_works(stream, monkeypatch, seconds, cursors):
+    monkeypatch.setattr(stepping_back, "AWAIT_OTHERS_SECONDS", seconds)
     with_a_peer()
     with fleet(stream, a_group(fails_once, backoff=3600)) as (first, _):
         append(stream, 300)
         assert len(Claimer().poll()) == 100
-        for claimed in (102, 103):
+        for claimed in cursors:
+            first.runner.standby.takes_over_at = 0.0
             until(lambda: first.steps() or not first.runner.busy)
             first.steps()
             end_head_start(first)
-            first.steps(2)
+            first.steps()
             assert cursor()[0] == claimed
 
 
@@ -165,6 +173,28 @@ def test_a_failure_costs_no_time_if_no_other_process_runs_the_group(stream, peer
         append(stream)
         worker.until_handled(1)
         until(lambda: worker.steps() or not failed())
+
+
+def test_only_two_bad_entries_in_a_row_make_a_process_wait_for_a_takeover():
+    waits, mine = [], standby.Standby()
+    mine.see_cursor(1, is_own_move=True)
+    for is_retry in (False, True, False):
+        mine.see_calls(succeeded=0, failed=1, seconds=0.0, is_retry=is_retry)
+        now = time.monotonic()
+        mine.has_turn(now, has_work=True)
+        waits.append(mine.step_back.turn_at > now + standby.TAKEOVER_SECONDS)
+        mine.step_back.end_turn()
+    assert waits == [False, False, True]
+
+
+def test_the_failures_of_a_past_outage_count_as_one():
+    old, new = stepping_back.StepBack(), stepping_back.StepBack()
+    old.record(failed=100)
+    new.record(failed=1)
+    later = time.monotonic() + stepping_back.RECENT_SECONDS
+    assert not old.has_turn(later)
+    assert not new.has_turn(later)
+    assert old.turn_at == new.turn_at
 
 
 def test_a_snooze_is_no_failure(stream):

@@ -280,7 +280,7 @@ def fail(site, w, times=1):
     """Let jobs fail in a process, and let it tell the others."""
     for _ in range(times):
         w.loop.on_run_ended(has_failed=True)
-    site.run(turns.FAILURE_NEWS_SECONDS)
+    site.run(turns.REPORT_SECONDS)
 
 
 def test_a_process_whose_job_has_failed_goes_last_until_a_job_succeeds(site):
@@ -332,6 +332,22 @@ def test_a_failing_process_takes_one_job_of_a_backlog_after_each_head_start(site
     first.loop.on_run_ended(has_failed=False)
     site.run()
     assert len(finish(first)) == 5
+
+
+@pytest.mark.parametrize(("peer_works", "expected"), [(True, 1), (False, 5)], ids=["working", "in a long job"])
+def test_a_backlog_is_left_to_another_process_only_while_that_takes_jobs(site, peer_works, expected):
+    first, second = site.start("default", "default", size=5)
+    fail(site, first, times=20)
+    put(200)
+    for _ in range(12):
+        if peer_works:
+            finish(second)
+            second.loop.on_capacity()
+        site.run()
+        site.run(1.1)
+        taken = len(finish(first))
+        first.loop.on_capacity()
+    assert taken == expected
 
 
 def test_if_jobs_fail_everywhere_one_process_claims_at_once_and_the_longest_rested_goes_first(site):

@@ -49,19 +49,26 @@ class Standby:
         self._moved_at = 0.0
         self.step_back = StepBack()
         self.has_peers = is_allowed  # Another process runs the group. Only the probes after a failure check that.
-        self._is_in_use = False  # At the last probe, a process had entries of the group.
+        self._failed_first_attempts = 0  # since the last success
+        self._others_progress: int | None = None  # at the last probe, or None if no other process had entries
 
-    def see_calls(self, *, succeeded: int, failed: int, seconds: float) -> None:
+    def see_calls(self, *, succeeded: int, failed: int, seconds: float, is_retry: bool = False) -> None:
         """Record how many entries of one lease have succeeded and failed in this process, and how long they took."""
         if self._is_allowed:
             self.step_back.record(succeeded=succeeded, failed=failed)
+        if not is_retry:
+            self._failed_first_attempts += failed
         if succeeded:
+            self._failed_first_attempts = 0
             self._seconds_per_entry.append(seconds / (succeeded + failed))
 
-    def see_probe(self, row: Any) -> None:
+    def see_probe(self, row: Any, now: float, *, is_busy: bool) -> None:
         """Record what the group's row of `claiming_sql.PROBE` shows of the other processes."""
         self.see_cursor(row.claimed)
-        self._is_in_use = row.leased_ranges > 0 or row.expires_in is not None
+        if not is_busy:  # Otherwise some of the leases are this process's own.
+            if row.progress not in {None, self._others_progress}:
+                self.step_back.see_others_work(now)
+            self._others_progress = row.progress
         if row.has_peers is not None:
             self.has_peers = row.has_peers
 
@@ -96,20 +103,22 @@ class Standby:
     @property
     def claims_singly(self) -> bool:
         """Return whether to claim only one entry for each head start, because another process is at work."""
-        return self.steps_back and self._is_in_use
+        is_behind = self.steps_back and self._others_progress is not None
+        return is_behind and self.step_back.are_others_working(time.monotonic())
 
     def has_turn(self, now: float, *, has_work: bool) -> bool:
         """Return whether to claim now. Otherwise ask again at `step_back.turn_at`."""
         if self.steps_back and has_work:
+            # A takeover delays the next entry and opens a connection, which one bad entry is not worth.
+            gives_up_group = self.has_group and self._failed_first_attempts > 1 and self._is_light(now)
             # Each process adds its own time, so that they do not all claim together if the calls fail everywhere.
-            takeover = TAKEOVER_SECONDS + self._patience / 4 if self._is_light(now) else 0.0
-            return self.step_back.has_turn(now, plus=takeover)
+            return self.step_back.has_turn(now, plus=TAKEOVER_SECONDS + self._patience / 4 if gives_up_group else 0.0)
         self.step_back.end_turn()
         return not self.steps_back
 
     def allows_claim(self, now: float) -> bool:
         """Return whether to claim although there is no backlog. If not, ask again at `takes_over_at`."""
-        if not self.is_active or self.steps_back:  # `has_turn()` makes it wait for longer.
+        if not self.is_active:
             return True
         if self._announced > (self._cursor or 0):
             self.takes_over_at = min(self.takes_over_at, now + self._patience)

@@ -121,10 +121,13 @@ class IdleOrder:
         """Return whether another process shares a queue with this one, and is not known to have stepped back."""
         return not self.queue_peers <= self._stepped_back
 
-    def has_working_substitute(self) -> bool:
-        """Return whether another process serves every queue of this one, and has announced that its jobs do not fail."""
-        working = self.queue_peers.intersection(self._announcements) - self._stepped_back
-        return any(self._any_serves(list(self._peers[id].groups), None) for id in working)
+    def has_peer_that_stepped_back(self) -> bool:
+        """Return whether a process that shares a queue with this one has stepped back."""
+        return not self.queue_peers.isdisjoint(self._stepped_back)
+
+    def is_substitute(self, id: str) -> bool:
+        """Return whether another process serves every queue of this one."""
+        return id in self.queue_peers and self._any_serves(list(self._peers[id].groups), None)
 
     def _find_processes_ahead(self, queue: str | None) -> list[str]:
         """

@@ -18,7 +18,7 @@ The idle order is only a hint. A process that has missed announcements acts earl
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Container, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 from uuid import UUID
 
@@ -40,7 +40,7 @@ OTHER_SUPERVISOR_SECONDS: Final = 0.075
 BUSY_AFTER_SECONDS: Final = 0.03  # A group counts as idle for this long into a job, so short jobs cost no notification.
 REJOIN_SECONDS: Final = 0.05  # the least time from announcing "busy" to announcing "idle", to limit notifications
 REJOIN_IF_LATE_SECONDS: Final = 5.0  # the least time from being reported as late to announcing "idle"
-FAILURE_NEWS_SECONDS: Final = 1.0  # the least time between announcements whose only news is a failure or a success
+REPORT_SECONDS: Final = 1.0  # the least time between announcements whose only news is how this process's jobs end
 STEP_ASIDE_SECONDS: Final = 0.01  # how long a busy process leaves a new job to peers that have announced nothing yet
 MAX_LATE_PEERS: Final = 100  # the most process ids to report as late, because a notification holds at most 8,000 bytes
 NEVER: Final = float("inf")
@@ -114,7 +114,8 @@ class Turns:
         self._busy_since: dict[int, float] = {}  # by group number
         self._may_announce_idle_at = 0.0  # when a group that was announced as busy may be announced as idle again
         self._announced_failures = 0
-        self._may_announce_failures_at = 0.0
+        self._has_claimed = False  # since the last announcement
+        self._may_report_at = 0.0
 
         # The next announcement also reports these two, to spare the other processes a useless wait or claim.
         # The processes that missed their turn to claim a notified job. The others stop waiting for them.
@@ -145,6 +146,8 @@ class Turns:
             self._on_reported_late()
         if id not in self.order.queue_peers:
             return  # The rest matters only if the sender is another process that shares a queue with this one.
+        if not steps_back and self.order.is_substitute(id):
+            self.step_back.see_others_work(time.monotonic())
         if emptied_position:
             self._drop_deferred_job(emptied_position)
         if needs_help:
@@ -209,7 +212,8 @@ class Turns:
     @property
     def claims_singly(self) -> bool:
         """Return whether to claim only one job for each head start, because a backlog can wait for another process."""
-        return self.steps_back and self.order.has_working_substitute()
+        is_behind = self.steps_back and self.order.has_peer_to_go_first()
+        return is_behind and self.step_back.are_others_working(time.monotonic())
 
     # --- deferred work ----------------------------------------------------------------------------------
 
@@ -284,6 +288,7 @@ class Turns:
         If one is a job that this process had deferred, the idle processes that should have claimed it first are *late*.
         The next announcement names them, so that no process waits for them again.
         """
+        self._has_claimed = True
         if not self._takes_turns or not self._acting_on:
             return
         for job in deliveries:
@@ -319,7 +324,7 @@ class Turns:
             number not in self.order.announced_idle and self._is_idle(number) for number in range(len(self._groups))
         )
 
-    def announce(self, backlogged: Container[QueueGroup]) -> float:
+    def announce(self, backlogged: Collection[QueueGroup]) -> float:
         """
         Tell the other processes if a group has become idle or busy. Return the seconds until the next call is due.
 
@@ -352,18 +357,24 @@ class Turns:
                     idle.append(number)
                     next_at = min(next_at, counts_as_busy_at)
         has_news = idle != self.order.announced_idle or bool(self._late_peers)
-        if self._takes_turns and self.step_back.failures != self._announced_failures:
-            if now >= self._may_announce_failures_at:
+        if self._takes_turns and self._has_report(is_backlogged=bool(backlogged)):
+            if now >= self._may_report_at:
                 has_news = True
-                self._may_announce_failures_at = now + FAILURE_NEWS_SECONDS
+                self._may_report_at = now + REPORT_SECONDS
             else:
-                next_at = min(next_at, self._may_announce_failures_at)
+                next_at = min(next_at, self._may_report_at)
         if has_news or (self._must_announce and self._takes_turns):
             self._send(idle, needs_help=needs_help)
         # The consumer must also wake when it is this process's turn to act on a deferred notification.
         for work in self._deferred:
             next_at = min(next_at, self._turn_at(work))
         return max(0.0, next_at - now)
+
+    def _has_report(self, *, is_backlogged: bool) -> bool:
+        """Return whether to report failures, a recovery, or work on a backlog that another process leaves to this one."""
+        if self.step_back.failures != self._announced_failures:
+            return True
+        return is_backlogged and self._has_claimed and self.order.has_peer_that_stepped_back()
 
     def before_claim(self) -> None:
         """Reset the busy time of idle groups, so that a series of short jobs does not count as one long one."""
@@ -401,7 +412,7 @@ class Turns:
         self.order.set_announced_idle(idle)
         self._late_peers = set()
         self._emptied_position = 0
-        self._must_announce = False
+        self._must_announce = self._has_claimed = False
         try:
             wake.notify([notification])
         except DatabaseError as error:  # A full notification queue must not keep this process from claiming.
