@@ -47,7 +47,7 @@ _JSON_ERRORS = (TypeError, ValueError, OverflowError, RecursionError)
 RESULT_SEPARATOR: Final = "\n"
 
 # A value that may be within this many bytes of the limit is still encoded, so that its error can give the exact size.
-_MARGIN_BYTES: Final = 64 * 1024
+_MARGIN_BYTES: Final = 2 * 1024 * 1024
 
 _is_limited: Final = ContextVar("pgbus_payload_is_limited", default=True)
 
