@@ -211,6 +211,7 @@ task_superseded = Signal()  # delivery
 task_timed_out = Signal()  # delivery, hard
 
 # A job expired and will not run, or not run again. `exc_info` is None unless a failed attempt has just ended the job.
+# The process of an enqueue that replaces the job also sends this signal.
 job_expired = Signal()  # delivery, traceback, exc_info
 
 # A job was cancelled while a worker had claimed it.
