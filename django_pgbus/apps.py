@@ -31,8 +31,6 @@ COMMANDS_THAT_REPORT_SETTINGS: Final = ("check", "makemigrations", "migrate", "p
 
 # The name of each alias's database before a test runner replaces it. The first `migrate` of the pgbus database clears this.
 _configured_names: dict[str, str] = {}
-# The aliases whose databases were empty when a test runner began to migrate them.
-_created_by_runner: set[str] = set()
 # The environment variable that tells the processes of `test --parallel` which test database their runner has reused.
 KEPT_DATABASE: Final = "PGBUS_KEPT_TEST_DATABASE"
 
@@ -102,8 +100,8 @@ def _before_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
     from django_pgbus.migrations import _base, _syncdb
     from django_pgbus.worker import under_test
 
-    if is_test_run() and using in _configured_names and under_test.was_never_migrated(using):
-        _created_by_runner.add(using)
+    if has_postgres() and using == database() and under_test.has_switched_database(using, _configured_names):
+        under_test.mark_if_new(using)
     _syncdb.before_tables(using)
     _base.prepare_rollback(plan or ())
 
@@ -127,26 +125,34 @@ def _after_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
             sequences.advance_all()  # This comes first, because the features insert rows.
         autodiscover()
         if plan is not None:
-            _reset_kept_test_database(using)
+            _reset_kept_test_database(using, plan)
             _store_release()
         for after_migrate in features.attributes("apps", "after_migrate"):
             after_migrate(using, is_flush=plan is None)
     under_test.export_test_databases()
 
 
-def _reset_kept_test_database(using: str) -> None:
+def _reset_kept_test_database(using: str, plan: Any) -> None:
     """
     When a test runner reuses a database, delete the declarations of earlier runs, which may be another branch's.
 
     TEST["NAME"] may name a database on which workers run, so this needs the mark that a runner gives a new database.
     """
+    from django_pgbus.log import logger
     from django_pgbus.worker import sql, under_test
 
     is_set_up = under_test.has_switched_database(using, _configured_names)
     _configured_names.clear()  # A `migrate` that a test runs itself is a deploy like any other.
-    if is_set_up and using in _created_by_runner:
-        sql.MARK_TEST_DATABASE.count()
-    elif is_set_up and sql.HAS_TEST_MARK.row().is_marked:
+    is_new = any(migration.app_label == "pgbus" and migration.initial for migration, _backwards in plan)
+    if not is_set_up or is_new:
+        return
+    if not sql.HAS_TEST_MARK.row().is_marked:
+        logger.warning(
+            "The database %s keeps its stored handlers, consumer groups and schedules, because no test runner is known to "
+            "have created it. If it is only for tests, let the runner create it again.",
+            connections[using].settings_dict["NAME"],
+        )
+    else:
         _delete_declarations(using)
         os.environ[KEPT_DATABASE] = connections[using].settings_dict["NAME"]
         connection_created.connect(_reset_kept_clone)  # A forked process does not run ready() again.

@@ -16,6 +16,7 @@ from django.db.migrations.recorder import MigrationRecorder
 
 from django_pgbus.conf import database_alias, get_settings
 from django_pgbus.conf import is_test_run as is_test_run
+from django_pgbus.worker import sql
 
 VARIABLE: Final = "PGBUS_DATABASES_UNDER_TEST"  # JSON: {alias: name of its test database}
 
@@ -49,11 +50,13 @@ def has_switched_database(alias: str, configured_names: Mapping[str, str]) -> bo
     return connected_to == expected and connected_to not in configured_names.values()
 
 
-def was_never_migrated(alias: str) -> bool:
-    """Return whether a database has neither the record of any migration nor the tables of pgbus, as when it is new."""
+def mark_if_new(alias: str) -> None:
+    """Mark the pgbus database as a test runner's if it has neither the record of any migration nor the tables of pgbus."""
     connection = connections[alias]
-    has_tables = "pgbus_messages" in connection.introspection.table_names()
-    return not has_tables and not MigrationRecorder(connection).applied_migrations()
+    recorder = MigrationRecorder(connection)
+    if not recorder.applied_migrations() and "pgbus_messages" not in connection.introspection.table_names():
+        recorder.ensure_schema()
+        sql.MARK_TEST_DATABASE.count()
 
 
 def check_test_can_start_worker() -> None:

@@ -27,7 +27,6 @@ EVERYTHING = (1, 1, ["in code", "run time"])
 @pytest.fixture(autouse=True)
 def _test_name(monkeypatch, db):
     sql.MARK_TEST_DATABASE.count()
-    monkeypatch.setattr(apps, "_created_by_runner", set())
     monkeypatch.setitem(connection.settings_dict["TEST"], "NAME", connection.settings_dict["NAME"])
     monkeypatch.setattr(apps, "_configured_names", {"default": "shop"})
     with mock.patch.dict(os.environ):
@@ -107,7 +106,7 @@ def test_they_are_kept_outside_a_test_run(monkeypatch):
 
 
 def remove_mark():
-    execute("COMMENT ON TABLE pgbus_releases IS NULL")
+    execute("COMMENT ON TABLE django_migrations IS NULL")
 
 
 def test_a_database_that_no_runner_has_created_keeps_them_and_gets_no_mark():
@@ -122,16 +121,18 @@ def test_a_database_that_only_has_the_name_of_a_clone_keeps_them():
     assert survivors(lambda: connect_to("_2")) == EVERYTHING
 
 
-def test_a_database_that_was_empty_gets_a_mark_which_survives_a_flush():
-    remove_mark()
-    execute("CREATE SCHEMA empty; SET LOCAL search_path = empty")
+def begin_to_migrate():
     emit_pre_migrate_signal(verbosity=0, interactive=False, db="default", plan=[])
-    execute("RESET search_path")
-    emit_post_migrate_signal(verbosity=0, interactive=False, db="default", plan=[])
-    execute("TRUNCATE pgbus_releases")
-    assert sql.HAS_TEST_MARK.row().is_marked
+    return sql.HAS_TEST_MARK.row().is_marked
 
 
-def test_a_database_that_lacks_only_pgbus_is_not_new():
-    execute("ALTER TABLE pgbus_messages RENAME TO moved")
-    assert not under_test.was_never_migrated("default")
+def test_an_empty_database_is_marked_before_its_first_migration():
+    execute("CREATE SCHEMA empty; SET LOCAL search_path = empty")
+    assert begin_to_migrate()
+
+
+@pytest.mark.parametrize("change", ["ALTER TABLE pgbus_messages RENAME TO moved", "DELETE FROM django_migrations"])
+def test_a_database_with_other_migrations_or_with_our_tables_is_not_new(change):
+    remove_mark()
+    execute(change)
+    assert not begin_to_migrate()
