@@ -42,24 +42,13 @@ def _event_unrouted(*, topic: str, event_id: Any, **kwargs: Any) -> None:
     if topic not in _warned_topics and len(_warned_topics) < MAX_WARNED_TOPICS:
         _warned_topics.add(topic)
         level = WARNING
-    if level == WARNING and (handler := _declared_handler(topic)):
-        logger.warning(
-            "Event %s on %s was not delivered: the handler %s matches, but its subscription is not stored. Run "
-            "`manage.py migrate` to store it for later events.",
-            *(event_id, topic, handler),
-        )
-        return
-    logger.log(level, "Event %s on %s was not delivered: no subscription matches.", event_id, topic)
-
-
-def _declared_handler(topic: str) -> str | None:
-    """Return the name of a handler that the project's code declares for this topic, or None."""
-    # Imported here, because every process loads this module at its start.
-    from django_pgbus.events.declarations import HANDLERS, covers
-    from django_pgbus.tasks.lookup import autodiscover
-
-    autodiscover(send_signal=False)  # A process that only publishes has not imported the handlers.
-    return next((name for name, one in HANDLERS.declared().items() if covers(one.terms, topic)), None)
+    # Looking for such a handler would import code that is meant for workers, in the middle of the caller's transaction.
+    logger.log(
+        level,
+        "Event %s on %s was not delivered: no subscription matches. If the project declares a handler for it, run "
+        "`manage.py migrate` to store the subscription.",
+        *(event_id, topic),
+    )
 
 
 @logs_signal(signals.event_failed)

@@ -13,6 +13,7 @@ from django_pgbus.events import log, processed_events, subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.models import Archived, Subscription
+from django_pgbus.tasks import lookup
 from tests.events.examples import nobody_subscribed, run_all, take  # noqa: F401
 from tests.support.queueing import COMMITTED
 
@@ -60,12 +61,13 @@ def test_the_event_is_skipped_quietly_once_the_first_job_is_deleted(warned):
     assert warned() == []
 
 
-def test_an_undelivered_event_names_the_handler_whose_subscription_is_missing(warned, monkeypatch):
+def test_an_undelivered_event_says_to_migrate_and_imports_no_handlers(warned, monkeypatch):
     monkeypatch.setattr(log, "_warned_topics", set())
     Subscription.objects.all().delete()
-    for topic in ("payment.captured", "payment.captured", "unheard.of"):
-        publish(topic)
-    assert [f"{__name__}.record" in text and "migrate" in text for text in warned()] == [True, False]
+    monkeypatch.setattr(lookup, "import_module", pytest.fail)
+    for _ in range(2):
+        publish("payment.captured")
+    assert ["migrate" in text for text in warned()] == [True]
 
 
 @pytest.mark.parametrize(
