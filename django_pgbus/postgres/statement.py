@@ -156,7 +156,7 @@ class _LongStatementCursor(RawCursor[Any]):
         return super().execute(text, [params[name] for name in names], **options)
 
 
-@lru_cache(maxsize=16)
+@lru_cache(maxsize=MAX_CURSORS)
 def _numbered(sql: str) -> tuple[str, list[str]]:
     """Return the SQL with $1, $2 and so on in place of its named placeholders, and the names in that order."""
     names = list(dict.fromkeys(filter(None, re.findall(r"%%|%\((\w+)\)s", sql))))
