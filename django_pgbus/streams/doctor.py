@@ -285,7 +285,8 @@ def _key_failures(known: list[StreamState]) -> Iterator[Finding]:
             Grade.WARN,
             "streams",
             text.removesuffix("."),
-            "Correct the function, or return None for an entry that needs no order. The worker's log has the traceback.",
+            "Correct the function, or return None for an entry that needs no order. The worker's log has the traceback. "
+            "The warning stays while an entry waits under the shared key.",
             failure.name,
         )
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import uuid
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 
 import pytest
 from django.db import connection
@@ -12,11 +13,11 @@ from django.db.models import F
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus.admin.streams.labels import stream_warnings
-from django_pgbus.models import ConsumerGroup, Cursor, KeyLease, RangeLease
+from django_pgbus.models import ConsumerGroup, Cursor, EntryException, KeyLease, RangeLease
 from django_pgbus.observability.mcp.tools import streams as mcp_streams
 from django_pgbus.reporting.health import health_report
 from django_pgbus.reporting.job_status import read_snapshot
-from django_pgbus.streams import doctor, groups, stats
+from django_pgbus.streams import doctor, groups, retry_entries, stats
 from django_pgbus.streams.consumers import SHARED_KEY, consumers
 from django_pgbus.streams.consuming import keys, leases
 from django_pgbus.streams.consuming.leases import SPLIT_AFTER_CLAIMS
@@ -139,14 +140,91 @@ def test_a_review_is_not_repeated_at_every_probe(django_assert_num_queries):
         review.run(*arguments)
 
 
-def test_the_report_stays_if_retention_has_removed_the_entry():
+def test_if_retention_has_removed_the_entry_the_report_ends_after_the_quiet_period(run):
     a_stream().append(NEW)
     a_group(key=old_field)
-    consume_stream("ledger")
+    run()
     execute(f"DELETE FROM pgbus_stream_{groups.find('ledger', 'totals').stream}")
     deploy(either_field)
-    consume_stream("ledger")
+    run()
     assert reports()
+    let_pass(keys.QUIET_PERIOD)
+    run()
+    assert not reports()
+
+
+handled = []
+
+
+def fails_if_bad(entry):
+    if entry.payload.get("bad"):
+        raise ValueError
+    handled.append(entry.position)
+
+
+def park(*payloads):
+    """Leave entries under the shared key, behind a first one whose handler has failed."""
+    handled.clear()
+    a_stream().append_many(list(payloads))
+    a_group(fails_if_bad, key=old_field, backoff=in_an_hour)
+    consume_stream("ledger", raise_failures=False)
+    assert len(failed(key=SHARED_KEY)) == len(payloads)
+
+
+def review_after_the_fix():
+    keys.FailureReview().run(deploy(either_field), groups.find("ledger", "totals"), Cursor.objects.get().key_failed_at)
+
+
+BAD = {"customer_id": 2, "bad": True}
+
+
+@pytest.mark.parametrize(("limit", "padding"), [(3, 0), (100, 1_040_000)], ids=["row limit", "byte limit"])
+def test_after_the_fix_waiting_entries_get_their_keys_before_a_new_entry_runs(run, monkeypatch, limit, padding):
+    monkeypatch.setattr(keys, "REVIEW_ENTRIES", limit)
+    large = NEW | {"padding": "x" * padding}
+    park(BAD, {"customer_id": 2}, {"customer_id": 3}, *[large] * 5, NEW)
+    deploy(either_field)
+    a_stream().append_many([NEW, {"customer_id": 2}])
+    run()
+    assert [position for position in handled if position != 3] == [4, 5, 6, 7, 8, 9, 10]
+    assert 3 in handled
+    assert [(one.position, one.key, one.attempts) for one in failed()] == [(1, "2", 1), (2, "2", 0), (11, "2", 0)]
+    assert not reports()
+
+
+def test_the_report_stays_while_an_entry_has_the_shared_key(run):
+    park({"bad": True}, NEW, NEW)
+    deploy(either_field)
+    run()
+    assert handled == [2, 3]
+    assert reports()
+    retry_entries.discard([one.id for one in failed()])
+    run()
+    assert not reports()
+
+
+def test_a_running_entry_gets_its_key_and_keeps_its_lease():
+    park(BAD, {"customer_id": 2}, NEW)
+    EntryException.objects.update(due_at=rows.now())
+    claim = partial(retry_entries.claim, groups.find("ledger", "totals"), limit=10, lease=30.0)
+    (running,) = claim(token=uuid.uuid4())
+    review_after_the_fix()
+    assert [one.position for one in claim(token=uuid.uuid4())] == [3]
+    assert retry_entries.done(running)
+    assert [one.position for one in claim(token=uuid.uuid4())] == [2]
+
+
+def test_entries_behind_a_range_with_the_shared_key_keep_that_key_and_the_report():
+    a_stream().append(NEW)
+    consumer = a_group(key=old_field)
+    group = abandoned_range()
+    keys.keys_of_range(consumer, leases.reclaim(group, worker=uuid.uuid4(), lease=30.0, token=uuid.uuid4()))
+    review_after_the_fix()
+    assert reports()
+    a_stream().append(NEW)
+    EntryException.objects.create(group_id=group.id, position=2, key=SHARED_KEY)
+    review_after_the_fix()
+    assert failed(key=SHARED_KEY)
 
 
 def test_removing_the_key_ends_the_report():

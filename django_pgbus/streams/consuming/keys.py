@@ -19,10 +19,12 @@ from django_pgbus.postgres.values import first_missing, storable
 from django_pgbus.streams import key_sql
 from django_pgbus.streams.consumers import SHARED_KEY, Consumer
 from django_pgbus.streams.consuming.calling import describe_failure, entry_of
-from django_pgbus.streams.consuming.leases import GroupId, Range, Row
+from django_pgbus.streams.consuming.leases import GroupId, Range, Row, loaded
 
 REVIEW_SECONDS: Final = 60.0
 QUIET_PERIOD: Final = timedelta(minutes=15)
+# For how many entries one step of a review calls the key function. Other groups wait for the step.
+REVIEW_ENTRIES: Final = 100
 
 
 @dataclass(slots=True)
@@ -97,30 +99,68 @@ def _try_key_function(consumer: Consumer, row: Row) -> tuple[str | None, BaseExc
 
 class FailureReview:
     """
-    Ends the report of a failed key function once it works again. It checks a group at first, and then once a minute.
+    Recovers from a failed key function once it works again. It checks a group at first, and then once a minute.
 
     A success for another entry proves nothing, because a function may fail only for some. So it must work for the entry
     for which it last failed. If the producer was corrected instead, it must not have failed for `QUIET_PERIOD`, and work
     for the last claimed entry.
+
+    The unfinished entries of the shared key then get their own keys, in steps. The report ends when none is left.
     """
 
     def __init__(self) -> None:
         self._due_at: dict[str, float] = {}
+        self._after: dict[str, int] = {}  # the position after which the next step continues
+        self._unfinished: set[str] = set()
+
+    def is_unfinished(self, consumer: Consumer) -> bool:
+        """Return whether `run()` has another step to do. Entries that are claimed before it could overtake others."""
+        return consumer.name in self._unfinished
 
     def run(self, consumer: Consumer, group: GroupId, failed_at: datetime | None) -> None:
-        """Review the failure that the group's probe has shown, if any. Locks: stream_cursors."""
-        now = time.monotonic()
-        if now < self._due_at.get(consumer.name, 0.0):
+        """Review the failure that the group's probe has shown, if any. Locks: stream_exceptions, stream_cursors."""
+        if time.monotonic() < self._due_at.get(consumer.name, 0.0):
             return
-        self._due_at[consumer.name] = now + REVIEW_SECONDS
-        if failed_at is not None and (consumer.key is None or _works_again(consumer, group)):
-            key_sql.CLEAR_KEY_FAILURE.count(group=group.id, failed_at=failed_at)
+        if failed_at is not None:
+            self._unfinished.add(consumer.name)
+            if consumer.key is None or _works_again(consumer, group):
+                if consumer.key is not None and self._replace_shared_key(consumer, group):
+                    return
+                key_sql.CLEAR_KEY_FAILURE.count(group=group.id, failed_at=failed_at, key=SHARED_KEY)
+        else:
+            self._after.pop(consumer.name, None)
+        self._unfinished.discard(consumer.name)
+        self._due_at[consumer.name] = time.monotonic() + REVIEW_SECONDS
+
+    def _replace_shared_key(self, consumer: Consumer, group: GroupId) -> bool:
+        """Give the next entries of the shared key their own keys. Return whether the function has worked for any."""
+        after = self._after.get(consumer.name, 0)
+        ids = dict(
+            key_sql.FIND_SHARED_ENTRIES.tuples(group=group.id, key=SHARED_KEY, after=after, limit=REVIEW_ENTRIES)
+        )
+        if not ids:
+            self._after.pop(consumer.name, None)
+            return False
+        rows, unloaded = loaded(key_sql.READ_POSITIONS.of(group.stream).tuples(positions=list(ids)))
+        own_keys = {}
+        with savepoint_per_query(database()):
+            for row in rows:
+                position, _, _ = row
+                key, error = _try_key_function(consumer, row)
+                if error is None:
+                    own_keys[ids[position]] = key
+        if own_keys:
+            key_sql.REPLACE_SHARED_KEY.count(ids=list(own_keys), keys=list(own_keys.values()), key=SHARED_KEY)
+        self._after[consumer.name] = unloaded[0] - 1 if unloaded else max(ids)
+        return bool(own_keys)
 
 
 def _works_again(consumer: Consumer, group: GroupId) -> bool:
     entry = key_sql.ENTRY_TO_TRY.of(group.stream).row(group=group.id, quiet=QUIET_PERIOD)
-    if entry is None:  # Retention has removed it.
+    if entry is None:  # The group has been deleted.
         return False
+    if entry.payload is None:  # Retention has removed it, so nothing is left to try.
+        return bool(entry.is_old)
     with savepoint_per_query(database()):
         _, error = _try_key_function(consumer, (entry.position, entry.appended_at, entry.payload))
     return error is None

@@ -323,7 +323,7 @@ class StreamLoop(ConnectedLoop):
                 self._back_off(runner, FIRST_BACKOFF_SECONDS if runner.busy else MAX_LOCKED_BACKOFF_SECONDS)
                 return False
         claims = self.may_claim and runner.group is not None and not runner.refused and not runner.paused
-        claims = claims and not runner.backs_off
+        claims = claims and not runner.backs_off and not self._key_failures.is_unfinished(runner.consumer)
         was_notified, runner.notified = runner.notified, False
         claimed = claims and self._claimer.claim(runner)
         # More entries may follow without a notification, unless this claim answered a producer that announces each one.
@@ -483,6 +483,9 @@ class StreamLoop(ConnectedLoop):
         runner.observe(row, now)
         assert runner.group is not None
         self._key_failures.run(runner.consumer, runner.group, row.key_failed_at)
+        if self._key_failures.is_unfinished(runner.consumer):
+            runner.on_result()  # Entries that waited for the shared key may have become claimable.
+            self._shared.next_probe = 0.0
         return runner.may_have_work
 
     def _apply_backoff(self, runner: GroupRunner, row: Any, now: float) -> None:
