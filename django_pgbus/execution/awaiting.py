@@ -5,9 +5,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
+import sys
+import threading
+import time
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
-from concurrent.futures import CancelledError, Executor, Future
+from concurrent.futures import CancelledError, Executor, Future, ThreadPoolExecutor
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from types import CoroutineType
@@ -159,9 +162,15 @@ class _Calls:
     holds_key: bool
     in_given_executors: set[Future[Any]] = field(default_factory=set)  # includes the thread of `sync_to_async()`
     in_default_executor: set[Future[Any]] = field(default_factory=set)  # recorded only if the run holds a key
+    is_closed: bool = False  # the run was stopped, and is giving up its key
+
+    def unfinished(self) -> list[Future[Any]]:
+        """Return the calls that exist now. An asyncio task that outlives the run may add more for ever."""
+        return [*self.in_given_executors.copy(), *self.in_default_executor.copy()]
 
 
 _calls: Final[ContextVar[_Calls | None]] = ContextVar("pgbus_sync_calls", default=None)
+_returned: Final[dict[aborting.LeasedWork, threading.Event]] = {}  # see `returned_runs()` and `stop_waiting()`
 
 
 def track(loop: asyncio.AbstractEventLoop) -> None:
@@ -173,6 +182,10 @@ def track(loop: asyncio.AbstractEventLoop) -> None:
     def run_in_executor(executor: Executor | None, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
         if (calls := _calls.get()) is None:
             return untracked(executor, func, *args)
+        if calls.is_closed and sys.exception() is None and not _is_lookup(loop, func):  # Cleanup code may go on.
+            refused = loop.create_future()
+            loop.call_soon(refused.cancel, "The job that submitted this call was stopped.")
+            return refused
         if executor is not None:
             return asyncio.wrap_future(_record(calls.in_given_executors, executor.submit(func, *args)), loop=loop)
         # Waiting for a hanging call can push the run past its hard time limit, which ends the process. Only a key is
@@ -218,24 +231,86 @@ async def with_its_calls(
 
     A run that holds a key waits for all of them. Any other async job waits for those of `wait_for_running()`. Other
     coroutines need no such wait, because their own thread runs their `sync_to_async()` calls.
+
+    Once the coroutine of a run with a key has returned, the timeout no longer stops its calls. If something has stopped
+    them, the block raises, so that the run does not succeed without their work.
     """
     within = scope.current()
     calls = _Calls(holds_key=aborting.excludes_others(held))
-    _calls.set(calls if calls.holds_key or is_async_job else None)
+    token = _calls.set(calls if calls.holds_key or is_async_job else None)
     if calls.holds_key:
         track(asyncio.get_running_loop())  # A coroutine that a sync function has returned has a loop of its own.
-    async with scope.stoppable(seconds):
+    async with scope.stoppable(seconds) as timer:
         try:
             yield
+        except BaseException:
+            await _end_calls(calls, within)
+            raise
+        else:
+            if calls.holds_key:
+                if timer is not None:
+                    timer.cancel()  # The calls are part of a success now.
+                await _complete_calls(held, calls, within)
+            else:
+                await _end_calls(calls, within, has_succeeded=not _is_stopped(within))
         finally:
-            if within is not None:
-                within.note_return()
-            # An asyncio task that outlives the run may add calls for ever, so take only those that exist now.
-            unfinished = [*calls.in_given_executors.copy(), *calls.in_default_executor.copy()]
-            if calls.in_given_executors:
-                await await_uncancelled(wait_for_running(calls.in_given_executors))
-            if calls.holds_key and unfinished:
-                await await_uncancelled(_wait_for_all(unfinished, within))
+            with contextlib.suppress(ValueError):  # The garbage collector closes a coroutine in another context.
+                _calls.reset(token)  # The worker's own calls, which report the outcome, must never be refused.
+
+
+async def _complete_calls(held: aborting.LeasedWork, calls: _Calls, within: scope.Scope | None) -> None:
+    """Wait for the calls of a run that holds a key and has returned. Raise if they are stopped instead."""
+    if unfinished := calls.unfinished():
+        await await_uncancelled(_wait_after_return(held, unfinished, within))
+    if within is None or not within.stopped:
+        return
+    await _end_calls(calls, within)
+    if unfinished and within.timed_out:
+        raise TaskTimeout("The timeout has stopped calls that the coroutine had left running in threads.")
+    if unfinished:
+        raise asyncio.CancelledError
+
+
+def _is_stopped(within: scope.Scope | None) -> bool:
+    return within is not None and within.stopped
+
+
+async def _wait_after_return(held: aborting.LeasedWork, calls: list[Future[Any]], within: scope.Scope | None) -> None:
+    """Wait until `calls` have ended, the run is stopped, or the worker is about to exit."""
+    is_exiting = _returned[held] = threading.Event()
+    try:
+        while not (all(call.done() for call in calls) or _is_stopped(within)):
+            if is_exiting.is_set():
+                # A loop that async_to_sync() has created would wait for its default executor before it closes.
+                asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor())
+                return
+            await asyncio.sleep(LEASE_POLL_SECONDS)
+    finally:
+        del _returned[held]
+
+
+def returned_runs() -> list[aborting.LeasedWork]:
+    """Return the runs whose coroutines have returned, and that only keep their keys for calls in threads. Thread-safe."""
+    return list(_returned.copy())
+
+
+def stop_waiting(held: aborting.LeasedWork) -> None:
+    """Let one of the `returned_runs()` succeed now, because the exit of the process will end its calls. Thread-safe."""
+    if (is_exiting := _returned.get(held)) is not None:
+        is_exiting.set()
+
+
+async def _end_calls(calls: _Calls, within: scope.Scope | None, *, has_succeeded: bool = False) -> None:
+    """Wait for the calls of a run that has failed, was stopped or holds no key."""
+    if within is not None and not has_succeeded:
+        within.note_failure()
+    unfinished = calls.unfinished()
+    if calls.in_given_executors:
+        await await_uncancelled(wait_for_running(calls.in_given_executors))
+    if calls.holds_key and unfinished:
+        await await_uncancelled(_wait_for_all(unfinished, within))
+    if calls.holds_key and _is_stopped(within):
+        await await_uncancelled(_wait_for_later_calls(calls))
 
 
 async def _wait_for_all(calls: list[Future[Any]], within: scope.Scope | None) -> None:
@@ -247,6 +322,19 @@ async def _wait_for_all(calls: list[Future[Any]], within: scope.Scope | None) ->
             await within.afinish()
         else:
             await asyncio.sleep(LEASE_POLL_SECONDS)
+
+
+async def _wait_for_later_calls(calls: _Calls) -> None:
+    """Let a stopped run's asyncio tasks, such as a shielded one, make their next calls. Refuse those that come later."""
+    # Some tasks add calls for ever, and must not push the run past its hard time limit.
+    refuse_at = time.monotonic() + timeouts.HARD_MARGIN_SECONDS / 2
+    while True:
+        awaited = calls.unfinished()
+        await asyncio.sleep(LEASE_POLL_SECONDS)  # A task whose call has just ended needs a turn to make the next.
+        if not (awaited or calls.unfinished()) or time.monotonic() >= refuse_at:
+            break
+    calls.is_closed = True
+    await _wait_for_all(calls.unfinished(), None)
 
 
 async def wait_for_running(calls: Iterable[Future[Any]]) -> None:

@@ -60,7 +60,7 @@ class Scope:
         self.stopped = False
         self.stopped_at: float | None = None  # the monotonic time of the first stop
         self.timed_out = False  # the job's coroutine has reached its timeout
-        self.has_returned = False  # the job's coroutine has ended, but its calls in threads may go on
+        self.has_failed = False  # the job's coroutine has ended without success, but its calls in threads may go on
         self.held: LeasedWork | None = None  # set for a run that is interrupted if it loses its lease
         self.finished = False  # the job was stopped, and its function has returned
         self.closed = False
@@ -96,9 +96,9 @@ class Scope:
         self.timed_out = True
         self.stop()
 
-    def note_return(self) -> None:
-        """Record that the job's coroutine has ended. After a timeout, also terminate what its calls have started since."""
-        self.has_returned = True
+    def note_failure(self) -> None:
+        """Record that the job's coroutine has failed. After a timeout, also terminate what its calls have started since."""
+        self.has_failed = True
         if self.timed_out:
             self.stop(again=True)
 
@@ -251,19 +251,19 @@ def finish() -> None:
 
 
 @contextlib.asynccontextmanager
-async def stoppable(seconds: float | None) -> AsyncIterator[None]:
+async def stoppable(seconds: float | None) -> AsyncIterator[asyncio.TimerHandle | None]:
     """
-    Stop the subprocesses and SQL statements of an async job after `seconds`.
+    Stop the subprocesses and SQL statements of an async job after `seconds`, unless the block cancels the timer.
 
     If the job was stopped, leaving the block waits until they have ended.
     """
     if (scope := current()) is None:
-        yield
+        yield None
         return
     timer = None if seconds is None else asyncio.get_running_loop().call_later(seconds, scope.time_out)
-    scope.stoppable, scope.has_returned = True, False
+    scope.stoppable, scope.has_failed = True, False
     try:
-        yield
+        yield timer
     finally:
         scope.stoppable = False
         if timer is not None:

@@ -63,7 +63,7 @@ def _raise_if_job_stopped(scope: Scope) -> None:
         raise CancelledError("The job that submitted this call was stopped.")
     if thread_state.query_guard is not None:
         thread_state.query_guard()
-        if scope.timed_out and scope.has_returned and _is_abandoned_work(scope):
+        if scope.timed_out and scope.has_failed and _is_abandoned_work(scope):
             raise TaskTimeout("The coroutine that made this call has timed out.")
 
 

@@ -20,6 +20,7 @@ import uuid
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import accumulate
+from logging import WARNING
 from typing import Any, Final
 
 from django_pgbus import signals
@@ -27,6 +28,7 @@ from django_pgbus.brokers.inbox.loop import InboxLoop
 from django_pgbus.conf import PROCESS, get_settings
 from django_pgbus.events import names as event_names
 from django_pgbus.events import subscriptions
+from django_pgbus.execution import awaiting
 from django_pgbus.execution.aborting import LeasedWork as Leased
 from django_pgbus.execution.executor import Executor, Outcome
 from django_pgbus.execution.outcomes import Committed, is_failure
@@ -37,6 +39,7 @@ from django_pgbus.isolation import interception, kept_sessions
 from django_pgbus.isolation.thread_health import ThreadHealth
 from django_pgbus.joblogs import capturing
 from django_pgbus.jobs.outcomes import Rescheduled, Success
+from django_pgbus.log import log_without_signal
 from django_pgbus.plugins.loops import Loop, Outage
 from django_pgbus.postgres import idle_transactions
 from django_pgbus.postgres.listen import Calm
@@ -428,6 +431,9 @@ class WorkerProcess:
         if self._held and code != HARD_TIMEOUT:
             self._cancel_async()
         flushed_by = time.monotonic() + FLUSH_TIMEOUT_SECONDS
+        if leaves_calls := self._end_returned_runs(flushed_by):
+            stuck = next(iter(self._watch.stuck()), stuck)
+            code = RECYCLE if code == HARD_TIMEOUT and not self._busy() else code
         self._completer.flush(flushed_by)
         self._stream_loop.flush(flushed_by)
         self._await_children(FLUSH_SECONDS if self._busy() or code == THREAD_FAILED else EXIT_SECONDS + 1)
@@ -441,7 +447,13 @@ class WorkerProcess:
         has_failed = (
             self._failures() or self._broken_modules.unrun_jobs or self._thread_troubles or self._lacks_children()
         )
-        return SOME_FAILED if code == DONE and self._plan.burst and has_failed else code
+        code = SOME_FAILED if code == DONE and self._plan.burst and has_failed else code
+        if (
+            leaves_calls and self._supervised
+        ):  # A normal exit would wait for the calls, which no longer have their keys.
+            self._reporter.leaving(code)
+            exit_now(code)
+        return code
 
     def _wait_for_jobs(self, *, is_recycled: bool) -> Leased | None:
         """
@@ -472,6 +484,30 @@ class WorkerProcess:
             ):
                 return min(stuck, key=stuck.__getitem__, default=None)
             self._shutdown.wait(0.05 if self._busy() else 0.005)
+
+    def _end_returned_runs(self, deadline: float) -> bool:
+        """
+        Store the success of the runs that only wait for calls in threads, and return whether there were any.
+
+        That frees their keys, so it must come just before the exit, which ends the calls.
+        """
+        if not (runs := awaiting.returned_runs()):
+            return False
+        jobs = {one for one in runs if isinstance(one, Delivery)}
+        other_handlers = self._stream_loop.busy - (len(runs) - len(jobs))
+        for run in runs:
+            awaiting.stop_waiting(run)
+            message = (
+                "%(label)s has returned, but the worker process is exiting before its calls in threads have ended."
+            )
+            label = f"Job {run.id} ({run.task})" if isinstance(run, Delivery) else "A stream handler"
+            log_without_signal("calls_abandoned", WARNING, message, label=label)
+        while time.monotonic() < deadline and (
+            jobs.intersection(self._held.all()) or self._stream_loop.busy > other_handlers
+        ):
+            self._watch.delay_kill(time.monotonic())
+            self._shutdown.wait(0.005)
+        return True
 
     def _stranded_jobs(self) -> set[Delivery]:
         """Return the jobs that are not worth waiting for, because the thread that would end them may be dead."""
@@ -507,14 +543,16 @@ class WorkerProcess:
         return bool(self._held) or bool(self._stream_loop.busy)
 
     def _cancel_async(self) -> None:
-        """Cancel the async jobs and wait for them. Jobs that stop without an outcome are requeued."""
+        """Cancel the async jobs that have not returned, and wait for them. Those without an outcome are requeued."""
+        returned = awaiting.returned_runs()
         for delivery in self._held.all():
             delivery.hand_back = True
         for group in self._groups:
-            group.coroutines.cancel_all()
+            group.coroutines.cancel_all(except_for=returned)
         deadline = time.monotonic() + FLUSH_TIMEOUT_SECONDS
         pools = [group.coroutines for group in self._groups if not group.coroutines.event_loop.health.is_dead]
-        while any(pool.pending for pool in pools) and time.monotonic() < deadline:
+        spared = sum(isinstance(one, Delivery) for one in returned)
+        while sum(pool.pending for pool in pools) > spared and time.monotonic() < deadline:
             self._shutdown.wait(0.02)
 
     def _exit_immediately(self, code: int, stuck: Leased | None) -> None:

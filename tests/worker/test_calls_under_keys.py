@@ -3,18 +3,25 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import socket
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from django.db import connection
 
 from django_pgbus import task
+from django_pgbus.execution import timeouts
 from django_pgbus.execution.executor import Requeued
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.outcomes import Success
+from tests.support.queueing import COMMITTED
 from tests.support.waiting import TIMEOUT_SECONDS, until
 from tests.worker.coroutines import CoroutineDeliveryFactory, outcomes, pool  # noqa: F401
+
+SHORT_SECONDS = 0.2
 
 inside, gate, submitted = threading.Event(), threading.Event(), threading.Event()
 made = []
@@ -104,4 +111,111 @@ def test_a_stopped_run_with_a_key_drops_its_queued_call(pool, outcomes, executor
     until(lambda: outcomes, seconds=TIMEOUT_SECONDS / 2)
     gate.set()
     executor.submit(int).result(TIMEOUT_SECONDS)
+    assert (type(outcomes[0]), made) == (Requeued, [])
+
+
+def after_the_timeout(pool):  # noqa: F811
+    """Return once the event loop has run the timers of a job that has started."""
+    asyncio.run_coroutine_threadsafe(asyncio.sleep(SHORT_SECONDS * 2), pool.event_loop.start()).result(TIMEOUT_SECONDS)
+
+
+def queries_later():
+    waits()
+    try:
+        with connection.cursor() as cursor:
+            cursor.execute("SELECT 1")
+        made.append("query")
+    finally:
+        connection.close()
+
+
+@task(timeout=SHORT_SECONDS)
+async def leaves_a_query(number):
+    asyncio.get_running_loop().run_in_executor(None, queries_later)
+
+
+@task(timeout=SHORT_SECONDS)
+async def leaves_a_query_in_its_executor(number):
+    asyncio.get_running_loop().run_in_executor(executor := ThreadPoolExecutor(1), queries_later)
+    executor.shutdown(wait=False)
+    inside.wait(TIMEOUT_SECONDS)
+
+
+@COMMITTED
+@pytest.mark.parametrize(("function", "holds_key"), [(leaves_a_query, True), (leaves_a_query_in_its_executor, False)])
+def test_the_timeout_spares_the_queries_of_a_coroutine_that_has_returned(pool, outcomes, function, holds_key):  # noqa: F811
+    started(pool, function, holds_key=holds_key)
+    assert inside.wait(TIMEOUT_SECONDS)
+    after_the_timeout(pool)
+    gate.set()
+    until(lambda: outcomes)
+    assert (type(outcomes[0]), made) == (Success, ["query"])
+
+
+@task(timeout=SHORT_SECONDS)
+async def swallows_its_timeout(number):
+    with contextlib.suppress(asyncio.CancelledError):
+        await asyncio.to_thread(queries_later)
+
+
+@COMMITTED
+def test_a_run_whose_call_was_stopped_does_not_succeed(pool, outcomes):  # noqa: F811
+    started(pool, swallows_its_timeout, holds_key=True)
+    assert inside.wait(TIMEOUT_SECONDS)
+    after_the_timeout(pool)
+    gate.set()
+    until(lambda: outcomes)
     assert made == []
+    assert "TaskTimeout" in outcomes[0].error
+
+
+def slow_step(name):
+    time.sleep(SHORT_SECONDS)
+    made.append(name)
+
+
+@task
+async def shields_its_steps(number):
+    async def steps():
+        try:
+            await asyncio.to_thread(waits)
+            await asyncio.to_thread(slow_step, "second")
+        finally:
+            await asyncio.to_thread(slow_step, "cleanup")
+
+    try:
+        await asyncio.shield(steps())
+    finally:
+        gate.set()
+
+
+def test_a_stopped_run_with_a_key_waits_for_its_shielded_steps(pool, outcomes):  # noqa: F811
+    job = started(pool, shields_its_steps, holds_key=True)
+    assert inside.wait(TIMEOUT_SECONDS)
+    hand_back(pool, job)
+    until(lambda: outcomes)
+    assert made == ["second", "cleanup"]
+
+
+@task
+async def shields_endless_steps(number):
+    async def steps():
+        try:
+            while True:
+                await asyncio.to_thread(waits)
+        finally:
+            await asyncio.to_thread(made.append, "cleanup")
+
+    try:
+        await asyncio.shield(steps())
+    finally:
+        gate.set()
+
+
+def test_endless_steps_of_a_stopped_run_are_refused_but_can_clean_up(pool, outcomes, monkeypatch):  # noqa: F811
+    monkeypatch.setattr(timeouts, "HARD_MARGIN_SECONDS", SHORT_SECONDS)
+    job = started(pool, shields_endless_steps, holds_key=True)
+    assert inside.wait(TIMEOUT_SECONDS)
+    hand_back(pool, job)
+    until(lambda: outcomes and made)
+    assert (type(outcomes[0]), made) == (Requeued, ["cleanup"])

@@ -7,7 +7,7 @@ import contextlib
 import threading
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Container, Sequence
 from typing import Any, Final
 
 from django_pgbus.execution.scope import Scope, of_async_job
@@ -91,17 +91,18 @@ class CoroutinePool:
         """Cancel a job unless it has already ended. Thread-safe."""
         self._call_in_loop(self._cancel, delivery)
 
-    def cancel_all(self) -> None:
-        """Cancel all running jobs. Thread-safe."""
-        self._call_in_loop(self._cancel_each)
+    def cancel_all(self, except_for: Container[object] = ()) -> None:
+        """Cancel the running jobs. Thread-safe."""
+        self._call_in_loop(self._cancel_each, except_for)
 
     def _call_in_loop(self, function: Callable[..., None], *args: Any) -> None:
         if self._loop is not None and not self._loop.is_closed():
             self._loop.call_soon_threadsafe(function, *args)
 
-    def _cancel_each(self) -> None:
+    def _cancel_each(self, except_for: Container[object]) -> None:
         for delivery in list(self._tasks):
-            self._cancel(delivery)
+            if delivery not in except_for:
+                self._cancel(delivery)
 
     def _cancel(self, delivery: Delivery) -> None:
         if (task := self._tasks.get(delivery)) and self._loop is not None:
