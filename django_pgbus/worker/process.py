@@ -448,9 +448,8 @@ class WorkerProcess:
             self._failures() or self._broken_modules.unrun_jobs or self._thread_troubles or self._lacks_children()
         )
         code = SOME_FAILED if code == DONE and self._plan.burst and has_failed else code
-        if (
-            leaves_calls and self._supervised
-        ):  # A normal exit would wait for the calls, which no longer have their keys.
+        # A normal exit would wait for the calls, which no longer have their keys.
+        if leaves_calls and self._supervised:
             self._reporter.leaving(code)
             exit_now(code)
         return code
