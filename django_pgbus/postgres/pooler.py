@@ -44,7 +44,8 @@ class LocalSettingsWrapper:
             for name, value in settings.items()
             if name not in SKIPPED_SETTINGS
         }
-        self._text = "".join(f"SET LOCAL {name} = '{value}';\n" for name, value in self._settings.items())
+        # The text is kept short, because psycopg caches only statements of a limited length.
+        self._text = "".join(f"SET LOCAL {name}={_literal(value)};" for name, value in self._settings.items())
 
     def __call__(self, execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001
         """Execute the settings and the statement, and advance the cursor to the statement's result."""
@@ -55,6 +56,10 @@ class LocalSettingsWrapper:
         while cursor.nextset():
             pass
         return result
+
+
+def _literal(value: str) -> str:
+    return value if value.isalpha() or value.isdigit() else f"'{value}'"
 
 
 def pooler_wrapper(connection: Any) -> LocalSettingsWrapper | None:
