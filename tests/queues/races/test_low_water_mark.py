@@ -201,7 +201,7 @@ def test_a_bound_by_the_snapshots_xmax_would_lose_a_message(line, monkeypatch):
         return passed and id not in [delivery.id for delivery in claim(line)]
 
     # Any other transaction that ends meanwhile, such as autovacuum's, hides the loss.
-    lost = any(loses_it() for _ in range(30))
+    lost = any(loses_it() for _ in range(300))
     if not lost and os.environ.get("DATABASE_URL"):
         pytest.skip("other clients of this server keep ending transactions")
     assert lost
