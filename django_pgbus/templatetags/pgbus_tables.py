@@ -1,9 +1,10 @@
-"""The template tag that lets a table be shown as one card per row on a narrow screen."""
+"""The template tags of lists: the toolbar, and tables that are shown as one card per row on a narrow screen."""
 
 from __future__ import annotations
 
 import re
 from html import unescape
+from typing import Any
 
 from django import template
 from django.utils.html import escape, format_html
@@ -20,6 +21,14 @@ CELL = re.compile(r"<(t[dh])\b([^>]*)>")
 COLSPAN = re.compile(r'\bcolspan="(\d+)"')
 SELECT_ALL = re.compile(r'<input\b[^>]*\bid="action-toggle"[^>]*>')
 NOT_A_LABEL = re.compile(r'<span class="sortpriority".*?</span>|<[^>]*>', re.DOTALL)
+
+
+@register.simple_block_tag(takes_context=True)
+def pgbus_toolbar(context: template.Context, content: str, **options: Any) -> SafeString:
+    """Render the toolbar with the enclosed links and buttons. `toolbar.html` describes the options."""
+    assert context.template is not None
+    with context.push(bar={**options, "content": SafeString(content.strip())}):
+        return context.template.engine.get_template("admin/pgbus/toolbar.html").render(context)
 
 
 @register.simple_block_tag
