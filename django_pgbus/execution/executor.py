@@ -140,6 +140,7 @@ class Executor:
             return skipped
         threads.job_began(run.delivery)
         try:
+            threads.move_to_task(run.delivery)
             with tracing.running_delivery(run.delivery) if tracing.hooks else _UNTRACED as trace:
                 run.runnable.enter(run.call)
                 try:
@@ -421,12 +422,16 @@ class Executor:
         remaining = None if timeout is None else max(0.0, run.call.began + timeout - time.monotonic())
 
         async def awaited() -> Any:
+            threads.move_to_task(run.delivery)
             async with awaiting.with_its_calls(run.delivery, remaining):
                 with_steps = awaiting.await_with_steps(run.delivery, coroutine)
                 return await await_with_timeout(remaining, with_steps, declared=timeout)
 
         with self._watch.awaiting(run.delivery, remaining, self._on_armed), aborting_queries(run.delivery):
-            return async_to_sync(await_while_leased)(run.delivery, awaited())
+            try:
+                return async_to_sync(await_while_leased)(run.delivery, awaited())
+            finally:
+                threads.job_began(run.delivery)  # The rest of the run is in this thread again.
 
     def _run_transactional(self, run: JobRun) -> Outcome:
         """

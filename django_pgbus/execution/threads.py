@@ -11,6 +11,7 @@ A child of the process pool has only one job, and installs only the wrappers tha
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 import sys
 import threading
@@ -35,6 +36,14 @@ class _Origin(NamedTuple):
 
     job: Delivery
     in_daemon: bool = False  # the work is that of a daemon thread, or was handed on by one
+
+
+class Runner(NamedTuple):
+    """What runs a job's code. For a coroutine, `thread` is that of its event loop, and `scope` lists its other threads."""
+
+    thread: int
+    task: asyncio.Task[Any] | None = None
+    scope: scope.Scope | None = None
 
 
 class _ThisThread(threading.local):
@@ -87,7 +96,7 @@ class PoolCall:
 _this_thread: Final = _ThisThread()
 # A context variable, because one thread can run an event loop for several jobs.
 _inherited: Final[ContextVar[_Origin | None]] = ContextVar("pgbus_origin", default=None)
-_running: Final[set[Delivery]] = set()
+_running: Final[dict[Delivery, Runner]] = {}
 _helpers: Final[dict[Delivery, set[weakref.ref[Any]]]] = {}  # the threads and futures of running jobs
 # The failed pool calls whose errors a job has read, until its workflow takes them. One per parent call is enough.
 _read_errors: Final[dict[Delivery, dict[PoolCall | None, PoolCall]]] = {}
@@ -102,14 +111,25 @@ def install() -> None:
 
 
 def job_began(job: Delivery) -> None:
-    """Record that this process has begun to run `job`."""
-    _running.add(job)
+    """Record that this thread has begun to run `job`."""
+    _running[job] = Runner(threading.get_ident())
+
+
+def runner_of(job: Delivery) -> Runner | None:
+    """Return what runs `job`, or None if it is not running in this process."""
+    return _running.get(job)
+
+
+def move_to_task(job: Delivery) -> None:
+    """Record that the calling asyncio task runs `job` from now on, unless the job has ended."""
+    if job in _running:
+        _running[job] = Runner(threading.get_ident(), asyncio.current_task(), scope.current())
 
 
 def job_ended(job: Delivery) -> None:
     """Record that the run of `job` has ended."""
     _last_ended.append(job.token)
-    _running.discard(job)
+    _running.pop(job, None)
     _helpers.pop(job, None)
     _read_errors.pop(job, None)
 

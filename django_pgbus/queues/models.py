@@ -139,6 +139,8 @@ class Message(Work):
     ready_at = models.DateTimeField(_("ready since"), db_default=ClockTimestamp())
     claimed_at = models.DateTimeField(_("claimed at"), null=True)
     worker = models.UUIDField(_("worker"), null=True)
+    # Where a long job is. It may be left from an earlier claim, so read it through `queues/stacks.py`.
+    stack = models.JSONField(null=True, editable=False)
 
     class Meta:
         db_table = "pgbus_messages"

@@ -17,7 +17,7 @@ from functools import cached_property
 from typing import Any, Final
 from uuid import UUID
 
-from django.utils.translation import gettext
+from django.utils.translation import gettext, gettext_lazy
 
 from django_pgbus.batches import stats as batch_stats
 from django_pgbus.batches.stats import BatchStats
@@ -31,6 +31,7 @@ from django_pgbus.jobs import stats as job_stats
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.progress import reporting
 from django_pgbus.progress.reporting import JobProgress
+from django_pgbus.queues import stacks
 from django_pgbus.reporting import external, job_status, sql
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot
 from django_pgbus.reporting.keys import masked_jobs
@@ -57,6 +58,9 @@ MAX_LISTED_BYTES: Final = 2_000
 MAX_SECRET_BYTES: Final = 256 * 1024  # the most bytes of sensitive step values that are searched for in other values
 EVERY_STEP: Final = SensitiveSteps.of(["step:*"])
 MAX_NEIGHBOURS: Final = 20  # the links of a chain that are listed on each side of the job
+UNKNOWN_PLACE: Final = gettext_lazy(
+    "The place is unknown. A worker cannot see it in a child of the process pool, or on Python without the GIL."
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -198,6 +202,11 @@ class JobView(Contents):
         """Return the progress that the job last reported, if any."""
         reported = reporting.read([self.job.id]).get(self.job.id)
         return reported and replace(reported, message=self.text(reported.message))
+
+    @cached_property
+    def stack(self) -> stacks.Stack | None:
+        """Return where the job is, if it has been running for long."""
+        return stacks.read(self.job.id) if getattr(self.job, "leased_until", None) else None
 
     @cached_property
     def _result(self) -> external.Result:

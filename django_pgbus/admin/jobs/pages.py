@@ -21,6 +21,7 @@ from django_pgbus.jobs.stats import DELAYED, DONE, MESSAGES, discard_reason
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import Archived, Delayed
 from django_pgbus.reporting import duplicates, job_status
+from django_pgbus.reporting.job import UNKNOWN_PLACE
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind
 
 TASK_FIELDSET: Final[Any] = (_("Task"), {"fields": ("arguments",)})
@@ -52,6 +53,14 @@ class MessageAdmin(AllJobsAdmin):
             waits = job.leased_until is None
             job.ahead = stats.ahead(job.queue, job.priority, job.suspect, job.position) if waits else None
         return job
+
+    def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
+        """Add where a long job is."""
+        super().extend_detail_context(request, context)
+        job = context["original"]
+        if stack := job.view.stack:
+            since = job_labels.since(stack.since, job.situation.pauses.now)
+            context |= {"pgbus_stack": stack, "pgbus_stack_since": since, "pgbus_unknown_place": UNKNOWN_PLACE}
 
     @admin.display(description=_("suspect"))
     def suspicion(self, obj: Any) -> str:

@@ -11,13 +11,13 @@ from uuid import UUID
 
 import django_pgbus
 from django_pgbus import signals
-from django_pgbus.execution import shortages
+from django_pgbus.execution import sampling, shortages
 from django_pgbus.jobs import hooks
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.own_connection import PIN_PLANS, STATEMENT_TIMEOUT
 from django_pgbus.postgres.stall_detection import STALL_SECONDS
-from django_pgbus.queues import leases, requirements
+from django_pgbus.queues import leases, requirements, stacks
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.releases import own
@@ -29,7 +29,8 @@ LEADER_ROLE = "dispatcher"
 
 class HeartbeatLoop(ConnectedLoop):
     """
-    Each heartbeat renews all job leases in one statement and updates the worker row in another.
+    Each heartbeat renews all job leases in one statement and updates the worker row in another. A third stores the
+    stacks of long jobs, if any has changed.
 
     A job whose lease has not been renewed for one lease period is treated as superseded (lost to another worker), because a
     process that cannot reach the database cannot know whether another worker has claimed it. The period is measured on the
@@ -119,6 +120,7 @@ class HeartbeatLoop(ConnectedLoop):
         # setting `alive`, which that loop checks.
         if self.is_dispatcher and not was_dispatcher:
             self._on_elected()
+        self._store_stacks()
         return began + self._plan.beat - time.monotonic()
 
     def stand_in(self) -> None:
@@ -215,6 +217,15 @@ class HeartbeatLoop(ConnectedLoop):
             self.is_dispatcher = row.is_dispatcher
         if self.is_dispatcher and not was_dispatcher:
             signals.elected.send_robust(sender=type(self), worker=self._worker)
+
+    def _store_stacks(self) -> None:
+        """Record where the long jobs are. A failure must not count as a missed heartbeat, which would stop the claims."""
+        try:
+            stacks.store(sampling.sample(self._held.all(), self._plan.lease), str(self._worker))
+        except Exception as error:
+            if is_connection_loss(error):
+                raise
+            signals.report_error("recording of the stacks of long jobs", error)
 
     def _expire_unconfirmed(self) -> None:
         lease = self._plan.lease

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Final
 
 from django_pgbus.exceptions import TaskTimeout, WorkerLost
-from django_pgbus.execution import scope
+from django_pgbus.execution import sampling, scope
 from django_pgbus.execution.executor import JobRun, Outcome, Requeued
 from django_pgbus.execution.outcomes import outcome_if_skipped
 from django_pgbus.execution.runnable import Runnable, known
@@ -93,6 +93,7 @@ class ChildGroup(QueueGroup):
         if delivery.draining:  # The children are exiting, so each job of the buffer would start a new one.
             return Requeued(delivery=delivery, ran_for=0.0)
         try:
+            sampling.in_children.add(delivery)
             ended = self.children.run(delivery, runnable.policy, partial(self._begin, delivery, runnable))
         except NotStarted as error:
             self._undo_begin(delivery)
@@ -101,6 +102,8 @@ class ChildGroup(QueueGroup):
                 return self._back_off(JobRun.unprepared(self._executor, delivery), "start of a child", error)
             self._backoff_until = float("inf")  # This process is about to be replaced.
             ended = None
+        finally:
+            sampling.in_children.discard(delivery)
         if ended is None:  # An idle child may have died before it read the job.
             self._undo_begin(delivery)
         if isinstance(ended, WorkerLost | TaskTimeout):
