@@ -97,7 +97,8 @@ class Pause(QueueAction):
                 raise RefusedError(gettext("Nothing was changed: the end must be in the future."), invalid=True)
             named = {"queue": found, "time": formatting.timestamp(after.until)}
             if changed := before is None or before.until != after.until:
-                entry = gettext("Paused until %(time)s.") % named if after.until else gettext("Paused.")
+                end = {"time": formatting.dated_timestamp(after.until)}
+                entry = gettext("Paused until %(time)s.") % end if after.until else gettext("Paused.")
                 log(apps.get_model("pgbus", "QueueState")(queue=found), entry)
         if not changed:
             text = gettext("Nothing was changed: queue %(queue)s was already paused.")

@@ -313,22 +313,52 @@ RATES = Statement(
     """
 )
 
-# Compute each queue's runs per second from the rows that are not merged yet. Ten seconds follow a drain closely, but hold
-# too few runs of a quiet queue.
-CURRENT_RATES = Statement(
-    sql="""
+
+def _per_second(column: str) -> str:
+    """Return the current rate of `column`. Ten seconds follow a drain closely, but hold too few runs of a quiet queue."""
+    return f"""coalesce(
+               CASE WHEN sum({column}) FILTER (WHERE is_current) < 30 THEN sum({column}) FILTER (WHERE is_current) / 60
+                    ELSE sum({column}) FILTER (WHERE is_current AND age < interval '10 seconds') / 10
+               END, 0)::float8"""
+
+
+# Compute each queue's runs and successes per second, from the rows that are not merged yet. `failing` looks further back,
+# because the pauses between retries grow. It is true if no run has succeeded for a minute, and one has failed since.
+PACES = Statement(
+    sql=f"""
     SELECT queue,
-           CASE WHEN sum(runs) < 30 THEN sum(runs) / 60
-                ELSE coalesce(sum(runs) FILTER (WHERE bucket > statement_timestamp() - interval '10 seconds'), 0) / 10
-           END::float8 AS rate
+           {_per_second("runs")} AS runs,
+           {_per_second("succeeded")} AS succeeded,
+           sum(failures) > 0 AND coalesce(
+               min(age) FILTER (WHERE succeeded > 0) > greatest(min(age) FILTER (WHERE failures > 0), interval '1 minute'),
+               true) AS failing,
+           bool_or(is_current) AS is_current
     FROM (
-        SELECT queue, bucket, succeeded + failed + dead + snoozed AS runs
+        SELECT queue, succeeded, failed + dead AS failures, succeeded + failed + dead + snoozed AS runs,
+               statement_timestamp() - bucket AS age,
+               resolution = 'raw' AND bucket > statement_timestamp() - interval '1 minute' AS is_current
         FROM pgbus_run_counts
-        WHERE resolution = 'raw' AND bucket > statement_timestamp() - interval '1 minute'
+        WHERE resolution IN ('raw', 'minute') AND bucket > statement_timestamp() - interval '5 minutes'
     ) AS recent
     GROUP BY queue
     ORDER BY queue
     LIMIT %(most)s::int
+    """
+)
+
+# Compute the all-time average run time of some tasks. As in `TOTALS`, the 'raw' rows are not part of the totals yet.
+USUAL_SECONDS = Statement(
+    sql="""
+    SELECT task, sum(run_seconds) / sum(runs)::float8 AS seconds
+    FROM (
+        SELECT task, run_seconds, succeeded + failed + dead + snoozed AS runs
+        FROM pgbus_run_counts
+        WHERE resolution IN ('total', 'raw') AND task = ANY (%(tasks)s::text[])
+        ORDER BY resolution DESC, bucket DESC
+        LIMIT %(reach)s::int
+    ) AS counted
+    GROUP BY task
+    HAVING sum(runs) > 0
     """
 )
 

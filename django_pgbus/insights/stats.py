@@ -7,14 +7,19 @@ write their counts every two seconds, so the last few seconds may be missing.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
+from django.db import DatabaseError, transaction
+
+from django_pgbus.conf import database
 from django_pgbus.insights import sql
 from django_pgbus.insights.recording import BOUNDS, EMPTY_HISTOGRAM, percentile
+from django_pgbus.postgres import is_connection_loss
+from django_pgbus.postgres.shared_reads import read_once
 
 __all__ = [
     "BOUNDS",
@@ -32,6 +37,8 @@ __all__ = [
     "slowdowns",
     "totals",
 ]
+
+T = TypeVar("T")
 
 MAX_QUEUES: Final = 1000
 # `totals()` reads at most this many rows of all-time run statistics, and at most this many recent rows that are not yet
@@ -73,7 +80,7 @@ class Runs:
         counted together because it ran more than 500 different (task, queue) pairs between two writes.
     event: whether `task` is an event handler.
     succeeded, snoozed: runs that succeeded or were postponed.
-    failed: attempts that failed and were scheduled for a retry.
+    failed: runs that failed and were scheduled for a retry, including those that a circuit breaker has excused.
     dead: final attempts that failed, and jobs that were dead-lettered without running because no attempt was left.
     superseded, handed_back: runs that lost their lease or were requeued. They are not included in any duration.
     run_seconds, wait_seconds: the total run time and wait. A job waits from when it becomes ready until its run starts.
@@ -154,6 +161,22 @@ class Slowdown:
     runs: int
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Pace:
+    """
+    How a queue's jobs are doing right now.
+
+    runs, succeeded: the runs per second with any outcome, and the successful ones.
+    failing: whether a run has failed in the last five minutes, and none has succeeded since or in the last minute.
+    is_current: whether workers have counted anything in the last minute.
+    """
+
+    runs: float = 0.0
+    succeeded: float = 0.0
+    failing: bool = False
+    is_current: bool = False
+
+
 NO_RUNS: Final = Runs(
     task="",
     queue="",
@@ -229,7 +252,31 @@ def rates(seconds: int = 300) -> dict[str, float]:
 
 def current_rates() -> dict[str, float]:
     """Return each queue's runs per second in the last ten seconds, or in the last minute if it had fewer than 30 runs."""
-    return dict(sql.CURRENT_RATES.tuples(most=MAX_QUEUES))
+    return {queue: pace.runs for queue, pace in read_once(paces).items() if pace.is_current}
+
+
+def paces() -> dict[str, Pace]:
+    """Return the pace of each queue that had runs in the last five minutes."""
+    return {
+        row.queue: Pace(runs=row.runs, succeeded=row.succeeded, failing=row.failing, is_current=row.is_current)
+        for row in sql.PACES.rows(most=MAX_QUEUES)
+    }
+
+
+def usual_seconds(tasks: Collection[str]) -> dict[str, float]:
+    """Return the all-time average run time of each of these tasks that has run before."""
+    return dict(sql.USUAL_SECONDS.tuples(tasks=sorted(tasks), reach=MAX_TOTAL_ROWS))
+
+
+def or_empty(read: Callable[[], dict[str, T]]) -> dict[str, T]:
+    """Return the result of `read()`, or nothing if the statistics are unreadable. Workers run without them too."""
+    try:
+        with transaction.atomic(using=database()):  # A savepoint, so that the caller's transaction survives.
+            return read()
+    except DatabaseError as error:
+        if is_connection_loss(error):
+            raise
+        return {}
 
 
 def slowdowns(window: Window, most: int = 10, task: str = "", queue: str = "") -> list[Slowdown]:

@@ -190,12 +190,12 @@ def counts() -> JobCounts:
     retrying = sum((delays.retrying for delays in queue_stats.delays().values()), Count(0))
     row = sql.COUNTS.row(limit=MAX_COUNT)
     return JobCounts(
-        ready=queue_totals.ready,
-        running=queue_totals.running,
-        delayed=queue_totals.delayed,
-        retrying=retrying,
+        ready=queue_totals.ready.cut_off(),
+        running=queue_totals.running.cut_off(),
+        delayed=queue_totals.delayed.cut_off(),
+        retrying=retrying.cut_off(),
         parked=_count(row.parked),
-        dead=queue_totals.dead,
+        dead=queue_totals.dead.cut_off(),
         finished=_count(row.finished),
     )
 

@@ -2,7 +2,7 @@
 Read-only queue statistics for the admin, the metrics and the MCP server.
 
 Counting is bounded, so no query here scans a million rows. A count is exact up to `MAX_COUNT` rows per queue or, for ready
-jobs, per level (a combination of queue, priority and suspect flag). With more than ten queues or levels, the cap is an
+jobs, per level (a combination of queue, priority and suspect flag). If more than ten counts are large, the cap is an
 equal share of `ROW_BUDGET` instead. A count that reaches its cap has `more` set.
 """
 
@@ -33,6 +33,10 @@ class Count:
     def capped(cls, number: int, cap: int = MAX_COUNT, *, more: bool = False) -> Count:
         """Return the result of a query that read up to `cap` + 1 rows. The extra row shows that there are more."""
         return cls(min(number, cap), more or number > cap)
+
+    def cut_off(self) -> Count:
+        """Return the count cut off at `MAX_COUNT`, so that a backlog has the same figure wherever it is shown."""
+        return Count.capped(self.number, more=self.more)
 
     def __str__(self) -> str:
         return f"{self.shown:,}{'+' if self.more else ''}"
@@ -120,11 +124,21 @@ def percent_done(done: int, total: int) -> int:
 def queues() -> list[QueueStats]:
     """Return the statistics of every queue that holds jobs, was used recently or was ever paused, sorted by name."""
     rows = stats_sql.QUEUES.rows(limit=MAX_COUNT, budget=ROW_BUDGET, most=MAX_QUEUES)
+    # Short queues leave most of their share unused. If only a few counts are large, the budget allows counting them fully.
+    if 0 < sum(map(_counts_stopped_by_share, rows)) <= ROW_BUDGET // MAX_COUNT:
+        rows = stats_sql.QUEUES.rows(limit=MAX_COUNT, budget=MAX_COUNT * MAX_QUEUES, most=MAX_QUEUES)
     for_later: dict[str, int] = {}
     # A queue with ready or running jobs is working, whatever its parked jobs wait for.
     if only_parked := [row.queue for row in rows if row.parked and not row.total]:
         for_later = dict(stats_sql.PARKED_FOR_LATER.tuples(queues=only_parked, limit=rows[0].of_queue))
     return [_queue_stats(row, for_later.get(row.queue, 0)) for row in rows]
+
+
+def _counts_stopped_by_share(row: Any) -> int:
+    """Return at most how many counts in a row of `stats_sql.QUEUES` have stopped before `MAX_COUNT`."""
+    levels = row.total // row.of_level if row.more and row.of_level < MAX_COUNT else 0
+    others = (row.delayed, row.parked, row.dead) if row.of_queue < MAX_COUNT else ()
+    return int(levels + sum(number > row.of_queue for number in others))
 
 
 def totals(per_queue: Iterable[QueueStats]) -> QueueTotals:
@@ -206,12 +220,11 @@ def ids_by_due_time(offset: int, limit: int, *, queue: str | None = None) -> lis
 
 def _queue_stats(row: Any, parked_for_later: int) -> QueueStats:
     """Convert a row of `stats_sql.QUEUES`, whose counts stop at a cap."""
-    cap_per_level = row.of_level
     cap_per_queue = row.of_queue
     ready_or_running = row.total
     return QueueStats(
         name=row.queue,
-        ready=Count.capped(ready_or_running - row.running, cap_per_level, more=row.more),
+        ready=Count.capped(ready_or_running - row.running, row.of_level if row.more else MAX_COUNT, more=row.more),
         running=Count(row.running, more=row.more_running),
         delayed=Count.capped(row.delayed, cap_per_queue),
         parked=Count.capped(row.parked, cap_per_queue),

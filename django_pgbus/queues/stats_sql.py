@@ -79,23 +79,11 @@ QUEUES = Statement(
         -- from the table. `more` and `more_running` say that a count has stopped at its limit.
         SELECT level.queue,
                sum(total.number)::bigint AS total,
-               bool_or(total.number > (SELECT of_level FROM share)) AS more,
+               bool_or(total.number - running > (SELECT of_level FROM share)) AS more,
                sum(sample.running)::bigint AS running,
                bool_or(sample.running = sample.number AND sample.number < total.number) AS more_running,
                min(sample.oldest) AS oldest
         FROM levels AS level
-        CROSS JOIN LATERAL (
-            SELECT count(*) AS number
-            FROM (
-                SELECT position
-                FROM pgbus_messages
-                WHERE queue = level.queue
-                  AND priority = level.priority
-                  AND suspect = level.suspect
-                ORDER BY position
-                LIMIT (SELECT of_level FROM share) + 1
-            ) AS job
-        ) AS total
         CROSS JOIN LATERAL (
             SELECT count(*) AS number,
                    count(leased_until) AS running,
@@ -111,6 +99,18 @@ QUEUES = Statement(
                 LIMIT (SELECT greatest(100, of_level / 5) FROM share)
             ) AS job
         ) AS sample
+        CROSS JOIN LATERAL (
+            SELECT count(*) AS number
+            FROM (
+                SELECT position
+                FROM pgbus_messages
+                WHERE queue = level.queue
+                  AND priority = level.priority
+                  AND suspect = level.suspect
+                ORDER BY position
+                LIMIT (SELECT of_level FROM share) + running + 1
+            ) AS job
+        ) AS total
         GROUP BY level.queue
     )
     -- Each count reads one row more than the queue's share, which shows whether there are more.

@@ -81,7 +81,18 @@ def percent(share: float) -> str:
 
 
 def timestamp(at: datetime | None) -> str:
-    """Format a timestamp in the current time zone, including seconds."""
+    """Format a timestamp in the current time zone, including seconds. The admin omits the date if it is today."""
+    if at is None or get_language() is None:  # Output of the command line may be read on another day.
+        return dated_timestamp(at)
+    local = _local(at)
+    return f"{local:%H:%M:%S}" if local.date() == datetime.now(local.tzinfo).date() else dated_timestamp(at)
+
+
+clock: Final = timestamp
+
+
+def dated_timestamp(at: datetime | None) -> str:
+    """Format a timestamp like `timestamp()`, but always with its date, for a text that is stored."""
     if at is None:
         return ""
     local = _local(at)
@@ -93,14 +104,6 @@ def timestamp(at: datetime | None) -> str:
 def exact_timestamp(at: datetime) -> str:
     """Format a timestamp in the current time zone with its offset and any microseconds, so that it is unambiguous."""
     return _local(aware(at)).isoformat(" ")
-
-
-def clock(at: datetime | None) -> str:
-    """Format a timestamp including seconds, and omit the date if it is today."""
-    if at is None:
-        return ""
-    local = _local(at)
-    return f"{local:%H:%M:%S}" if local.date() == datetime.now(local.tzinfo).date() else timestamp(at)
 
 
 def _local(at: datetime) -> datetime:

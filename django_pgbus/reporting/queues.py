@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
+from django_pgbus.insights.stats import Pace
 from django_pgbus.queues.stats import QueueStats
 from django_pgbus.worker.stats import WorkerStats, serving
 
@@ -14,10 +15,11 @@ QueueStatus = Literal["paused", "no_worker", "empty_no_worker", "working", "park
 
 @dataclass(frozen=True, slots=True)
 class QueueView:
-    """A queue's job counts, and the workers that are claiming its jobs."""
+    """A queue's job counts, the workers that are claiming its jobs, and how its runs end."""
 
     stats: QueueStats
     workers: Sequence[WorkerStats]
+    pace: Pace
 
     @property
     def has_jobs(self) -> bool:
@@ -35,12 +37,20 @@ class QueueView:
             return "working"
         return "parked" if self.stats.is_held_up else "idle"
 
-    def drain_seconds(self, rates: Mapping[str, float]) -> float | None:
-        """Return how long the jobs that are ready now will take at the current rate, or None if none is being run."""
-        rate = rates.get(self.stats.name) if self.stats.ready and self.status == "working" else None
+    @property
+    def is_failing(self) -> bool:
+        """Return whether the queue's runs only fail. A pause or the lack of a worker matters more, and hides that."""
+        return self.pace.failing and bool(self.workers) and not self.stats.paused
+
+    @property
+    def drain_seconds(self) -> float | None:
+        """Return how long the jobs that are ready now will take at the current rate, or None if none is succeeding."""
+        rate = self.pace.succeeded if self.stats.ready and self.status == "working" else None
         return self.stats.ready.number / rate if rate else None
 
 
-def queue_views(queues: Iterable[QueueStats], workers: Sequence[WorkerStats]) -> list[QueueView]:
+def queue_views(
+    queues: Iterable[QueueStats], workers: Sequence[WorkerStats], paces: Mapping[str, Pace] | None = None
+) -> list[QueueView]:
     """Return a view of each queue, without a query."""
-    return [QueueView(queue, serving(queue.name, workers)) for queue in queues]
+    return [QueueView(queue, serving(queue.name, workers), (paces or {}).get(queue.name, Pace())) for queue in queues]

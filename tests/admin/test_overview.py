@@ -18,7 +18,7 @@ from django.utils.safestring import mark_safe
 
 from django_pgbus.admin import overview as overview_page
 from django_pgbus.admin.common import formatting
-from django_pgbus.models import StreamLog
+from django_pgbus.models import DeadLetter, EntryException, StreamLog
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.reporting import health
 from django_pgbus.reporting.health import OpenTransaction
@@ -148,8 +148,8 @@ def test_rates_cover_the_last_minutes_and_the_last_hour(admin_client: Client) ->
     hour = response.context["hour"]
     assert len(hour) == 60
     assert [hour[nth] for nth in (1, 3)] == [
-        {"at": hour[1]["at"], "finished": "40", "failed": "10", "dead": "0"},
-        {"at": hour[3]["at"], "finished": "10", "failed": "0", "dead": "2"},
+        {"at": hour[1]["at"], "finished": "30", "failed": "10", "dead": "0"},
+        {"at": hour[3]["at"], "finished": "8", "failed": "0", "dead": "2"},
     ]
     text = response.content.decode()
     assert text.count('class="pgbus-sparkline') == 2
@@ -258,7 +258,7 @@ def test_warnings_omit_pages_that_the_user_may_not_view(login: Login) -> None:
     MessageFactory(queue="mail")
     MessageFactory(queue="imports", task=rows.GONE)
     (text,) = warned(login("view_queuestate", username="queues"))
-    assert "queue mail" in text
+    assert "Queue mail" in text
     assert "gone" not in text
     assert [one["code"] for one in shown(login("view_deadletter", username="dead")).context["warnings"]] == [
         "recent_dead_letters"
@@ -327,7 +327,7 @@ def test_a_queue_without_a_worker_is_named_with_the_last_that_served_it(admin_cl
     MessageFactory(queue="mail", ready_at=rows.now() - timedelta(minutes=4))
     MessageFactory(queue="imports")
     (alert,) = alerts(admin_client, "unserved_queue")
-    for value in ("queue mail", "1 ready job", "4 min", "by mailer"):
+    for value in ("Queue mail", "1 ready job", "4 min", "by mailer"):
         assert value in alert["text"]
 
 
@@ -343,11 +343,15 @@ def test_other_warnings_link_to_the_page_that_fixes_them(admin_client: Client, m
     )
     monkeypatch.setattr(health, "tables", lambda: [messages, levels])
     monkeypatch.setattr(health, "long_transactions", lambda seconds: [session])
+    group = EntryException.objects.get(status="dead").group
     expected = {
         "polling_workers": (listed("worker"), ["1 worker"]),
         "paused_queue": (listed("queuestate"), ["reports", "1 ready job"]),
-        "recent_dead_letters": (listed("error", "?since=1h"), ["1 dead letter"]),
-        "dead_entries": (listed("streamlog"), ["1 dead letter"]),
+        "recent_dead_letters": (listed("error", f"?task={DeadLetter.objects.get().task}"), ["1 dead letter"]),
+        "dead_entries": (
+            listed("streamlog", f"{group.stream_id}/change/?group={group.name}#failed"),
+            ["1 dead letter"],
+        ),
         "unknown_task": (listed("message", f"?q={rows.GONE}"), [rows.GONE]),
         "long_transaction": ("#pgbus-database", ["14 min 3 s", "4711 (shop-web, shop, idle)"]),
         "dead_rows": ("#pgbus-database", ["pgbus_messages", "120,000 dead", "100 live"]),
@@ -439,7 +443,7 @@ def test_a_failing_section_does_not_affect_the_others(
         "parked": {"parked"},
         "delays": {"retrying"},
         "series": {"finished per minute"},
-        "rates": {"finished per minute"},
+        "paces": {"finished per minute"},
     }
     everything = {"ready", "oldest ready", "running", "delayed", "retrying", "parked", "dead letter", "worker"}
     assert read == (everything | {"finished per minute"}) - missing.get(part, set())
@@ -490,6 +494,8 @@ def asked(client: Client) -> int:
 def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client, login: Login) -> None:
     StreamLog.objects.all().delete()
     ConsumerGroupFactory(stream=a_stream("first"), name="totals")
+    ElectionFactory(worker=WorkerFactory().id)
+    DeadLetterFactory()
     few = asked(admin_client)
     for number in range(30):
         WorkerFactory(name=f"w{number}")
@@ -535,7 +541,7 @@ def test_names_marked_as_safe_are_still_escaped(admin_client: Client, monkeypatc
 
 def test_a_name_that_is_not_utf8_is_shown(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(health, "unknown_tasks", lambda: ["shop.\udcff"])
-    assert "shop.\\udcff has waiting jobs" in shown(admin_client).content.decode()
+    assert "<strong>shop.\\udcff</strong>" in shown(admin_client).content.decode()
 
 
 def test_idle_queues_fold_into_one_line(admin_client: Client) -> None:

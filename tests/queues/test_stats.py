@@ -123,7 +123,7 @@ def test_running_jobs_are_not_counted_as_ready_beyond_the_limit(monkeypatch: pyt
     for _ in range(9):
         MessageFactory()
     (queue,) = stats.queues()
-    assert (queue.running, queue.ready) == (Count(2), Count(4, True))
+    assert (queue.running, queue.ready) == (Count(2), Count(5, True))
 
 
 def test_many_levels_share_one_scan_limit(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -132,6 +132,17 @@ def test_many_levels_share_one_scan_limit(monkeypatch: pytest.MonkeyPatch) -> No
         for _ in range(101):
             MessageFactory(queue=queue)
     assert [str(queue.ready) for queue in stats.queues()] == ["100+", "100+"]
+
+
+def test_short_queues_do_not_lower_the_cap_of_a_long_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(stats, "MAX_COUNT", 110)
+    monkeypatch.setattr(stats, "ROW_BUDGET", 220)
+    for queue in "abc":
+        MessageFactory(queue=queue)
+    MessageFactory.create_batch(111, queue="long")
+    DelayedFactory.create_batch(105, queue="long")
+    found = by_name()["long"]
+    assert (found.ready, found.delayed) == (Count(110, True), Count(105))
 
 
 def test_totals_leave_out_the_wait_in_paused_queues() -> None:

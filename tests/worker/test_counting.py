@@ -153,6 +153,7 @@ ENDED = {"error": None, "ended": 0.0}
         (outcome(Committed), "SUCCEEDED"),
         (outcome(Rescheduled, reason="retry", delay=1.0, **ENDED), "FAILED"),
         (outcome(Rescheduled, reason="snoozed", delay=1.0, **ENDED), "SNOOZED"),
+        (outcome(Rescheduled, reason="snoozed", delay=1.0, error='{"shortages": 1}', ended=0.0), "SNOOZED"),
         (outcome(DeadLettered, reason="exhausted", **ENDED), "DEAD"),
         (outcome(Superseded), "SUPERSEDED"),
         (outcome(Requeued), "HANDED_BACK"),

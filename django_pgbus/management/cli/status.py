@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 from argparse import ArgumentParser
-from collections.abc import Mapping
 from contextlib import suppress
 from datetime import timedelta
 from typing import Final
@@ -13,6 +12,7 @@ from django.core.management.base import CommandError
 from django.db import connections
 
 from django_pgbus.conf import database
+from django_pgbus.insights.stats import or_empty, paces
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
@@ -22,7 +22,7 @@ from django_pgbus.queues import stats as queue_stats
 from django_pgbus.reporting import inputs
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import health_report
-from django_pgbus.reporting.notes import retry_notes
+from django_pgbus.reporting.notes import long_job_notes, retry_notes
 from django_pgbus.reporting.queues import QueueView, queue_views
 from django_pgbus.worker.stats import Health
 
@@ -81,12 +81,12 @@ def _read(dead_within: timedelta | None) -> Document:
     now = queue_stats.pauses().now  # Unlike the health report, this raises an error if the tables are missing.
     report = health_report(dead_within)
     workers = report.workers or ()
-    totals, rates = report.totals, report.rates or {}
+    totals = report.totals
     return {
         "now": now,
         "health": report.status.value,
         "reasons": list(report.reasons),
-        "notes": retry_notes() if report.parked else [],
+        "notes": [*(long_job_notes() if totals and totals.running else ()), *(retry_notes() if report.parked else ())],
         "workers": sum(worker.takes_jobs for worker in workers),
         "unresponsive_workers": sum(worker.health is Health.SILENT for worker in workers),
         "ready": totals and totals.ready,
@@ -94,7 +94,7 @@ def _read(dead_within: timedelta | None) -> Document:
         "delayed": totals and totals.delayed,
         "parked": report.parked,
         "dead": totals and totals.dead,
-        "queues": [_queue(view, rates) for view in queue_views(report.queues or (), workers)],
+        "queues": [_queue(view) for view in queue_views(report.queues or (), workers, or_empty(paces))],
         "relays": [{"name": relay.name, "lag": relay.lag} for relay in report.relays or ()],
         "inboxes": [
             {"name": inbox.name, "health": inbox.health.value, "pending": inbox.pending}
@@ -103,7 +103,7 @@ def _read(dead_within: timedelta | None) -> Document:
     }
 
 
-def _queue(view: QueueView, rates: Mapping[str, float]) -> Document:
+def _queue(view: QueueView) -> Document:
     queue = view.stats
     return {
         "name": queue.name,
@@ -113,10 +113,11 @@ def _queue(view: QueueView, rates: Mapping[str, float]) -> Document:
         "parked": queue.parked,
         "dead": queue.dead,
         "oldest_ready_seconds": queue.oldest_ready,
-        "finished_per_second": rates.get(queue.name, 0.0),
-        "drain_seconds": view.drain_seconds(rates),
+        "finished_per_second": view.pace.succeeded,
+        "drain_seconds": view.drain_seconds,
         "workers": len(view.workers),
         "state": view.status,
+        "failing": view.is_failing,
         "paused": queue.paused,
         "paused_by": queue.paused_by or None if queue.paused else None,
         "paused_until": queue.paused_until,
@@ -130,7 +131,9 @@ def _render(terminal: Terminal, status: Document) -> None:
     for note in status["notes"]:
         terminal.line(f"Note: {note}")
     states = ("ready", "running", "delayed", "parked", "dead")
-    terminal.line("Jobs: " + ", ".join(f"{status[state]} {state}" for state in states if status[state] is not None))
+    terminal.line(
+        "Jobs: " + ", ".join(f"{status[state].cut_off()} {state}" for state in states if status[state] is not None)
+    )
     terminal.line(f"Workers: {status['workers']} taking jobs, {status['unresponsive_workers']} unresponsive")
     if relays := status["relays"]:
         terminal.line("Relays: " + ", ".join(f"{relay['name']} ({relay['lag']} unsent)" for relay in relays))
@@ -177,6 +180,8 @@ def _note(queue: Document) -> str:
         by = f" by {queue['paused_by']}" if queue["paused_by"] else ""
         until = f" until {timestamp(queue['paused_until'])}" if queue["paused_until"] else ""
         return f"paused{by}{until}"
+    if queue["failing"]:
+        return "failing"
     return "no worker" if queue["state"] == "no_worker" else ""
 
 

@@ -1,0 +1,41 @@
+"""The read-only statements behind `notes.py`."""
+
+from django_pgbus.postgres import Statement
+
+# Lists those of the given jobs that a live worker has held for longer than `age`, longest first. An operator can take a
+# running job's uniqueness key away, so `holds_key` is read from the keys.
+LONG_JOBS = Statement(
+    sql="""
+    SELECT job.id, job.task, job.constraints::text AS constraints,
+           extract(epoch FROM statement_timestamp() - job.claimed_at)::float8 AS seconds,
+           (
+               SELECT true FROM pgbus_uniqueness_keys WHERE message_id = job.id AND strategy <> 'until_finished'
+               ORDER BY key LIMIT 1
+           ) IS NOT NULL AS holds_key
+    FROM pgbus_messages AS job
+    WHERE job.id = ANY (%(ids)s::bigint[])
+      AND job.started
+      AND job.leased_until > statement_timestamp()
+      AND job.claimed_at <= statement_timestamp() - %(age)s::interval
+    ORDER BY job.claimed_at, job.id
+    """
+)
+
+# For each concurrency key, finds the most frequent last error among the first `limit` holders that wait for a retry, and
+# one job that has it.
+HOLDERS_ERRORS = Statement(
+    sql="""
+    SELECT wanted.key, commonest.id, commonest.exception
+    FROM unnest(%(keys)s::text[]) AS wanted (key)
+    CROSS JOIN LATERAL (
+        SELECT min(slot.message_id) AS id,
+               (SELECT errors -> -1 ->> 'exception' FROM pgbus_delayed WHERE id = slot.message_id) AS exception
+        FROM (
+            SELECT message_id FROM pgbus_semaphore_slots WHERE key = wanted.key ORDER BY ordinal LIMIT %(limit)s::int
+        ) AS slot
+        GROUP BY 2
+        ORDER BY count(*) DESC, 1
+        LIMIT 1
+    ) AS commonest
+    """
+)
