@@ -242,7 +242,7 @@ def after_failed_binding(delivery: Delivery, error: BaseException) -> Reschedule
 
 
 def after_worker_killed(
-    call: Call, error: TaskTimeout, *, max_attempts: int, ran_for: float, worker: str
+    call: Call, error: TaskTimeout, traceback: str, *, max_attempts: int, ran_for: float, worker: str
 ) -> Rescheduled | DeadLettered:
     """
     Return the outcome of a job whose worker process was killed at the job's hard time limit. The caller reports it.
@@ -263,7 +263,7 @@ def after_worker_killed(
 
     by_default = (backoff.default_delay(delivery.attempts) if step == "retry" else None, step)
     delay, reason = concluding.call_aside("handling of a failed attempt", call, ask_project) or by_default
-    entry = outcomes.error_entry(delivery, error, str(error), worker)
+    entry = outcomes.error_entry(delivery, error, traceback, worker)
     stored = json.dumps(entry | {"excused": True} if reason == "snoozed" else entry)
     if delay is None:
         return DeadLettered(delivery=delivery, reason=reason, error=stored, ran_for=ran_for, ended=0.0)

@@ -1,5 +1,5 @@
 """
-End a run on behalf of a worker process that was killed at the job's hard time limit.
+End a run on behalf of a worker process that was killed at the job's hard time limit, or after a forced cancellation.
 
 A thread cannot be killed, so a job that ignores its timeout ends its whole process. Normally the process gives its other
 jobs the grace period and then exits by itself (`worker/process.py`). The supervisor kills one that cannot
@@ -13,12 +13,14 @@ from django_pgbus.execution import concluding, deciding, endings
 from django_pgbus.execution.failures import describe
 from django_pgbus.jobs import end, recover
 from django_pgbus.jobs.outcomes import Cancelled, DeadLettered, Rescheduled
+from django_pgbus.queues import operation_sql, stacks
 from django_pgbus.signals import send_safely
 
 
-def timeout_error(ran_for: float) -> TaskTimeout:
+def timeout_error(ran_for: float, *, was_forced: bool) -> TaskTimeout:
     """Return the error of a job whose worker process or child was killed after `ran_for` seconds."""
-    return TaskTimeout(f"The job exceeded its hard time limit; its process was killed after {ran_for:.1f} s.")
+    cause = "was cancelled by force and did not stop" if was_forced else "exceeded its hard time limit"
+    return TaskTimeout(f"The job {cause}; its process was killed after {ran_for:.1f} s.")
 
 
 def fail_timed_out(
@@ -38,11 +40,16 @@ def fail_timed_out(
     if held is None:
         return None
     call = concluding.reopened(held, worker, ran_for)
-    error = call.error = timeout_error(ran_for)
+    request = operation_sql.DISCARD_REQUESTS.row(ids=[id])
+    error = call.error = timeout_error(ran_for, was_forced=request is not None and request.interrupt_requested)
+    stack = stacks.read(id)
+    traceback = stacks.as_traceback(stack.frames if stack else (), str(error))
     failure = describe(error)
     if call.runnable is not None:
         send_safely(call.runnable.remember, call, failure.path, failure.traceback)
-    outcome = deciding.after_worker_killed(call, error, max_attempts=max_attempts, ran_for=ran_for, worker=worker)
+    outcome = deciding.after_worker_killed(
+        call, error, traceback, max_attempts=max_attempts, ran_for=ran_for, worker=worker
+    )
     store = end.transition_for(outcome)
     discarded_by_id = store([outcome], outcome.ended)
     if id not in discarded_by_id:

@@ -28,6 +28,7 @@ MAX_NAME_CHARACTERS: Final = 100
 # Without the GIL, reading the frames of a running thread can crash the process.
 CAN_READ_FRAMES: Final = not sysconfig.get_config_var("Py_GIL_DISABLED")
 _AWAITS_THREAD: Final = ("asgiref.sync", "asyncio.threads")  # the modules of sync_to_async() and to_thread()
+_WRAPPERS: Final = "django_pgbus.isolation.interception"  # Its frames would push those of a database driver out.
 
 in_children: Final[set[Delivery]] = set()  # the jobs that children of the process pool are running
 
@@ -39,7 +40,7 @@ def sample(jobs: Iterable[Delivery], lease: float) -> dict[Delivery, list[Frame]
     if not (long_jobs and CAN_READ_FRAMES):
         return {job: [] for job in long_jobs}
     innermost = sys._current_frames()
-    del innermost[threading.get_ident()]  # This frame would refer to itself, and keep every job's variables alive.
+    innermost.pop(threading.get_ident(), None)  # This frame would refer to itself, and keep jobs' variables alive.
     found: dict[Delivery, list[Frame]] = {}
     for job in long_jobs:
         if job in in_children:
@@ -101,6 +102,7 @@ def _within(task: asyncio.Task[Any], of_thread: list[FrameType]) -> list[FrameTy
 
 def _selected(frames: list[FrameType], package: str) -> list[Frame]:
     """Describe the innermost frames and the project's last ones, without those that led to the project's code."""
+    frames = [frame for frame in frames if _module(frame) != _WRAPPERS]
     own = [index for index, frame in enumerate(frames) if _is_in_project(frame, package)]
     first = max(len(frames) - MAX_INNERMOST_FRAMES, own[0] if own else 0)
     return [

@@ -33,7 +33,7 @@ from django_pgbus.postgres import retrying
 from django_pgbus.postgres.early_commit import can_append_commit
 from django_pgbus.postgres.idle_transactions import atomically, bounded
 from django_pgbus.postgres.values import from_microseconds, seconds, texts
-from django_pgbus.queues import outcome_sql
+from django_pgbus.queues import outcome_sql, stacks
 from django_pgbus.queues.message import Delivery, token_arrays
 
 Outcome = TypeVar("Outcome", bound=StoredOutcome)
@@ -230,7 +230,14 @@ def archive_cancelled(outcomes: Sequence[Cancelled], now: float) -> dict[int, bo
         # Store each outcome as a retry: RESCHEDULE sees the job's cancel request and archives the job instead. If a
         # failover has lost that request, the job runs again.
         retries = [
-            Rescheduled(delivery=one.delivery, delay=0.0, reason="retry", error=None, ran_for=one.ran_for, ended=now)
+            Rescheduled(
+                delivery=one.delivery,
+                delay=0.0,
+                reason="retry",
+                error=stacks.error_of_cancelled(one.delivery),
+                ran_for=one.ran_for,
+                ended=now,
+            )
             for one in sorted_outcomes
         ]
         return _reschedule(retries, now)

@@ -289,7 +289,12 @@ def _stop_demanded(*, level: Any, grace: float, is_grace_given: bool = False, **
 def _process_timed_out(*, name: str, pid: int, job: int | None, seconds: float, stacks: str, **kwargs: Any) -> None:
     run = "a stream handler" if job is None else f"job {job}"
     logger.error(
-        "Killed process %s (pid %d): %s is past its timeout after %.0f s.\n%s", name, pid, run, seconds, stacks
+        "Killed process %s (pid %d): %s is past its timeout or was cancelled by force, after %.0f s.\n%s",
+        name,
+        pid,
+        run,
+        seconds,
+        stacks,
     )
 
 

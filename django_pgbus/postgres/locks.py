@@ -53,5 +53,5 @@ LOCK_ORDER: Final = {
     "schedule_versions": "Workers renew these rows in a separate transaction.",
     "releases": "`migrate` and workers store their release in a separate transaction.",
     "workers": "A heartbeat updates the worker's row after it has renewed the leases in `messages`.",
-    "election": "Renewing the dispatcher's term is the last step of a heartbeat.",
+    "election": "A heartbeat renews the dispatcher's term after it has updated the worker's row.",
 }

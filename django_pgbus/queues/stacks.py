@@ -6,10 +6,13 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from datetime import datetime
+from typing import Final
 
 from django_pgbus.queues import lease_sql
 from django_pgbus.queues.message import Delivery, token_arrays
 from django_pgbus.queues.run_state import LOCAL, RunState
+
+CANCELLED: Final = "django_pgbus.exceptions.JobCancelled"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -72,3 +75,14 @@ def as_traceback(frames: Sequence[Frame], last_line: str) -> str:
     """Return the text of an error that shows where its job was."""
     heading = ["Last seen at (most recent call last):"] if frames else []
     return "\n".join([*heading, *(f"  {frame}" for frame in frames), last_line])
+
+
+def error_of_cancelled(job: Delivery) -> str | None:
+    """Return the entry for the error history that keeps the frames of a job that was cancelled by force, if it has any."""
+    stored = StoredStack.find(job)
+    if not (job.interrupt and stored and stored.frames):
+        return None
+    traceback = as_traceback(stored.frames, "The job was cancelled by force.")
+    return json.dumps(
+        {"exception": CANCELLED, "traceback": traceback, "worker": stored.worker, "attempt": job.attempts}
+    )

@@ -24,6 +24,7 @@ from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobExpired, Wo
 from django_pgbus.formats.document import options_in
 from django_pgbus.formats.payload import Payload, decode_leniently, decode_result
 from django_pgbus.jobs.outcomes import EXPIRED, Enqueued
+from django_pgbus.queues import stacks
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MaskedTaskResult
 from django_pgbus.tasks.task import as_stored, missing_task, with_options
@@ -146,7 +147,8 @@ def stored(found: Any, alias: str) -> AnyTaskResult:
     if found.state == "discarded" and found.note == EXPIRED:
         result.errors.append(final_error("expired"))
     # A job that was discarded for another reason, such as being a duplicate, has that reason in `note`.
-    if found.state == "discarded" and not found.note:
+    # A forced cancellation may have stored its own error, which says where the job was.
+    if found.state == "discarded" and not found.note and not past.ends_with(stacks.CANCELLED):
         result.errors.append(final_error("cancelled"))
     if found.state == "succeeded":
         object.__setattr__(result, "_return_value", decode_result(found.result))
@@ -218,6 +220,10 @@ class History:
             TaskError(exception_class_path=str(e.get("exception") or ""), traceback=str(e.get("traceback") or ""))
             for e in self.entries
         ]
+
+    def ends_with(self, exception: str) -> bool:
+        """Return whether the latest error has the class with this path."""
+        return bool(self.entries) and self.entries[-1].get("exception") == exception
 
     def of_attempts(self) -> History:
         """Return the history without the runs that used no attempt."""

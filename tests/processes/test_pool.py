@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from django_pgbus import cancel, get_progress, workflows
+from django_pgbus.queues import stacks
 from tests.processes import pool_tasks, tasks
 from tests.processes.harness import (
     alive,
@@ -155,6 +156,14 @@ def test_progress_comes_back_and_a_cancellation_arrives(runworker, tmp_path):
     finished(willing)
     assert execute("SELECT DISTINCT outcome FROM pgbus_archive") == [("discarded",)]
     assert worker.children() == processes
+
+
+def test_the_place_of_a_long_job_in_a_child_is_unknown(runworker):
+    runworker(POOL, "--threads=2", pgbus={"VISIBILITY_TIMEOUT": 3})
+    job = pool_tasks.blocks.enqueue("socket", "socket")
+    assert until(lambda: stacks.read(int(job.id))).frames == []
+    cancel(job.id, force=True)
+    finished(job)
 
 
 def test_a_workflow_with_steps_in_threads_retries_waits_and_goes_on(runworker):

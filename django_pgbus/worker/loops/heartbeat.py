@@ -29,8 +29,7 @@ LEADER_ROLE = "dispatcher"
 
 class HeartbeatLoop(ConnectedLoop):
     """
-    Each heartbeat renews all job leases in one statement and updates the worker row in another. A third stores the
-    stacks of long jobs, if any has changed.
+    Each heartbeat renews all job leases in one statement and updates the worker row in another.
 
     A job whose lease has not been renewed for one lease period is treated as superseded (lost to another worker), because a
     process that cannot reach the database cannot know whether another worker has claimed it. The period is measured on the

@@ -109,7 +109,7 @@ class Child:
         self.has_worked = True
         if end is None:
             self.kill()
-            return killed.timeout_error(time.monotonic() - job.started_at)
+            return killed.timeout_error(time.monotonic() - job.started_at, was_forced=job.interrupt)
         self.is_leaving = end.is_last
         if end.is_stopped:
             self._wait_for_exit(FLUSH_SECONDS + 1)
