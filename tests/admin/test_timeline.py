@@ -15,8 +15,16 @@ from django_pgbus.workflows.models import StoredStep
 from tests.admin.histories import a_clock, a_fulfilled_order, a_long_workflow
 from tests.admin.workflow_jobs import CARD, fulfil
 from tests.support import rows
-from tests.support.factories import ArchivedFactory, BatchFactory, DeadLetterFactory, DelayedFactory, StoredStepFactory
+from tests.support.factories import (
+    ArchivedFactory,
+    BatchFactory,
+    DeadLetterFactory,
+    DelayedFactory,
+    MessageFactory,
+    StoredStepFactory,
+)
 from tests.support.markup import ESCAPED, EVIL, harmless, listed_ids
+from tests.support.queueing import claim_one, requeue
 
 pytestmark = pytest.mark.django_db
 
@@ -61,6 +69,22 @@ def test_a_last_failure_is_drawn_once_and_forgotten_attempts_are_no_wait(admin_c
     error = rows.error(attempt=12, started_at=at(80).isoformat(), failed_at=at(100).isoformat())
     job = DeadLetterFactory(enqueued_at=at(0), started_at=at(80), died_at=at(100), errors=[error])
     assert bars(timeline(admin_client, job)) == [(80, 20, False)]
+
+
+@pytest.mark.parametrize(("delivery", "waits"), [(2, [(0, 20, True), (30, 50, True)]), (3, []), (4, [])])
+def test_an_interrupted_run_is_no_wait(admin_client, delivery, waits):
+    at = a_clock()
+    error = rows.error(attempt=1, started_at=at(20).isoformat(), failed_at=at(30).isoformat())
+    job = ArchivedFactory(enqueued_at=at(0), started_at=at(80), finished_at=at(100), errors=[error], delivery=delivery)
+    assert sorted(bars(timeline(admin_client, job))) == sorted([*waits, (20, 10, False), (80, 20, False)])
+
+
+def test_the_run_of_a_requeued_job_is_no_wait(admin_client):
+    job = MessageFactory(enqueued_at=a_clock()(0))
+    requeue(claim_one())
+    job.refresh_from_db()
+    waits = [row for row in timeline(admin_client, job)["rows"] if any(bar["waits"] for bar in row["bars"])]
+    assert [row["start"] for row in waits] == [job.ready_at]
 
 
 @pytest.mark.parametrize(("total", "step"), [(1000, ""), (1000, 412), (3000, 420)])

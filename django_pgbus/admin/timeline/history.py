@@ -30,21 +30,36 @@ def history_rows(job: Any, steps: Sequence[Row], until: datetime) -> list[Row]:
         return min((max(start, since) for start, end in spans if end > since), default=aware(until))
 
     # A job keeps only its latest failures. The time before them was not all spent waiting.
-    complete = not job.view.attempts or (job.view.attempts[-1].number or 1) == 1
+    has_first_attempt = not job.view.attempts or (job.view.attempts[-1].number or 1) == 1
+    # A run that was interrupted or snoozed leaves no times, so it may lie in any gap between the rows.
+    has_unknown_runs = has_first_attempt and job.delivery > _known_deliveries(job)
+    complete = has_first_attempt and not has_unknown_runs
+    overrides = ", ".join(f"{name}={value:.10g}" for name, value in options_in(job.payload).overrides().items())
+    gaps = gettext("the gaps below may include runs that were interrupted or snoozed") if has_unknown_runs else ""
     began = Row(
         start=job.enqueued_at,
         end=wait_end(aware(job.enqueued_at)) if complete else None,
         waits=complete,
         text=_("Published") if job_labels.is_event_copy(job) else _("Enqueued"),
-        detail=", ".join(f"{name}={value:.10g}" for name, value in options_in(job.payload).overrides().items()),
+        detail="; ".join(filter(None, (overrides, gaps))),
     )
     retried = failures[:-1] if isinstance(job, DeadLetter) else failures
     waits = [
         Row(start=row.end, end=end, waits=True, text=_("Waiting for the next attempt"))
         for row in retried
-        if row.end and (end := wait_end(row.end)) > row.end
+        if row.end and not has_unknown_runs and (end := wait_end(row.end)) > row.end
     ]
     return sorted([began, *failures, *waits, *present, *_deadline(job)], key=attrgetter("start"))
+
+
+def _known_deliveries(job: Any) -> int:
+    """Return the highest delivery number that the job's failures, suspensions and last run explain."""
+    attempts, steps = job.view.attempts, job.view.steps
+    # The supervisor uses another number when it requeues the job of a crashed process.
+    crashes = sum(one.exception.endswith(".WorkerLost") for one in attempts)
+    suspensions = steps.total - sum(step.kind == "step" for step in steps.steps)
+    has_last_run = job.leased_until is not None if isinstance(job, Message) else _has_unfailed_run(job)
+    return int(len(attempts) + crashes + suspensions + has_last_run)
 
 
 def _failures(job: Any) -> Iterator[Row]:
@@ -149,9 +164,7 @@ PRESENT_ROWS: Final = {
 
 def _run(job: Any, end: datetime) -> Iterator[Row]:
     """Yield the job's last run, unless it is already shown as a failed attempt."""
-    if job.started_at and not any(
-        one.failed_at and one.failed_at >= aware(job.started_at) for one in job.view.attempts
-    ):
+    if _has_unfailed_run(job):
         yield Row(
             start=job.started_at,
             end=end,
@@ -159,6 +172,13 @@ def _run(job: Any, end: datetime) -> Iterator[Row]:
             detail=_on_worker(job, job.worker),
             kind="running",
         )
+
+
+def _has_unfailed_run(job: Any) -> bool:
+    """Return whether the job has ended with a run that is not among its failed attempts."""
+    if not isinstance(job, Archived | DeadLetter) or job.started_at is None:
+        return False
+    return not any(one.failed_at and one.failed_at >= aware(job.started_at) for one in job.view.attempts)
 
 
 def _on_worker(job: Any, worker: Any) -> str:
