@@ -1,16 +1,38 @@
-"""Explain why a job that holds a concurrency slot or a uniqueness key is not running."""
+"""Tell whether a concurrency or uniqueness key is stuck, and why a job that holds it is not running."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import cached_property
 
 from django.utils.translation import gettext
 
 from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import ListedJob
-from django_pgbus.reporting import formatting, job_status
+from django_pgbus.limits.concurrency_stats import KeyStats
+from django_pgbus.queues.stats import Count
+from django_pgbus.reporting import formatting, health, job_status
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import exception_class
+from django_pgbus.reporting.sql import STUCK_KEYS
+from django_pgbus.uniqueness.stats import LockStats
+
+
+class Stuck:
+    """For how many seconds keys have been stuck, as `pgbus status` judges. Makes one query, once a key has parked jobs."""
+
+    def concurrency(self, key: KeyStats) -> float | None:
+        """Return the seconds of a concurrency key, or None if it is not stuck."""
+        return self._seconds.get(("semaphore", key.key)) if key.parked else None
+
+    def uniqueness(self, lock: LockStats, parked: Count) -> float | None:
+        """Return the seconds of a uniqueness key, or None if it is not stuck."""
+        return self._seconds.get(("key", lock.key)) if parked else None
+
+    @cached_property
+    def _seconds(self) -> dict[tuple[str, str], float]:
+        rows = STUCK_KEYS.rows(age=health.STUCK_AFTER, reach=health.MAX_SCANNED_LOCKS, limit=health.MAX_SCANNED_LOCKS)
+        return {(row.waits_for, row.key): row.seconds for row in rows}
 
 
 def why_not_running(ids: Sequence[int], places: Sequence[str]) -> dict[int, list[str]]:

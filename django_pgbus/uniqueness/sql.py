@@ -369,8 +369,19 @@ KEYS = Statement(
                WHEN EXISTS (SELECT 1 FROM pgbus_blocked_executions AS blocked WHERE blocked.id = held.message_id)
                THEN 'parked'
                ELSE ''
-           END AS place
+           END AS place,
+           coalesce(job.task, '') AS task,
+           extract(epoch FROM statement_timestamp() - job.claimed_at)::float8 AS running_for
     FROM pgbus_uniqueness_keys AS held
+    LEFT JOIN LATERAL (
+        SELECT task, CASE WHEN leased_until >= statement_timestamp() THEN claimed_at END AS claimed_at
+        FROM pgbus_messages
+        WHERE id = held.message_id
+        UNION ALL
+        SELECT task, NULL FROM pgbus_delayed WHERE id = held.message_id
+        UNION ALL
+        SELECT task, NULL FROM pgbus_blocked_executions WHERE id = held.message_id
+    ) AS job ON held.strategy <> 'until_finished'
     WHERE held.key = ANY (%(keys)s::text[])
     ORDER BY held.created_at, held.key
     """

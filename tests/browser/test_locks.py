@@ -68,7 +68,7 @@ def test_an_action_can_be_cancelled(shop: LockedShop, opened: Any) -> None:
 
 def test_a_lock_links_to_its_parked_jobs_and_their_pages(shop: LockedShop, opened: Any) -> None:
     page = opened(locks())
-    page.locator("#pgbus-key-search").focus()
+    page.locator("#searchbar").focus()
     page.keyboard.type(shop.running)
     page.keyboard.press("Enter")
     page.wait_for_url(f"**/semaphore/?q={shop.running}")

@@ -6,6 +6,8 @@ from argparse import ArgumentParser
 from functools import partial
 from typing import Final
 
+from django.core.management.base import CommandError
+
 from django_pgbus.actions import queues, schedules
 from django_pgbus.actions.base import Action, Data, Operator, Result
 from django_pgbus.jobs.operations import QueueContents
@@ -38,13 +40,24 @@ def _switch(of_queue: Action, of_schedule: Action, terminal: Terminal, options: 
     lasts = shared.parsed({"for": options.get("duration")}, "for", inputs.parse_duration)
     until = shared.string(options, "until" if lasts is None else "duration")
     if options["name"] is not None:
-        run_action(terminal, of_queue, {"name": options["name"], "until": until, "force": options.get("force")})
+        _switch_queue(of_queue, terminal, {"name": options["name"], "until": until, "force": options.get("force")})
     elif until:
         raise UsageError("Only a queue can be paused for a time. Leave out --until and --for.")
     elif options["schedule"] is not None:
         run_action(terminal, of_schedule, {"name": shared.string(options, "schedule")})
     else:
         (locks.pause_key if of_queue is queues.PAUSE else locks.resume_key)(terminal, options)
+
+
+def _switch_queue(action: Action, terminal: Terminal, given: Data) -> None:
+    """Pause or resume a queue. If that is refused and a key has this name, suggest --key."""
+    try:
+        run_action(terminal, action, given)
+    except CommandError as error:
+        if not locks.is_in_use(given["name"]):
+            raise
+        hint = f"A key has this name. To {action.name} the key, pass it with --key."
+        raise CommandError(f"{error} {hint}", returncode=error.returncode) from None
 
 
 class _Purge(queues.Purge):

@@ -1,0 +1,122 @@
+"""Locks, `pgbus locks` and MCP tell a key that hangs from one that is busy."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+from django.urls import reverse
+
+from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
+from django_pgbus.observability.mcp.tools.locks import pgbus_concurrency, pgbus_locks
+from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.reporting import formatting, health
+from django_pgbus.uniqueness import stats as uniqueness_stats
+from tests.support.constrained import alone, claim_and_pick_up, enqueue, one, unique
+from tests.support.factories import (
+    BlockedExecutionFactory,
+    LeasedSlotFactory,
+    RunningMessageFactory,
+    SemaphoreFactory,
+)
+from tests.support.locks_page import PAGE, limited, shown, unique_rows
+from tests.support.rows import now
+from tests.support.terminal import document, pgbus
+
+pytestmark = pytest.mark.django_db(transaction=True)
+HUNG = timedelta(hours=2, seconds=5)
+
+
+def hang(task, key):
+    """Let a job of `key` run for `HUNG`, while another has been parked behind it."""
+    holder = enqueue(task, key)
+    enqueue(task, key)
+    claim_and_pick_up()
+    since = now() - HUNG
+    Message.objects.filter(pk=holder).update(claimed_at=since)
+    Slot.objects.filter(key=key).update(taken_at=since)
+    UniquenessKey.objects.filter(key=key).update(created_at=since)
+    BlockedExecution.objects.update(parked_at=since)
+    return holder
+
+
+def test_a_hung_key_is_marked_and_the_busiest_stays_first(admin_client):
+    for _ in range(4):
+        enqueue(one, "busy")
+    holder = hang(one, "hung")
+    busy, hung = limited(admin_client).values()
+    assert (busy["key"], busy["stuck"], bool(hung["stuck"])) == ("busy", "", True)
+    assert formatting.age(HUNG.total_seconds()) in hung["holders"][0]["state"]
+    assert hung["holders"][0]["task"] == one.module_path
+    assert [key.label for key in health.stuck_keys()] == ["hung"]
+
+    seconds = pytest.approx(HUNG.total_seconds(), abs=600)
+    busy, hung = document("locks")["concurrency"]
+    assert hung["holders"] == [{"job": holder, "task": one.module_path, "running_seconds": seconds}]
+    assert (busy["stuck_seconds"], hung["stuck_seconds"]) == (None, seconds)
+    (line,) = [line for line in pgbus("locks").out.splitlines() if "stuck" in line]
+    assert line.startswith("hung")
+    assert one.module_path in line
+    busy, hung = pgbus_concurrency().keys
+    assert (busy.stuck_seconds, hung.stuck_seconds, hung.holders[0].running_seconds) == (None, seconds, seconds)
+
+
+def test_a_uniqueness_key_has_the_same_facts(admin_client):
+    hang(alone, "hung")
+    enqueue(unique, "later", after=60)
+    hung, later = unique_rows(admin_client).values()
+    assert formatting.age(HUNG.total_seconds()) in hung["place"]
+    assert (hung["task"], bool(hung["stuck"])) == (alone.module_path, True)
+    assert (later["task"], later["stuck"]) == (unique.module_path, "")
+
+    seconds = pytest.approx(HUNG.total_seconds(), abs=600)
+    expected = [(alone.module_path, seconds, seconds), (unique.module_path, None, None)]
+    listed = document("locks")["unique"]
+    assert [(lock["task"], lock["running_seconds"], lock["stuck_seconds"]) for lock in listed] == expected
+    assert [(lock.task, lock.running_seconds, lock.stuck_seconds) for lock in pgbus_locks().locks] == expected
+
+
+def test_more_keys_are_marked_than_status_names(admin_client):
+    for number in range(health.MAX_STUCK_KEYS + 1):
+        hang(one, f"hung-{number}")
+    assert all(row["stuck"] for row in limited(admin_client).values())
+
+
+def test_many_quick_holders_do_not_hide_the_one_that_hangs(admin_client):
+    SemaphoreFactory(key="a", capacity=30)
+    for ordinal in range(1, 31):
+        since = now() - HUNG if ordinal == 27 else now()
+        job = RunningMessageFactory(claimed_at=since)
+        LeasedSlotFactory(message_id=job.pk, key="a", ordinal=ordinal, taken_at=since)
+    assert limited(admin_client)["a"]["holders"][0]["job"] == Slot.objects.get(ordinal=27).message_id
+
+
+@pytest.mark.parametrize("task", [one, alone], ids=["slot", "uniqueness key"])
+def test_the_task_is_shown_only_to_a_user_who_may_view_the_job(login, task):
+    hang(task, "a")
+    for more in ([], ["view_message"]):
+        client = login("view_semaphore", "view_uniquenesskey", *more, username=f"user{len(more)}")
+        assert (task.module_path in client.get(reverse(PAGE)).text) is bool(more)
+
+
+def test_a_key_that_is_freed_between_two_queries_does_not_make_the_list_look_cut(admin_client, monkeypatch):
+    enqueue(unique, "a")
+    monkeypatch.setattr(uniqueness_stats, "total", lambda: Count(2))
+    assert shown(admin_client)["unique"]["most"] == ""
+
+
+def test_a_backlog_is_cut_off_like_other_counts_except_in_json(admin_client):
+    jobs = BlockedExecutionFactory.build_batch(MAX_COUNT + 1, key="a")
+    BlockedExecution.objects.bulk_create(jobs)
+    assert limited(admin_client)["a"]["parked"] == str(Count(MAX_COUNT, more=True))
+    assert str(Count(MAX_COUNT, more=True)) in pgbus("locks").out
+    assert pgbus_concurrency().keys[0].parked == Count(MAX_COUNT + 1)
+    assert str(MAX_COUNT + 1) in pgbus("locks", "--json").out
+
+
+@pytest.mark.parametrize("command", ["pause", "resume"])
+@pytest.mark.parametrize("key", ["gateway", "shop: gateway"])
+def test_a_key_in_place_of_a_queue_suggests_the_option(command, key):
+    enqueue(one, key)
+    assert "--key" in pgbus(command, key).err
+    assert "--key" not in pgbus(command, "other").err
