@@ -1,11 +1,13 @@
-"""Find a stream's entries by position or time. Each function takes the stream's id and runs one bounded query."""
+"""Find a stream's entries by position, time or error. Each function runs one bounded query."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
 
+from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.streams import browsing_sql
 
 MAX_POSITION: Final = (1 << 63) - 1
@@ -18,6 +20,23 @@ class StoredEntry:
     position: int
     appended_at: datetime
     payload: str | None = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeadOfError:
+    """The dead letters with one class of error. `position` is that of the first."""
+
+    number: Count
+    position: int
+
+
+def dead_by_error(groups: Iterable[int]) -> dict[str, DeadOfError]:
+    """Count the first `MAX_COUNT` dead letters of these consumer groups by the path of their error's class."""
+    rows = browsing_sql.DEAD_BY_ERROR.rows(groups=list(groups), limit=MAX_COUNT)
+    more = sum(row.number for row in rows) > MAX_COUNT
+    return {
+        row.exception: DeadOfError(number=Count.capped(row.number, more=more), position=row.position) for row in rows
+    }
 
 
 def entries_up_to(stream: int, position: int, *, limit: int, max_bytes: int) -> list[StoredEntry]:

@@ -1,5 +1,6 @@
-"""The statements that page through a stream's entries. They use only the index of positions, and lock no rows."""
+"""The statements that page through a stream's entries. They read only through indexes, and lock no rows."""
 
+from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
 
 # pg_column_size() does not fetch the value, so a payload that is too large even when compressed is never read.
@@ -51,5 +52,26 @@ POSITION_AT = LogStatement(
         WHERE bounds.low < bounds.high
     )
     SELECT max(low) AS position FROM bounds
+    """
+)
+# Groups the first dead letters of some consumer groups by the class of their error, in the order of their first entries.
+DEAD_BY_ERROR = Statement(
+    sql="""
+    SELECT dead.exception, count(*) AS number, min(dead.position) AS position
+    FROM (
+        SELECT entry.exception, entry.position
+        FROM unnest(%(groups)s::bigint[]) WITH ORDINALITY AS asked (group_id, nth)
+        CROSS JOIN LATERAL (
+            SELECT exception, position
+            FROM pgbus_stream_exceptions
+            WHERE group_id = asked.group_id AND status = 'dead'
+            ORDER BY position
+            LIMIT %(limit)s::int + 1
+        ) AS entry
+        ORDER BY asked.nth
+        LIMIT %(limit)s::int + 1
+    ) AS dead
+    GROUP BY dead.exception
+    ORDER BY min(dead.position), dead.exception
     """
 )

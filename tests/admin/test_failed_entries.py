@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import timedelta
 from typing import Any
 from urllib.parse import urljoin
@@ -21,6 +22,7 @@ from tests.support.factories import (
     EntryExceptionFactory,
     FailedEntryFactory,
 )
+from tests.support.locks_page import answer, ask, confirm, logged
 from tests.support.rows import now
 from tests.support.stream_rows import GONE_CONSUMER, a_stream, append
 
@@ -141,3 +143,56 @@ def test_errors_shows_no_job_counts_above_failed_entries(admin_client, group):
     assert "0" in numbers()
     FailedEntryFactory(group=group, position=1)
     assert "0" not in numbers()
+
+
+def test_the_groups_precede_the_failed_entries(admin_client, group):
+    page = admin_client.get(address(group)).text
+    assert page.index('id="groups"') < page.index('id="failed"')
+
+
+def test_entries_are_grouped_by_error_and_a_rare_one_is_not_hidden(admin_client, group):
+    for position in range(1, 31):
+        DeadEntryFactory(group=group, position=position, exception=("a.Odd", "a.Even")[position % 2 == 0])
+    DeadEntryFactory(group=group, position=31, exception="a.Rare")
+    rare, odd, even = failed(admin_client, group)["errors"]
+    assert [re.findall(r"\w+", one["title"])[:2] for one in (rare, odd, even)] == [
+        ["Rare", "1"],
+        ["Odd", "15"],
+        ["Even", "15"],
+    ]
+    assert [int(row["position"]) for row in odd["rows"]] == list(range(1, 21, 2))
+    assert [row["position"] for row in failed(admin_client, group, rare["url"])["rows"]] == ["31"]
+
+
+def test_an_errors_heading_spans_the_table(admin_client, login: Login, group):
+    DeadEntryFactory(group=group, position=1)
+    for client in (admin_client, login("view_streamlog")):
+        table = client.get(address(group)).text.partition('class="pgbus-chosen"')[2].partition("</table>")[0]
+        assert re.findall(r'colspan="(\d+)"', table) == [str(table.count('scope="col"'))]
+
+
+@pytest.mark.parametrize(("chosen", "retried"), [("", 2), ("mail", 1)])
+def test_retry_all_takes_the_dead_letters_that_were_confirmed(admin_client, group, chosen, retried):
+    for one in (group, ConsumerGroupFactory(stream=group.stream, name="mail")):
+        DeadEntryFactory(group=one, position=1)
+    DeadEntryFactory(group=ConsumerGroupFactory(stream=a_stream("other")), position=1)
+    url = failed(admin_client, group, f"?group={chosen}")["retry_all_url"]
+    asked = ask(admin_client, url)
+    DeadEntryFactory(group=group, position=2, failed_at=now())
+    assert not EntryException.objects.filter(status="ready").exists()
+    answer(admin_client, url, asked)
+    assert EntryException.objects.filter(status="ready").count() == len(logged()) == retried
+
+
+def test_retry_all_is_bounded_and_needs_its_permission(admin_client, login: Login, group, monkeypatch):
+    monkeypatch.setattr("django_pgbus.admin.streams.entry_actions.MAX_COUNT", 3)
+    for one in (group, ConsumerGroupFactory(stream=group.stream, name="mail")):
+        for position in (1, 2):
+            DeadEntryFactory(group=one, position=position)
+    url = failed(admin_client, group)["retry_all_url"]
+    viewer = login("view_streamlog")
+    assert not failed(viewer, group)["retry_all_url"]
+    assert viewer.post(url, {"post": "yes", "seen": now().isoformat()}).status_code == 403
+    assert ask(admin_client, url).context["most"] == "3"
+    confirm(admin_client, url)
+    assert EntryException.objects.filter(status="dead").count() == 1

@@ -13,10 +13,10 @@ from django_pgbus import Stream, consume
 from django_pgbus.models import ConsumerGroup, EntryException, StreamLog
 from django_pgbus.testing import consume_stream
 from tests.browser.checks import NARROW, faults, hidden_sideways, keep
-from tests.support.factories import WorkerFactory
+from tests.support.factories import ConsumerGroupFactory, DeadEntryFactory, WorkerFactory
 from tests.support.following import empty_registries
 from tests.support.rows import now
-from tests.support.stream_rows import age
+from tests.support.stream_rows import a_stream, age
 
 pytestmark = [pytest.mark.browser, pytest.mark.django_db(transaction=True, databases="__all__")]
 CARD = "4111-2222"
@@ -68,9 +68,9 @@ def test_the_failed_entry_is_found_and_discarded(
     page.go_back()
 
     alarm = page.locator(".pgbus-warnings").get_by_role("link", name="payments/books")
-    assert "KeyError" in alarm.inner_text()
+    assert "KeyError" in page.locator(".pgbus-warnings li").filter(has_text="payments/books").inner_text()
     alarm.click()
-    row = page.locator(".pgbus-chosen tbody tr").first
+    row = page.locator(".pgbus-chosen tbody tr:has(td)").first
     assert "KeyError: 'amount'" in row.inner_text()
     assert row.locator("td").last.inner_text() == "200"
     check("stream")
@@ -90,3 +90,20 @@ def test_the_failed_entry_is_found_and_discarded(
     assert consume_stream(payments) == 200
     opened(overview)
     assert alarm.count() == 0
+
+
+@pytest.mark.usefixtures("strict")
+def test_dead_letters_are_selected_or_retried_all_at_once(opened: Any, complaints: list[str]) -> None:
+    group = ConsumerGroupFactory(stream=a_stream(entries=30), cursor__claimed=30)
+    for position in range(1, 26):
+        exception = "builtins.KeyError" if position % 9 else "builtins.TimeoutError"
+        DeadEntryFactory(group=group, position=position, exception=exception)
+    page = opened(reverse("admin:pgbus_streamlog_change", args=[group.stream_id]))
+    page.locator("#action-toggle").check()
+    assert page.locator("[name=entry]:checked").count() == 20
+    assert faults(page, complaints) == []
+    keep(page, "dead-entries")
+    page.get_by_role("link", name="Retry all").click()
+    page.get_by_role("button", name="Retry 25 dead letters").click()
+    page.wait_for_selector(".messagelist .success")
+    assert not EntryException.objects.filter(status="dead").exists()

@@ -1,7 +1,8 @@
 """
 Admin actions that retry or discard failed stream entries.
 
-They apply either to a selection, or to all of a consumer group's dead letters: the entries that failed permanently.
+They apply either to a selection, or to all dead letters of a consumer group or a stream: the entries that failed
+permanently.
 """
 
 from __future__ import annotations
@@ -21,7 +22,6 @@ from django_pgbus.admin.common.actions import JOBS_PER_TRANSACTION, MAX_LISTED_J
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.admin.streams.group_actions import (
     VIEW,
-    SelectedGroup,
     find_group,
     find_stream,
     logged_as,
@@ -29,11 +29,12 @@ from django_pgbus.admin.streams.group_actions import (
 from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.streams import retry_entries, stats
-from django_pgbus.streams.stats import FailedEntryDetail, StreamState
+from django_pgbus.streams.stats import FailedEntryDetail, GroupState, StreamState
 from django_pgbus.tasks.results import parsed_id
 
 MAX_LOGGED_NAMES: Final = 10  # The most entry positions, or consumer groups, named in one admin log entry.
 MAX_SELECTED: Final = 1_000
+ALL_GROUPS: Final = {"groups": "all"}  # The query that stands for every group of a stream.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,6 +43,14 @@ class SelectedEntries:
 
     stream: StreamState
     entries: tuple[FailedEntryDetail, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeadGroups:
+    """The chosen consumer groups of one stream that have dead letters."""
+
+    stream: StreamState
+    groups: tuple[GroupState, ...]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,12 +88,16 @@ class EntryChange:
 
     def run(
         self, stream: StreamState, ids: Sequence[int], log: Operator, text: Callable[[Sequence[int], int], str]
-    ) -> Result:
-        """Change the entries in batches, each with its own log entry, and return the message for the user."""
+    ) -> int:
+        """Change the entries in batches, each with its own log entry, and return how many were changed."""
         done = 0
         for start in range(0, len(ids), JOBS_PER_TRANSACTION):
             batch = ids[start : start + JOBS_PER_TRANSACTION]
             done += log.change(logged_as(stream), partial(self.apply, batch, by=log.by), partial(text, batch))
+        return done
+
+    def result(self, done: int) -> Result:
+        """Return the message for the user."""
         return Result(self.done(done) % {"number": formatting.number(done)}, changed=bool(done))
 
 
@@ -118,51 +131,61 @@ class SelectionAction(Action):
     def carry_out(self, found: SelectedEntries, data: Data, log: Operator) -> Result:
         """Change the entries and report their number."""
         entries = {entry.id: entry for entry in found.entries}
-        return self.change.run(
+        changed = self.change.run(
             found.stream,
             list(entries),
             log,
             lambda ids, done: self.change.selection_log % _log_params([entries[id] for id in ids], done),
         )
+        return self.change.result(changed)
 
 
 class DeadLettersAction(Action):
-    """Retry or discard all dead letters that a group had when the confirmation page was shown."""
+    """Retry or discard all dead letters that a group, or a whole stream, had when the confirmation page was shown."""
 
-    gone = _("Nothing was changed: this group no longer has any dead letters.")
+    gone = _("Nothing was changed: there are no longer any dead letters.")
 
     def __init__(self, change: EntryChange, label: Text) -> None:
         self.change, self.name, self.label = change, f"{change.name}_dead", label
         self.permissions = (VIEW, change.permission)
 
-    def find(self, query: Data) -> SelectedGroup | None:
-        """Return the group, or None if it does not exist or has no dead letters."""
-        found = find_group(query)
-        return found if found and found.state.dead else None
+    def find(self, query: Data) -> DeadGroups | None:
+        """Return the chosen groups that have dead letters, or None if there are none."""
+        if query.get("groups") == ALL_GROUPS["groups"]:
+            stream = find_stream(query.get("stream", ""))
+        else:
+            stream = chosen.stream if (chosen := find_group(query)) else None
+        groups = tuple(group for group in stream.groups if group.dead) if stream else ()
+        return DeadGroups(stream=stream, groups=groups) if stream and groups else None
 
     def confirmed(self, data: Data) -> bool:
         """Require the form to carry the time at which the confirmation page was shown."""
         return _shown_at(data) is not None
 
-    def ask(self, found: SelectedGroup) -> Confirmation:
-        """Return the confirmation. It names the limit if the group has more dead letters than that."""
+    def ask(self, found: DeadGroups) -> Confirmation:
+        """Return the confirmation. It names the limit if there are more dead letters than that."""
+        total = sum((group.dead for group in found.groups), Count(0))
+        dead = Count.capped(total.number, MAX_COUNT, more=total.more)
         return self.change.confirmation(
-            found.state.dead,
-            found.names["group"],
+            dead,
+            formatting.printable(found.groups[0].name) if len(found.groups) == 1 else "",
             hidden=[("seen", found.stream.now.isoformat())],
-            context={"most": formatting.number(MAX_COUNT) if found.state.dead.more else ""},
+            context={"most": formatting.number(MAX_COUNT) if dead.more else ""},
         )
 
-    def carry_out(self, found: SelectedGroup, data: Data, log: Operator) -> Result:
-        """Change the dead letters and report their number."""
+    def carry_out(self, found: DeadGroups, data: Data, log: Operator) -> Result:
+        """Change up to `MAX_COUNT` dead letters and report their number."""
         seen = _shown_at(data)
         assert seen is not None
-        return self.change.run(
-            found.stream,
-            stats.dead_ids(found.state.id, seen),
-            log,
-            lambda ids, done: self.change.dead_log(done) % {**found.names, "number": formatting.number(done)},
-        )
+        done = 0
+        for group in found.groups:
+            ids = stats.dead_ids(group.id, seen, MAX_COUNT - done)
+            done += self.change.run(found.stream, ids, log, partial(self._log_text, group))
+        return self.change.result(done)
+
+    def _log_text(self, group: GroupState, ids: Sequence[int], done: int) -> str:
+        names = {"group": formatting.printable(group.name), "number": formatting.number(done)}
+        return self.change.dead_log(done) % names
 
 
 def _shown_at(data: Data) -> datetime | None:

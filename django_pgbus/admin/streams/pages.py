@@ -1,7 +1,7 @@
 """
 The admin pages for streams: the list of streams, a page for each stream, and pages for its entries and failed entries.
 
-A stream's page shows its failed entries, consumer groups, leases, retention and partitions.
+A stream's page shows its consumer groups, failed entries, leases, retention and partitions.
 """
 
 from __future__ import annotations
@@ -24,17 +24,17 @@ from django_pgbus.admin.common.objects import ObjectActionAdmin
 from django_pgbus.admin.common.params import clean_parameter, parse_position
 from django_pgbus.admin.streams import entries
 from django_pgbus.admin.streams import labels as stream_labels
-from django_pgbus.admin.streams.entry_actions import DISCARD, DISCARD_DEAD, REDRIVE, REDRIVE_DEAD
+from django_pgbus.admin.streams.entry_actions import ALL_GROUPS, DISCARD, DISCARD_DEAD, REDRIVE, REDRIVE_DEAD
 from django_pgbus.admin.streams.group_actions import OVERRIDE, PAUSE, RESUME, find_stream
 from django_pgbus.admin.streams.rewinding import REWIND
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.formatting import MAX_CHARACTERS, error_summary, path_html, pretty
 from django_pgbus.reporting.job_status import StatusKind, SystemSnapshot, Text
-from django_pgbus.reporting.masking import MAX_PREVIEWED_BYTES
+from django_pgbus.reporting.masking import MAX_PREVIEWED_BYTES, exception_class
 from django_pgbus.reporting.streams import masked_entry
 from django_pgbus.streams import stats
-from django_pgbus.streams.browsing import MAX_POSITION
+from django_pgbus.streams.browsing import MAX_POSITION, dead_by_error
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.stats import (
     EntryContent,
@@ -55,6 +55,7 @@ MAX_SEARCH_LENGTH: Final = 100
 MAX_PARTITIONS_SHOWN: Final = 30
 MAX_KEY_LENGTH: Final = 80
 FAILED_PER_PAGE: Final = 20
+MAX_ERRORS_NAMED: Final = 10  # besides those of the entries on the page
 WAITING_PREVIEWED: Final = 3  # The waiting entries that follow the failed ones. The rest begin a new page.
 ENTRY_LABELS: Final[dict[str, tuple[StatusKind, Text]]] = {
     "dead": (StatusKind.LOST, _("dead letter")),
@@ -96,7 +97,6 @@ class StreamsAdmin(ObjectActionAdmin):
             "title": _("Streams"),
             **formatting.first_rows([self._row(stream, situation) for stream in found], stats.MAX_STREAMS),
             "search": formatting.printable(search),
-            "all_url": self.url("changelist"),
         }
 
     def _row(self, stream: StreamState, situation: SystemSnapshot) -> dict[str, Any]:
@@ -211,12 +211,17 @@ class StreamsAdmin(ObjectActionAdmin):
             size = min(size, sum(entry.section < Section.WAITING for entry in found) + WAITING_PREVIEWED)
         after = next(iter(found[size:]), None)
         decisions = [
-            {"label": text, "url": self.url(action.name), "destroys": action is DISCARD}
+            {"label": text, "url": self.url(action.name)}
             for action, text in ((REDRIVE, _("Retry selected")), (DISCARD, _("Discard selected")))
             if self.may(request, action)
         ]
+        rows = self._failed_rows(stream, found[:size])
+        retries_all = any(group.dead for group in groups) and self.may(request, REDRIVE_DEAD)
+        scope = {"group": chosen.name} if chosen else ALL_GROUPS
         return {
-            "rows": self._failed_rows(stream, found[:size]),
+            "rows": rows,
+            "errors": _by_error(found[:size], rows, groups, chosen),
+            "retry_all_url": self.action_url(REDRIVE_DEAD, stream=stream.id, **scope) if retries_all else "",
             "first_url": _failed_url(chosen) if _skips_entries(start, groups) else "",
             "next_url": _failed_url(chosen, after.section, after.position, after.group_id) if after else "",
             "stream": stream.id,
@@ -337,7 +342,6 @@ class StreamsAdmin(ObjectActionAdmin):
                 {
                     "label": action.label,
                     "url": self.action_url(action, stream=stream.id, entry=found.id),
-                    "destroys": action is DISCARD,
                 }
                 for action in (REDRIVE, DISCARD)
                 if self.may(request, action) and action.change.applies_to(found)
@@ -367,6 +371,49 @@ class StreamsAdmin(ObjectActionAdmin):
             "exception": formatting.printable(entry.exception),
             "traceback": traceback,
         }
+
+
+def _by_error(
+    listed: Sequence[ListedEntry],
+    rows: Sequence[dict[str, Any]],
+    groups: Sequence[GroupState],
+    chosen: GroupState | None,
+) -> list[dict[str, Any]]:
+    """
+    Group a page's rows by section and class of error.
+
+    An error whose dead letters are all on other pages gets a link to them, so that a frequent error cannot hide it.
+    """
+    grouped: dict[tuple[int, str], list[dict[str, Any]]] = {}
+    for entry, row in zip(listed, rows, strict=True):
+        exception = "" if entry.section == Section.WAITING else entry.exception
+        grouped.setdefault((entry.section, exception), []).append(row)
+    dead = dead_by_error(group.id for group in groups if group.dead)
+    elsewhere = [exception for exception in dead if (Section.DEAD, exception) not in grouped]
+    others: dict[tuple[int, str], list[dict[str, Any]]] = {
+        (Section.DEAD, exception): [] for exception in elsewhere[:MAX_ERRORS_NAMED]
+    }
+    return [
+        {
+            "title": _error_title(section, exception, dead[exception].number if exception in dead else None, members),
+            "url": "" if members else _failed_url(chosen, section, dead[exception].position),
+            "rows": members,
+        }
+        for (section, exception), members in (others | grouped).items()
+    ]
+
+
+def _error_title(section: int, exception: str, dead: Count | None, rows: Sequence[Any]) -> str:
+    """Return the heading of an error's rows. `dead` is None if its dead letters are beyond those that were counted."""
+    if section == Section.WAITING:
+        return gettext("Waiting entries")
+    name = exception_class(exception).rpartition(".")[2]
+    error = formatting.shortened(name, MAX_KEY_LENGTH) or gettext("Unknown error")
+    if section == Section.RETRYING:
+        return gettext("%(error)s: retrying") % {"error": error}
+    dead = dead or Count(len(rows), more=True)
+    text = ngettext("%(error)s: %(number)s dead letter", "%(error)s: %(number)s dead letters", dead.number)
+    return text % {"error": error, "number": formatting.count(dead)}
 
 
 def _failed_url(group: GroupState | None, *start: int) -> str:
