@@ -41,7 +41,8 @@ class StatusKind(StrEnum):
 
     READY = "ready"
     RUNNING = "running"
-    WAITING = "waiting"  # The job waits for its due time, an operator or a worker.
+    PLANNED = "planned"  # The job waits for a time or a message, as its code asked.
+    WAITING = "waiting"  # The job waits for a retry, a key, an operator or a worker.
     LOST = "lost"  # The job needs attention, for example because its worker is unresponsive.
 
 
@@ -315,7 +316,8 @@ def _describe_timed(job: Any, now: SystemSnapshot, not_due: tuple[Text, Text]) -
     """Return the status of a job that has a due time. `not_due` is the default label and reason until then."""
     if job.due_at > now.pauses.now:
         state, reason = WORKFLOW_WAITS.get(now.waits.get(job.id, ""), not_due)
-        return DisplayStatus(kind=StatusKind.WAITING, state=state, reason=reason)
+        is_setback = getattr(job, "reason", "") in {"retry", "owned"}
+        return DisplayStatus(kind=StatusKind.WAITING if is_setback else StatusKind.PLANNED, state=state, reason=reason)
     if not any(worker.takes_jobs for worker in now.workers):
         return DisplayStatus(
             kind=StatusKind.LOST,

@@ -153,13 +153,13 @@ def test_tabs_link_to_each_state_and_show_its_count(places: Places, admin_client
     tabs = {str(tab["label"]): tab for tab in page(admin_client).context["tabs"]}
     numbers = {label: tab["number"] for label, tab in tabs.items()}
     ones = dict.fromkeys(("Ready", "Running", "Retrying", "Parked", "Dead", "Finished"), "1")
-    assert numbers == {"All": "", "Errors": "", "Delayed": "2", **ones}
-    assert [label for label, tab in tabs.items() if tab["current"]] == ["All"]
+    assert numbers == {"Unfinished": "", "Errors": "", "Delayed": "2", **ones}
+    assert [label for label, tab in tabs.items() if tab["current"]] == ["Unfinished"]
     for label, tab in tabs.items():
         response = admin_client.get(tab["url"])
         shown = response.context["tabs"]
         assert [str(one["label"]) for one in shown if one["current"]] == [label]
-        if label not in {"All", "Errors"}:
+        if label not in {"Unfinished", "Errors"}:
             assert len(response.context["rows"]) == int(tab["number"])
 
 
@@ -182,7 +182,8 @@ def test_only_jobs_that_the_user_may_view_are_listed(places: Places, login: Logi
     assert found(client) == sorted([places.ready.pk, places.running.pk, places.dead.pk], reverse=True)
     assert found(client, q=DelayedFactory(id=987_654_321).pk) == []  # A short id could match an argument or an error.
     assert '<select name="action"' not in page(client).content.decode()
-    assert [str(tab["label"]) for tab in page(client).context["tabs"]] == ["All", "Ready", "Running", "Dead", "Errors"]
+    labels = [str(tab["label"]) for tab in page(client).context["tabs"]]
+    assert labels == ["Unfinished", "Ready", "Running", "Dead", "Errors"]
 
 
 # --- search ---------------------------------------------------------------------------------------------

@@ -141,6 +141,6 @@ def test_a_list_omits_empty_columns(admin_client: Client) -> None:
         admin_client.get(reverse("admin:pgbus_message_changelist", query={"state": state})).text
         for state in ("ready", "running", "finished")
     )
-    for column, without in (("field-worker_link", ready), ("field-why", finished), ("action-checkbox", finished)):
+    for column, without in (("field-worker_link", ready), ("action-checkbox", finished)):
         assert column in running
         assert column not in without

@@ -25,7 +25,7 @@ async (whole) => {
   }
   const { violations } = await axe.run(
     { include: [document.body], exclude },
-    { runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"], resultTypes: ["violations"], preload: false },
+    { runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"], resultTypes: ["violations"], preload: false },
   );
   return violations.flatMap((violation) => violation.nodes.map((node) => `${violation.id}: ${node.html}`));
 }

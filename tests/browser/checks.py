@@ -33,7 +33,7 @@ def keep(page: Any, name: str) -> None:
 
 
 def violations(page: Any, *, whole: bool = False) -> list[str]:
-    """Return axe's WCAG violations. `whole` includes Django's header and sidebar, and rows that repeat."""
+    """Return axe's violations of WCAG and of its best practices. `whole` includes what repeats."""
     page.evaluate(AXE_CORE)
     return page.evaluate(AXE, whole)
 

@@ -4,13 +4,13 @@
  */
 () => {
   // Blocks that fill the width of their column.
-  const WIDE = `.pgbus-tabs, #toolbar, .results, #result_list, .pgbus-scroll, .pgbus-table:not(.pgbus-narrow), .pgbus-cards,
+  const WIDE = `.pgbus-tabs, #toolbar, .results, #result_list, .pgbus-scroll, .pgbus-table, .pgbus-cards,
     :is(.pgbus-facts, .pgbus-attempts):not(.pgbus-job-top > *), .pgbus-job-top,
     .pgbus-standing, .pgbus-warnings, .pgbus-charts`;
   // Blocks that have no other block beside them in their column.
-  const STACKED = `${WIDE}, h1, .pgbus-titles h2, .actions, .paginator, .pgbus-pager, .pgbus-note, .pgbus-empty,
-    .pgbus-search, .pgbus-jump, .pgbus-refresh, .pgbus-choice, .pgbus-confirm > p, #change-history`;
-  const COLUMNS = ".pgbus-chart, .pgbus-main, .pgbus-all-pages, #changelist-filter, .pgbus-job-top > *";
+  const STACKED = `${WIDE}, h1, .pgbus-titles h2, .paginator, .pgbus-pager, .pgbus-note, .pgbus-empty,
+    .pgbus-choice, .pgbus-confirm > p, #change-history`;
+  const COLUMNS = ".pgbus-chart, .pgbus-main, .pgbus-all-pages, .pgbus-job-top > *";
   const SLACK = 1; // pixels, for rounding
   const SHARE = 0.85; // of the column's width; the rest allows for padding and gaps
 
@@ -31,12 +31,19 @@
   const overflow = document.documentElement.scrollWidth - innerWidth;
   if (overflow > 0) faults.push(`the page is ${overflow}px wider than the window`);
 
-  const filter = content.querySelector("#changelist-filter");
   for (const one of all(WIDE)) {
     const style = getComputedStyle(column(one));
-    let room = column(one).clientWidth - parseFloat(style.paddingLeft) - parseFloat(style.paddingRight);
-    if (filter && box(filter).width < room / 2) room -= box(filter).width;
+    const room = column(one).clientWidth - parseFloat(style.paddingLeft) - parseFloat(style.paddingRight);
     if (box(one).width < SHARE * room) faults.push(`${name(one)} takes ${Math.round(box(one).width)}px of ${Math.round(room)}px`);
+  }
+
+  for (const one of all(".pgbus-search, .pgbus-refresh")) {
+    if (!one.closest(".pgbus-toolbar, .change-form")) faults.push(`${name(one)} is outside the toolbar`);
+  }
+
+  for (const card of all(".pgbus-cards > li")) {
+    const endsRow = !card.nextElementSibling || !sameRow(card, card.nextElementSibling);
+    if (endsRow && box(card.parentElement).right - box(card).right > SLACK) faults.push("a row of cards has a hole");
   }
 
   const lastTool = all(".pgbus-tools a").at(-1);

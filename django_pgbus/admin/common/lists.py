@@ -11,6 +11,7 @@ from django.contrib.admin.views.main import ChangeList
 from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.utils.text import capfirst
+from django.utils.translation import gettext
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.limits import BoundedPaginator
@@ -34,6 +35,14 @@ class BoundedChangeList(ChangeList):
             raise IncorrectLookupParameters("unreadable")
         super().__init__(request, *args, **kwargs)
         self.title = str(capfirst(self.opts.verbose_name_plural))
+        self.search_label = gettext("Search") if self.search_fields else ""
+
+    def filter_choices(self) -> list[tuple[Any, list[Any]]]:
+        """Return each filter with the choices that the toolbar links to. A filter with its own template has none."""
+        return [
+            (spec, list(spec.choices(self)) if spec.template == SimpleListFilter.template else [])
+            for spec in self.filter_specs
+        ]
 
     def get_ordering_field(self, field_name: Any) -> Any:
         """Return the field to sort by, or None for one that cannot be sorted by."""

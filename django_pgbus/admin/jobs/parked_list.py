@@ -93,7 +93,7 @@ class ParkedList:
             yield {"label": gettext("Discard"), "url": self._action_url(DISCARD_PARKED, key=key), "destroys": True}
         elif holder:
             yield {"label": gettext("Release lock"), "url": self._action_url(DISCARD_LOCK, key=key, job=holder.id)}
-        yield {"label": gettext("Locks"), "url": self.page.link(self.request, Semaphore, q=key), "secondary": True}
+        yield {"label": gettext("Locks"), "url": self.page.link(self.request, Semaphore, q=key)}
 
     def _action_url(self, action: Action, **query: Any) -> str:
         if not self.page.has_all(self.request, *action.permissions):

@@ -1,4 +1,4 @@
-"""The tabs above the job list: "All", and one tab per state with its job count."""
+"""The tabs above the job list: one for all states, and one tab per state with its job count."""
 
 from __future__ import annotations
 
@@ -50,9 +50,11 @@ def tabs(
         (name, label, (name == ALL and all_url) or page.link(request, model, **query), query)
         for name, label, model, query in TABS
     ]
+    # Without a search, the first tab omits finished jobs, unless the user may view no others.
+    is_all = kept or not any(url for name, _label, url, _query in found if name not in {ALL, FINISHED})
     return [
         {
-            "label": label,
+            "label": _("Unfinished") if name == ALL and not is_all else label,
             "url": page.list_url(JobSearch(query)) + JobSearch(kept).query_string(**query)
             if kept and name != "errors"
             else url,

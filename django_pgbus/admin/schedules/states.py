@@ -89,7 +89,7 @@ SKIP_REASONS: Final = {
 JOB_STATES: Final = {
     "ready": (_("ready"), "running"),
     "running": (_("running"), "running"),
-    "delayed": (_("delayed"), "waiting"),
+    "delayed": (_("delayed"), "planned"),
     "parked": (_("parked"), "waiting"),
     "succeeded": (_("succeeded"), "ready"),
     "skipped": (_("skipped"), "stopped"),

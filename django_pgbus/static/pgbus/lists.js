@@ -1,5 +1,5 @@
 /*
- * Select the rows of a job list. Admin themes replace Django's actions.js with versions that need their own markup, so the
+ * Select the rows of a list of jobs or failed entries. Admin themes replace Django's actions.js with versions that need their own markup, so the
  * list does not use it. The listener is on the document because refresh.js replaces the rows.
  */
 (() => {
@@ -20,7 +20,9 @@
 
     const sel = boxes.filter((box) => box.checked).length;
     toggle.checked = sel > 0 && sel === boxes.length;
+    const counter = document.querySelector(".action-counter");
+    if (!counter || !window.ngettext) return; // The page has not loaded Django's catalog.
     const text = ngettext("%(sel)s of %(cnt)s selected", "%(sel)s of %(cnt)s selected", sel); // Django translates this.
-    document.querySelector(".action-counter").textContent = interpolate(text, { sel, cnt: boxes.length }, true);
+    counter.textContent = interpolate(text, { sel, cnt: boxes.length }, true);
   });
 })();

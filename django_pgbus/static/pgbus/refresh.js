@@ -3,7 +3,7 @@
  * with `data-pgbus-region`. Focus, scroll positions and open <details> elements are preserved.
  *
  * Refreshing stops while the tab is hidden or the user has paused it; the pause is remembered per tab. A region with
- * selected text is not replaced, and nothing is replaced while the user is choosing jobs or an action.
+ * selected text is not replaced, and nothing is replaced while the user is choosing rows or an action.
  * A job's page (`data-pgbus-follows`) follows the job to its new URL, and stops refreshing once the job has ended.
  * If the user prefers reduced motion, refreshing starts paused.
  */
