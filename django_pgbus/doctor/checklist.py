@@ -8,6 +8,7 @@ is reported as a finding, and the remaining checks still run.
 
 from __future__ import annotations
 
+from functools import cache
 from typing import Final
 
 from django.core.exceptions import ImproperlyConfigured
@@ -15,7 +16,7 @@ from django.db import DatabaseError, connections
 
 from django_pgbus import features
 from django_pgbus.conf import database
-from django_pgbus.doctor import permissions, project, schema, server, vacuum, workload
+from django_pgbus.doctor import permissions, problems, project, schema, server, vacuum, workload
 from django_pgbus.plugins.findings import Check, Finding, Findings, Grade, first_line
 from django_pgbus.postgres.own_connection import STATEMENT_TIMEOUT, close, own_connection
 
@@ -37,6 +38,7 @@ CHECKS: Final[dict[str, Check]] = {
     "features": workload.required_features,
     "overrides": workload.overrides,
     "dead letters": workload.dead_letters,
+    "locks": workload.locks,
     "tasks": workload.tasks,
     **dict(features.collect("doctor", "CHECKS")),
     "autovacuum": vacuum.tables,
@@ -64,8 +66,9 @@ def examine() -> Findings:
             Grade.FAIL, "database", f"cannot connect to alias {alias!r}: {first_line(error)}", "Check DATABASES."
         )
     else:
+        reported = cache(problems.read)
         for subject, check in CHECKS.items():
-            yield from _run_check(subject, check)
+            yield from problems.merged(subject, _run_check(subject, check), reported)
     finally:
         close(connection)
         connections[alias] = before

@@ -735,6 +735,48 @@ STUCK_KEYS = Statement(
     """
 )
 
+# Groups the newest `reach` dead letters by task, and returns the tasks with the most in the last hour, then in all. An
+# error history can be large, so only the newest `sample` of each returned task are read for the commonest error.
+DEAD_TASKS = Statement(
+    sql="""
+    WITH newest AS MATERIALIZED (
+        SELECT id, task, died_at, died_at > statement_timestamp() - interval '1 hour' AS is_recent
+        FROM (SELECT id, task, died_at FROM pgbus_dead_letters ORDER BY died_at DESC LIMIT %(reach)s::int) AS letter
+        WHERE (died_at <= statement_timestamp() - %(within)s::interval) IS NOT TRUE
+    ), worst AS (
+        SELECT task, count(*) AS number, count(*) FILTER (WHERE is_recent) AS recent,
+               (sum(count(*)) OVER ())::bigint AS total,
+               (sum(count(*) FILTER (WHERE is_recent)) OVER ())::bigint AS all_recent
+        FROM newest
+        GROUP BY task
+        ORDER BY recent DESC, number DESC, task
+        LIMIT %(limit)s::int
+    )
+    SELECT worst.*, commonest.*
+    FROM worst
+    CROSS JOIN LATERAL (
+        SELECT mode() WITHIN GROUP (ORDER BY exception) AS exception, count(DISTINCT exception) > 1 AS is_mixed
+        FROM (SELECT id FROM newest WHERE task = worst.task ORDER BY died_at DESC LIMIT %(sample)s::int) AS sampled
+        CROSS JOIN LATERAL (
+            SELECT coalesce(errors -> -1 ->> 'exception', '') AS exception
+            FROM pgbus_dead_letters
+            WHERE id = sampled.id
+            OFFSET 0
+        ) AS letter
+    ) AS commonest
+    ORDER BY recent DESC, number DESC, task
+    """
+)
+
+# The time since the last dispatcher's term ended. It is negative until then.
+VACANCY = Statement(
+    sql="""
+    SELECT extract(epoch FROM statement_timestamp() - until)::float8 AS seconds
+    FROM pgbus_election
+    WHERE office = 'dispatcher'
+    """
+)
+
 # Count the halted and the paused keys, and check whether any circuit breaker is open.
 STOPPED_AND_BREAKERS = Statement(
     sql=f"""

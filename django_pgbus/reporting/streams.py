@@ -205,8 +205,12 @@ def status_of(group: GroupState, *, followed: bool) -> GroupStatus:
 
 def explain_stall(stall: Stall, age: Callable[[float], str]) -> str:
     """Say which group is stalled, for how long and why. `age` formats the duration."""
-    text = gettext("Consumer group %(name)s has been stalled for %(age)s.")
-    text %= {"name": escaped(stall.name), "age": age(stall.seconds)}
+    return f"{escaped(stall.name)}: {describe_stall(stall, age)}"
+
+
+def describe_stall(stall: Stall, age: Callable[[float], str]) -> str:
+    """Explain a stall without naming its group."""
+    text = gettext("The consumer group has been stalled for %(age)s.") % {"age": age(stall.seconds)}
     cause = str(STALL_TEXTS[stall.cause]) % {"name": escaped(stall.transaction)}
     if stall.entry is not None:
         text += " " + _explain_failures(stall.entry)
@@ -228,12 +232,16 @@ def _explain_failures(entry: FailingEntry) -> str:
 
 
 def explain_key_failure(failure: KeyFailure, age: Callable[[float], str]) -> str:
-    """Say whose key function has failed. Name only the error's class, because its message may contain a secret."""
+    """Say whose key function has failed."""
+    return f"{escaped(failure.name)}: {describe_key_failure(failure, age)}"
+
+
+def describe_key_failure(failure: KeyFailure, age: Callable[[float], str]) -> str:
+    """Explain the failure without naming its group. The error's message may contain a secret, so name only its class."""
     return gettext(
-        "The key function of consumer group %(name)s failed with %(error)s for entry %(position)s, %(age)s ago. "
+        "The consumer group's key function failed with %(error)s for entry %(position)s, %(age)s ago. "
         "Such entries share one key, so they are ordered only among themselves."
     ) % {
-        "name": escaped(failure.name),
         "error": exception_class(failure.exception).rpartition(".")[2] or MASK,
         "position": number_format(failure.position, use_l10n=True, force_grouping=True),
         "age": age(failure.seconds),

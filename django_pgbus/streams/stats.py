@@ -356,12 +356,30 @@ class GroupFailures:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class DeadLetters:
+    """The dead letters of a task or group. `exception` is the commonest class. With `is_mixed`, there are others."""
+
+    name: str
+    count: Count
+    exception: str
+    is_mixed: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeadGroup(DeadLetters):
+    """The dead letters of one consumer group, whose `name` is "stream/group"."""
+
+    stream_id: int
+    group: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Alarms:
-    """The stream problems that need attention: groups, as "stream/group", and the dead letter count."""
+    """The stream problems that need attention. Groups are named "stream/group"."""
 
     refusing: tuple[str, ...]
     paused: tuple[str, ...]
-    dead: Count
+    dead: tuple[DeadGroup, ...]  # the group with the most comes first
     backing_off: tuple[str, ...] = ()
     holding_expired: tuple[str, ...] = ()  # groups without a worker, such as removed ones, that hold back retention
     stalled: tuple[Stall, ...] = ()
@@ -383,12 +401,23 @@ def alarms(dead_within: timedelta | None = None, *, count_retrying: bool = False
     return Alarms(
         refusing=tuple(f"{row.stream}/{row.group}" for row in rows if row.refuses),
         paused=tuple(f"{row.stream}/{row.group}" for row in rows if row.is_paused),
-        dead=sum((Count.capped(row.dead, OVERVIEW_COUNT_LIMIT) for row in rows), Count(0)),
+        dead=tuple(_dead_group(row) for row in sorted(rows, key=lambda row: -row.dead) if row.dead),
         backing_off=tuple(f"{row.stream}/{row.group}" for row in rows if row.backs_off),
         holding_expired=_holding_expired([row for row in rows if row.may_hold_entries]),
         stalled=tuple(stalls.values()),
         key_failures=tuple(failure for row in rows if (failure := _key_failure(row, row.group))),
         retrying=retrying if count_retrying else None,
+    )
+
+
+def _dead_group(row: Any) -> DeadGroup:
+    return DeadGroup(
+        name=f"{row.stream}/{row.group}",
+        count=Count.capped(row.dead, OVERVIEW_COUNT_LIMIT),
+        exception=row.dead_exception,
+        is_mixed=row.is_mixed,
+        stream_id=row.stream_id,
+        group=row.group,
     )
 
 

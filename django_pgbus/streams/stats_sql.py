@@ -302,6 +302,7 @@ ALARMS = Statement(
                AND coalesce(cursors.committed, 0) < pg_sequence_last_value(log.sequence)
                AND has_table_privilege(to_regclass('pgbus_stream_' || groups.stream_id), 'SELECT')
                AND NOT EXISTS (SELECT FROM pgbus_workers AS worker WHERE {RUNS_GROUP}) AS may_hold_entries,
+           dead.exception AS dead_exception, dead.is_mixed,
            dead.number AS dead, CASE WHEN %(scanned)s::int > 0 THEN ({_COUNT_RETRYING}) ELSE 0 END AS retrying
     FROM (
         SELECT known.id, known.stream_id, known.name, known.keyed, known.paused_at, known.backoff_since, known.created_at
@@ -315,9 +316,10 @@ ALARMS = Statement(
         SELECT to_regclass('pgbus_stream_' || groups.stream_id || '_position') AS sequence
     ) AS log
     CROSS JOIN LATERAL (
-        SELECT count(*) AS number
+        SELECT count(*) AS number, mode() WITHIN GROUP (ORDER BY counted.exception) AS exception,
+               min(counted.exception) <> max(counted.exception) AS is_mixed
         FROM (
-            SELECT exception.id
+            SELECT exception.exception
             FROM pgbus_stream_exceptions AS exception
             WHERE exception.group_id = groups.id
               AND exception.status = 'dead'

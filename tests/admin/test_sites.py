@@ -169,7 +169,7 @@ def test_the_index_shows_waiting_jobs_and_problems(places: Places, admin_client:
     text = index(admin_client)
     for number, label in ((1, "ready"), (1, "running"), (1, "delayed"), (1, "dead letter"), (2, "workers")):
         assert f"<strong>{number}</strong> {label}" in text
-    assert "1 worker is not receiving notifications (polling only): deaf." in text
+    assert "1 worker is not receiving notifications (polling only)." in text
     assert "No running worker serves any queue" not in text
 
 

@@ -67,8 +67,8 @@ def test_retry_one_tasks_failures_of_the_last_hour(operator: Operator, incident:
     others = [DeadLetterFactory(**failure, errors=errors), DelayedFactory(**failure, reason="retry", errors=errors)]
     page.reload()
     assert page.url.endswith(states.overview())
-    operator.click(page.locator(".pgbus-warnings a[href*='since=1h']"))
-    operator.click(page.get_by_role("link", name=incident.recent[0].task, exact=True).first)
+    operator.click(page.locator(f".pgbus-warnings a[href$='?task={incident.recent[0].task}']"))
+    operator.click(page.get_by_role("link", name="Last hour"))
     assert page.locator(".pgbus-errors tbody tr").count() == 3
     operator.click(page.locator(".pgbus-retry-all"))
     assert Message.objects.filter(queue="mail").count() == 0

@@ -12,7 +12,7 @@ from django_pgbus.doctor import project
 from django_pgbus.plugins.findings import Finding, Grade
 from django_pgbus.worker.models import Worker
 from tests.schedules.rows import no_schedules_in_code
-from tests.support.factories import IdleWorkerFactory
+from tests.support.factories import ElectionFactory, IdleWorkerFactory
 from tests.support.following import empty_registries
 from tests.support.sessions import execute
 from tests.tiers import by_depth
@@ -35,7 +35,7 @@ def healthy(transactional_db: None) -> Iterator[None]:
     for (table,) in execute("SELECT relid::regclass FROM pg_stat_user_tables WHERE n_dead_tup > 0"):
         execute(f"VACUUM {table}")
     Worker.objects.all().delete()
-    IdleWorkerFactory()
+    ElectionFactory(worker=IdleWorkerFactory(queues="*, @*: 1").id)
     with empty_registries(), no_schedules_in_code():
         if by_depth(quick=False, full=True):  # A full examination takes longer than most of these tests.
             assert complaints() == []

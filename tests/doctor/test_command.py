@@ -214,7 +214,7 @@ def test_due_delayed_jobs_count_as_waiting_for_a_worker(healthy):
         due = timezone.now() + timedelta(minutes=minutes)
         DelayedFactory(queue=queue, task=noop.module_path, payload="{}", due_at=due)
 
-    assert [one.where for one in complaints()] == ["due"]
+    assert [one.where for one in complaints("queues")] == ["due"]
 
 
 def test_a_misspelled_queue_is_named_with_the_likely_correct_one(healthy):
@@ -334,15 +334,15 @@ def test_a_subscription_that_this_code_cannot_serve_is_named(healthy):
 # --- dead letters and dead workers ---------------------------------------------------------------------
 
 
-def test_only_recent_dead_letters_are_a_warning(healthy):
+def test_dead_letters_of_any_age_are_a_warning(healthy):
     DeadLetterFactory(queue="mail", died_at=timezone.now() - timedelta(days=2))
     (old,) = findings("dead letters")
     DeadLetterFactory(queue="mail")
     (recent,) = findings("dead letters")
 
-    assert (old.grade, recent.grade) == (Grade.OK, Grade.WARN)
-    assert "1 in 'mail'" in old.text
-    assert "2 in 'mail'" in recent.text
+    assert (old.grade, recent.grade) == (Grade.WARN, Grade.WARN)
+    assert "1 dead letter" in old.text
+    assert "2 dead letters" in recent.text
 
 
 def test_dead_workers_and_dead_letters_do_not_change_the_exit_code(healthy, monkeypatch):

@@ -191,10 +191,10 @@ def test_a_queue_that_is_behind_is_reported(well: Worker) -> None:
 
 def test_dead_letters_are_reported(well: Worker) -> None:
     DeadLetterFactory()
-    degraded("recent_dead_letters", "1 dead letter needs")
+    degraded("recent_dead_letters", "1 dead letter")
     DeadLetterFactory()
     DeadLetter.objects.update(died_at=rows.now() - timedelta(hours=2))
-    degraded("dead_letters", "2 dead letters need")
+    degraded("dead_letters", "2 dead letters")
     assert DeadLetter.objects.count() == 2
 
 
