@@ -84,7 +84,7 @@ def test_the_hung_key_is_found_explained_and_freed(opened, complaints, settings)
             page.locator(".pgbus-confirm input[type=submit]").click()
             page.wait_for_selector(".messagelist .success")
             until(lambda: state(waiter) == "succeeded", seconds=60, pause=0.1)
-            expect(opened(locks()).locator("#pgbus tbody th code")).to_have_text(["imports"])
+            expect(opened(locks()).locator("#pgbus-keys")).not_to_contain_text("stuck")
         finally:
             gateway_answers.set()
             turns.release(len(imports))

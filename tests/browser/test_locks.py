@@ -102,7 +102,7 @@ def test_an_order_number_leads_to_the_holder_whose_release_lets_the_parked_jobs_
     enqueue(one, "ProcessOrder-4712")
     page = opened(reverse("admin:app_list", args=["pgbus"]))
     page.locator("#nav-sidebar").get_by_role("link", name="Locks", exact=True).click()
-    page.get_by_label("Find a key").fill("4711")
+    page.get_by_role("textbox", name="Find a key").fill("4711")
     page.keyboard.press("Enter")
     page.wait_for_url("**/semaphore/?q=4711")
     page.locator(".pgbus-holders a").click()
