@@ -176,7 +176,7 @@ def _run(job: Any, end: datetime) -> Iterator[Row]:
 
 def _has_unfailed_run(job: Any) -> bool:
     """Return whether the job has ended with a run that is not among its failed attempts."""
-    if not isinstance(job, Archived | DeadLetter) or job.started_at is None:
+    if getattr(job, "started_at", None) is None:
         return False
     return not any(one.failed_at and one.failed_at >= aware(job.started_at) for one in job.view.attempts)
 
