@@ -14,7 +14,7 @@ MAX_WARNINGS_PER_CODE: Final = 4  # The linked pages show the rest.
 RETRY_PERMISSIONS: Final = {"deadletter": RETRY.permissions["dead"], "streamlog": REDRIVING.permission}
 
 
-def alarms(pages: Mapping[str, str], found: Mapping[str, Any], user: Any = None) -> list[dict[str, str]]:
+def alarms(pages: Mapping[str, str], found: Mapping[str, Any], user: Any) -> list[dict[str, str]]:
     """Return the problems whose pages the user may view, each with the links that the user may follow."""
     urls = {
         **pages,
@@ -23,7 +23,7 @@ def alarms(pages: Mapping[str, str], found: Mapping[str, Any], user: Any = None)
     }
     retry_pages = {**pages, "deadletter": pages.get("error", "")}
     retry_urls = {
-        page: retry_pages.get(page, "") for page, name in RETRY_PERMISSIONS.items() if user and user.has_perm(name)
+        page: retry_pages.get(page, "") for page, name in RETRY_PERMISSIONS.items() if user.has_perm(name)
     }
     shown: list[dict[str, str]] = []
     for one in health.find_problems(found, name_workers="worker" in pages):

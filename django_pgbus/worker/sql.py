@@ -81,9 +81,11 @@ ACQUIRE_LEADERSHIP = Statement(
     locks=("election",),
 )
 
+# End a worker's term. The row stays, so that the health report can tell a handover from a lasting vacancy.
 RELEASE_LEADERSHIP = Statement(
     sql="""
-    DELETE FROM pgbus_election
+    UPDATE pgbus_election
+    SET until = least(until, statement_timestamp())
     WHERE worker = %(worker)s::uuid
     """,
     locks=("election",),
