@@ -143,7 +143,7 @@ def record_for_tracing(trace: tracing.Running, outcome: Outcome) -> Outcome:
         case DeadLettered():
             trace.outcome = "dead"
         case Rescheduled():
-            trace.outcome = "snoozed" if outcome.reason == "snoozed" else "failed"
+            trace.outcome = "snoozed" if outcome.is_snooze else "failed"
     if isinstance(outcome, (Rescheduled, DeadLettered)) and outcome.error is not None:
         entry = json.loads(outcome.error)
         trace.exception, trace.traceback = entry["exception"], entry["traceback"]

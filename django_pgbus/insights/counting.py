@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import Iterable, Mapping
 from typing import Final
@@ -86,9 +85,8 @@ def run_outcome_of(outcome: Outcome) -> RunOutcome:
     """Return the category under which the run statistics count an outcome."""
     if type(outcome) is DeadLettered and outcome.reason == EXPECTED:
         return RunOutcome.FAILED
-    if type(outcome) is Rescheduled and outcome.reason == "snoozed":
-        # A failure that a circuit breaker has excused uses no attempt, like a snooze, but it is still a failure.
-        return RunOutcome.FAILED if outcome.error and json.loads(outcome.error).get("excused") else SNOOZED
+    if type(outcome) is Rescheduled and outcome.is_snooze:
+        return SNOOZED
     return RUN_OUTCOMES[type(outcome)]
 
 

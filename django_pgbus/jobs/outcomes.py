@@ -114,6 +114,11 @@ class Rescheduled:
     shortage: str = ""
     need: Need | None = None  # the code that this worker lacks; the job is then parked for `delay` seconds at most
 
+    @property
+    def is_snooze(self) -> bool:
+        """Return whether the run counts as postponed. A failure that a breaker has excused only shares the reason."""
+        return self.reason == "snoozed" and (self.error is None or bool(self.shortage))
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeadLettered:
