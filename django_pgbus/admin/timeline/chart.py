@@ -53,7 +53,7 @@ def chart(rows: Sequence[Row], now: datetime, notes: Sequence[Text] = ()) -> dic
     times = [at for row in past for at in (row.queued, row.start, row.end) if at] or [now]
     first = min(times)
     seconds = max((max(times) - first).total_seconds(), 0.002)
-    days = [formatting.timestamp(now).rpartition(" ")[0]]  # A row shows its date only where the date changes.
+    days = [formatting.dated_timestamp(now).rpartition(" ")[0]]  # A row shows its date only where the date changes.
 
     def bar(start: datetime, end: datetime, *, waits: bool) -> dict[str, Any]:
         width = max(100 * (end - start).total_seconds() / seconds, MIN_WIDTH)
@@ -61,7 +61,7 @@ def chart(rows: Sequence[Row], now: datetime, notes: Sequence[Text] = ()) -> dic
         return {"x": f"{left:.2f}", "width": f"{width:.2f}", "waits": waits}  # A template would localize floats.
 
     def drawn(row: Row, depth: int) -> dict[str, Any]:
-        day, _, time = formatting.timestamp(row.start).rpartition(" ")
+        day, _, time = formatting.dated_timestamp(row.start).rpartition(" ")
         days.append(day or days[-1])
         ahead = bool(row.start and not row.end and row.start > now)
         bars = [bar(row.queued, row.start, waits=True)] if row.queued and row.start else []

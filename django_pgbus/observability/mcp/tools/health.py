@@ -9,6 +9,7 @@ from uuid import UUID
 
 from pydantic import Field
 
+from django_pgbus.insights.stats import or_empty, paces
 from django_pgbus.observability.mcp import formatting, inputs
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues import stats
@@ -91,11 +92,13 @@ class Queue:
 
     `oldest_ready_seconds` is how long its oldest ready job has waited. `next_due_seconds` is the time until the next
     delayed job is due, negative if it is overdue. `workers` lists the workers that currently serve the queue.
-    `paused_until` is when a timed pause ends by itself; it is null for a manual pause.
+    `paused_until` is when a timed pause ends by itself; it is null for a manual pause. `failing` is true if its
+    recent runs have all failed.
     """
 
     name: str
     state: str
+    failing: bool
     ready: Count
     running: Count
     delayed: Count
@@ -123,9 +126,8 @@ def pgbus_queues(
 ) -> Queues:
     """List queues with their numbers of ready, running, delayed, parked and dead jobs, their longest wait and workers."""
     found = [queue for queue in stats.queues() if text.lower() in queue.name.lower()]
-    return Queues(
-        queues=[_queue(view) for view in queue_views(found[:limit], worker_stats.workers())], more=len(found) > limit
-    )
+    views = queue_views(found[:limit], worker_stats.workers(), or_empty(paces))
+    return Queues(queues=[_queue(view) for view in views], more=len(found) > limit)
 
 
 def pgbus_queue(
@@ -139,7 +141,7 @@ def pgbus_queue(
         raise Refused(
             "There is no queue with this name: no job was ever enqueued to it. Use pgbus_queues to list the queues."
         )
-    return _queue(queue_views([found], worker_stats.workers())[0])
+    return _queue(queue_views([found], worker_stats.workers(), or_empty(paces))[0])
 
 
 def _queue(view: QueueView) -> Queue:
@@ -147,6 +149,7 @@ def _queue(view: QueueView) -> Queue:
     return Queue(
         name=formatting.name(queue.name),
         state=QUEUE_STATES[view.status],
+        failing=view.is_failing,
         ready=queue.ready,
         running=queue.running,
         delayed=queue.delayed,
