@@ -22,9 +22,7 @@ def alarms(pages: Mapping[str, str], found: Mapping[str, Any], user: Any) -> lis
         "database": "worker" in pages and "#pgbus-database",
     }
     retry_pages = {**pages, "deadletter": pages.get("error", "")}
-    retry_urls = {
-        page: retry_pages.get(page, "") for page, name in RETRY_PERMISSIONS.items() if user.has_perm(name)
-    }
+    retry_urls = {page: retry_pages.get(page, "") for page, name in RETRY_PERMISSIONS.items() if user.has_perm(name)}
     shown: list[dict[str, str]] = []
     for one in health.find_problems(found, name_workers="worker" in pages):
         if (url := urls.get(one.page)) and sum(other["code"] == one.code for other in shown) < MAX_WARNINGS_PER_CODE:

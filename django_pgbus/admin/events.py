@@ -170,7 +170,7 @@ class EventsAdmin(ObjectActionAdmin):
                     "reason": SKIP_REASON_LABELS.get(one.reason, one.reason),
                     "why": why_skipped(one.reason),
                     "number": formatting.count(one.number),
-                    "last": formatting.clock(one.last_at),
+                    "last": formatting.timestamp(one.last_at),
                 }
                 for one in counters.skipped
                 if one.number
@@ -190,7 +190,7 @@ class EventsAdmin(ObjectActionAdmin):
                 "event": str(event.event_id),
                 "event_url": self.link(request, Subscription, q=event.event_id),
                 "topic": topic_html(event.topic),
-                "published": formatting.clock(event.published_at),
+                "published": formatting.timestamp(event.published_at),
             }
             for event in stats.recent(places, MAX_RECENT_EVENTS + 1)
         ]
@@ -286,11 +286,11 @@ class EventsAdmin(ObjectActionAdmin):
             "event": str(claim.event_id),
             "event_url": self.link(request, Subscription, q=claim.event_id),
             "kind": kind,
-            "state": state % {"time": formatting.clock(claim.completed_at or claim.leased_until)},
+            "state": state % {"time": formatting.timestamp(claim.completed_at or claim.leased_until)},
             "job": str(claim.message_id),
             # Link to the page for running jobs, which redirects if the job has since moved to another table.
             "url": self.link(request, Message, "change", quote(claim.message_id)),
-            "claimed": formatting.clock(claim.claimed_at),
+            "claimed": formatting.timestamp(claim.claimed_at),
         }
 
     # --- subscriptions ------------------------------------------------------------------------------------
@@ -324,7 +324,7 @@ class EventsAdmin(ObjectActionAdmin):
                 {
                     "topic": formatting.printable(one.topic),
                     "number": formatting.count(one.number),
-                    "last": formatting.clock(one.last_at),
+                    "last": formatting.timestamp(one.last_at),
                     "handled": one.topic in handled,
                 }
                 for one in shown

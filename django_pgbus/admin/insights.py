@@ -286,7 +286,7 @@ def _chart(
         [formatting.EMPTY_VALUE if value is None else format_value(value) for value in one.values] for one in series
     ]
     rows = [
-        {"at": formatting.clock(at), "cells": list(row_cells)}
+        {"at": formatting.timestamp(at), "cells": list(row_cells)}
         for at, row_cells in zip(times, zip(*cells, strict=True), strict=True)
     ]
     bar_width = WIDTH / max(1, len(times))
@@ -294,7 +294,10 @@ def _chart(
         {
             "x": _coordinate(index * bar_width),
             "text": " · ".join(
-                [formatting.clock(at), *(f"{one.label} {cell}" for one, cell in zip(series, row_cells, strict=True))]
+                [
+                    formatting.timestamp(at),
+                    *(f"{one.label} {cell}" for one, cell in zip(series, row_cells, strict=True)),
+                ]
             ),
         }
         for index, (at, row_cells) in enumerate(zip(times, zip(*cells, strict=True), strict=True))

@@ -46,7 +46,7 @@ class WorkerAdmin(SinglePageAdmin):
         rows = [_row(worker, held.get(worker.id, NO_JOBS), now, jobs_url) for worker in now.workers]
         return {
             "title": _("Workers"),
-            "now": formatting.clock(now.pauses.now),
+            "now": formatting.timestamp(now.pauses.now),
             **formatting.table(rows, stats.MAX_WORKERS),
         }
 

@@ -88,9 +88,6 @@ def timestamp(at: datetime | None) -> str:
     return f"{local:%H:%M:%S}" if local.date() == datetime.now(local.tzinfo).date() else dated_timestamp(at)
 
 
-clock: Final = timestamp
-
-
 def dated_timestamp(at: datetime | None) -> str:
     """Format a timestamp like `timestamp()`, but always with its date, for a text that is stored."""
     if at is None:

@@ -165,4 +165,4 @@ def test_the_admin_shows_a_date_unless_it_is_today_and_the_command_line_always()
     assert formatting.timestamp(noon) == "12:00:00"
     assert formatting.timestamp(earlier := noon - timedelta(days=2)) == formatting.dated_timestamp(earlier)
     with translation.override(None):
-        assert formatting.clock(noon).startswith(f"{noon:%Y-%m-%d}")
+        assert formatting.timestamp(noon).startswith(f"{noon:%Y-%m-%d}")

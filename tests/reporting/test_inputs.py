@@ -49,7 +49,7 @@ def test_printed_times_are_read_back(language, zone):
             printed += [at.isoformat(), f"{at.astimezone(UTC):%Y-%m-%d %H:%M:%S} utc"]
             assert {text: inputs.parse_time(text) for text in printed} == dict.fromkeys(printed, at)
         now = timezone.now().replace(microsecond=0)
-        assert timezone.localtime(inputs.parse_time(formatting.clock(now))).time() == timezone.localtime(now).time()
+        assert timezone.localtime(inputs.parse_time(formatting.timestamp(now))).time() == timezone.localtime(now).time()
 
 
 def test_a_zone_decides_the_time_and_an_unclear_time_is_refused():

@@ -104,8 +104,8 @@ def described(group: errors.ErrorGroup) -> dict[str, Any]:
         "location": formatting.printable(group.location),
         "message": formatting.printable(group.message),
         "count": formatting.number(group.count),
-        "first": formatting.clock(group.first),
-        "last": formatting.clock(group.last),
+        "first": formatting.timestamp(group.first),
+        "last": formatting.timestamp(group.last),
     }
 
 

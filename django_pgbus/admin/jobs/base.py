@@ -115,7 +115,7 @@ class BaseJobAdmin(EventCopiesAdmin):
             "pgbus_awaited": awaited_steps(self, request, job),
             "pgbus_timeline": job_timeline(self, request, job),
             "pgbus_held": lock_rows(self, request, job) if unfinished else [],
-            "pgbus_now": formatting.clock(job.situation.pauses.now) if unfinished else "",
+            "pgbus_now": formatting.timestamp(job.situation.pauses.now) if unfinished else "",
         }
 
     def _overall_standing(self, request: HttpRequest, job: Any) -> DisplayStatus:

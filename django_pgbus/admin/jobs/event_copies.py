@@ -73,7 +73,7 @@ def copy_rows(
                 "error": job_labels.last_error(errors[copy.id]) if copy.id in errors else "",
                 "published": gettext("%(age)s ago")
                 % {"age": formatting.between(copy.enqueued_at, situation.pauses.now)},
-                "ended": formatting.clock(copy.ended_at),
+                "ended": formatting.timestamp(copy.ended_at),
                 "ran_for": formatting.between(copy.started_at, copy.ended_at),
                 "decisions": other.buttons(request, copy.id, copy) if other else [],
             }
@@ -85,7 +85,7 @@ def _due(copy: Copy, code: Code) -> str:
     """Return when an event's delayed job is due and, for a retry, the number of the next attempt."""
     if copy.due_at is None:
         return ""
-    due = gettext("due %(time)s") % {"time": formatting.clock(copy.due_at)}
+    due = gettext("due %(time)s") % {"time": formatting.timestamp(copy.due_at)}
     if copy.reason != Delayed.Reason.RETRY:
         return due
     numbers = {"number": formatting.number(copy.attempts + 1), "most": formatting.number(code.max_attempts or 0)}

@@ -179,12 +179,12 @@ class ScheduleAdmin(PgbusAdmin):
     @admin.display(description=_("next run"), ordering="next_slot")
     def next_run(self, obj: Any) -> str:
         """Return the time of the next run, unless the schedule is paused or removed."""
-        return formatting.EMPTY_VALUE if obj.state in {"paused", "removed"} else formatting.clock(obj.next_slot)
+        return formatting.EMPTY_VALUE if obj.state in {"paused", "removed"} else formatting.timestamp(obj.next_slot)
 
     @admin.display(description=_("last run"))
     def last_run(self, obj: Any) -> str:
         """Return the time for which the schedule's last job was scheduled."""
-        return formatting.clock(obj.last_slot) or formatting.EMPTY_VALUE
+        return formatting.timestamp(obj.last_slot) or formatting.EMPTY_VALUE
 
     @admin.display(description=_("last outcome"))
     def outcome(self, obj: Any) -> Any:

@@ -42,7 +42,7 @@ def standing(stream: StreamState, group: GroupState, workers: Sequence[WorkerSta
             ]
         )
     elif status is GroupStatus.PAUSED:
-        reason = str(reason) % {"time": formatting.clock(group.paused_at)}
+        reason = str(reason) % {"time": formatting.timestamp(group.paused_at)}
     return DisplayStatus(kind=kind, state=label, reason=reason)
 
 
@@ -88,10 +88,10 @@ def holds(group: GroupState, situation: SystemSnapshot) -> Iterator[str]:
     """
     if backoff := group.backoff:
         text = gettext("The handler has been asking to try later since %(since)s. The next try is due at %(until)s.")
-        yield text % {"since": formatting.clock(backoff.since), "until": formatting.clock(backoff.until)}
+        yield text % {"since": formatting.timestamp(backoff.since), "until": formatting.timestamp(backoff.until)}
         if backoff.reason:
             yield gettext("Reason: %(reason)s") % {"reason": formatting.printable(backoff.reason)}
-    yield from explain_blockers(group, situation, formatting.clock, formatting.age)
+    yield from explain_blockers(group, situation, formatting.timestamp, formatting.age)
 
 
 def lag(group: GroupState) -> str:

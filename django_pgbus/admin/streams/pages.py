@@ -263,7 +263,7 @@ class StreamsAdmin(ObjectActionAdmin):
                 % {"low": formatting.number(lease.low), "high": formatting.number(lease.high)},
                 "group": formatting.printable(names[lease.group_id]),
                 "worker": formatting.printable(situation.name_of(lease.worker)),
-                "claimed": formatting.clock(lease.claimed_at),
+                "claimed": formatting.timestamp(lease.claimed_at),
                 **_lease_label(lease),
                 "reclaims": formatting.number(lease.reclaims) if lease.reclaims > 0 else "",
             }
@@ -494,7 +494,7 @@ def _lease_label(lease: LeaseState) -> dict[str, str]:
         kind, text = "lost", gettext("expired %(time)s")
     else:
         kind, text = "running", gettext("valid until %(time)s")
-    return {"kind": kind, "state": text % {"time": formatting.clock(lease.until)}}
+    return {"kind": kind, "state": text % {"time": formatting.timestamp(lease.until)}}
 
 
 def _summary(entry: FailedEntrySummary, behind: Count | None) -> dict[str, Any]:
@@ -518,13 +518,15 @@ def _when(entry: FailedEntrySummary) -> str:
     """Return when the entry became a dead letter, when its lease expires, or when its retry is due."""
     match entry.status:
         case "dead":
-            return gettext("failed %(time)s") % {"time": formatting.clock(entry.failed_at)} if entry.failed_at else ""
+            return (
+                gettext("failed %(time)s") % {"time": formatting.timestamp(entry.failed_at)} if entry.failed_at else ""
+            )
         case "running":
-            return gettext("leased until %(time)s") % {"time": formatting.clock(entry.until)} if entry.until else ""
+            return gettext("leased until %(time)s") % {"time": formatting.timestamp(entry.until)} if entry.until else ""
     if not (entry.attempts or entry.failed_at or entry.snoozed):
         # The entry has not been attempted because it waits for an earlier entry, so it has no due time.
         return ""
-    return gettext("due %(time)s") % {"time": formatting.clock(entry.due_at)}
+    return gettext("due %(time)s") % {"time": formatting.timestamp(entry.due_at)}
 
 
 def _partitions(stream: StreamState, parts: Sequence[PartitionState]) -> dict[str, Any]:

@@ -29,7 +29,7 @@ def job_rows(page: PgbusAdmin, request: HttpRequest, ids: Sequence[int], situati
     errors = listed_contents([job for job in jobs if job.place == stats.DEAD] if page.link(request, DeadLetter) else [])
     rows = {}
     for job in jobs:
-        status, due = describe_job(job, situation), formatting.clock(situation.due_at(job))
+        status, due = describe_job(job, situation), formatting.timestamp(situation.due_at(job))
         url = page.link(request, MODELS[job.place], "change", quote(job.id))
         attempts = ngettext("%(number)s attempt", "%(number)s attempts", job.attempts) % {"number": job.attempts}
         if job.place == stats.DEAD:
