@@ -2,7 +2,7 @@
 Read-only queue statistics for the admin, the metrics and the MCP server.
 
 Counting is bounded, so no query here scans a million rows. A count is exact up to `MAX_COUNT` rows per queue or, for ready
-jobs, per level (a combination of queue, priority and suspect flag). If more than ten counts are large, the cap is an
+jobs, per level (a combination of queue, priority and suspect flag). If more than ten of them are long, the cap is an
 equal share of `ROW_BUDGET` instead. A count that reaches its cap has `more` set.
 """
 
@@ -124,21 +124,11 @@ def percent_done(done: int, total: int) -> int:
 def queues() -> list[QueueStats]:
     """Return the statistics of every queue that holds jobs, was used recently or was ever paused, sorted by name."""
     rows = stats_sql.QUEUES.rows(limit=MAX_COUNT, budget=ROW_BUDGET, most=MAX_QUEUES)
-    # Short queues leave most of their share unused. If only a few counts are large, the budget allows counting them fully.
-    if 0 < sum(map(_counts_stopped_by_share, rows)) <= ROW_BUDGET // MAX_COUNT:
-        rows = stats_sql.QUEUES.rows(limit=MAX_COUNT, budget=MAX_COUNT * MAX_QUEUES, most=MAX_QUEUES)
     for_later: dict[str, int] = {}
     # A queue with ready or running jobs is working, whatever its parked jobs wait for.
     if only_parked := [row.queue for row in rows if row.parked and not row.total]:
         for_later = dict(stats_sql.PARKED_FOR_LATER.tuples(queues=only_parked, limit=rows[0].of_queue))
     return [_queue_stats(row, for_later.get(row.queue, 0)) for row in rows]
-
-
-def _counts_stopped_by_share(row: Any) -> int:
-    """Return at most how many counts in a row of `stats_sql.QUEUES` have stopped before `MAX_COUNT`."""
-    levels = row.total // row.of_level if row.more and row.of_level < MAX_COUNT else 0
-    others = (row.delayed, row.parked, row.dead) if row.of_queue < MAX_COUNT else ()
-    return int(levels + sum(number > row.of_queue for number in others))
 
 
 def totals(per_queue: Iterable[QueueStats]) -> QueueTotals:
@@ -183,11 +173,6 @@ def pauses() -> Pauses:
         if row.queue is not None
     }
     return Pauses(now=rows[0].now, queues=paused)
-
-
-def recent_dead_letters(seconds: float, limit: int = MAX_COUNT) -> Count:
-    """Count the dead letters that were created in the last `seconds` seconds and still exist."""
-    return Count.capped(stats_sql.RECENT_DEAD_LETTERS.row(seconds=seconds, limit=limit).number, limit)
 
 
 def ahead(queue: str, priority: int, suspect: bool, position: int) -> Count:  # noqa: FBT001

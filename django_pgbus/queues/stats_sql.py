@@ -47,6 +47,21 @@ _KNOWN = f"""{_PARKED},
         LIMIT %(most)s::int
     )"""
 
+_LEAST_SHARE = 100
+_IN_LEVEL = "queue = level.queue AND priority = level.priority AND suspect = level.suspect"
+
+
+def _is_long(table: str, condition: str, order: str) -> str:
+    """Return a condition that is true if the rows exceed the least share. `order` selects the index."""
+    return f"(SELECT true FROM {table} WHERE {condition} ORDER BY {order} LIMIT 1 OFFSET {_LEAST_SHARE})"
+
+
+def _share(sharers: str) -> str:
+    """Return an equal share of the budget for each row of `sharers`."""
+    equal = f"%(budget)s::bigint / greatest(1, (SELECT count(*) FROM {sharers}))"
+    return f"least(%(limit)s::bigint, greatest({_LEAST_SHARE}, {equal}))"
+
+
 # Counts the jobs of each queue in each state. `queued` lists the levels that have jobs, and `counts` adds up their ready
 # and running jobs by queue.
 #
@@ -68,12 +83,17 @@ QUEUES = Statement(
         ) AS next
     ), {_KNOWN}, levels AS (
         SELECT * FROM queued LIMIT %(most)s::int
+    ), long_levels AS (
+        SELECT FROM levels AS level
+        WHERE {_is_long("pgbus_messages", _IN_LEVEL, "position")}
+    ), long_queues AS (
+        SELECT FROM known
+        WHERE {_is_long("pgbus_delayed", "queue = known.queue", "due_at")}
+           OR {_is_long("parked", "queue BETWEEN known.queue AND known.queue", "queue")}
+           OR {_is_long("pgbus_dead_letters", "queue = known.queue", "died_at")}
     ), share AS (
-        -- The most rows to count in one level and in one queue: an equal share of the budget.
-        SELECT least(%(limit)s::bigint, greatest(100, %(budget)s::bigint / greatest(1, (SELECT count(*) FROM levels))))
-                   AS of_level,
-               least(%(limit)s::bigint, greatest(100, %(budget)s::bigint / greatest(1, (SELECT count(*) FROM known))))
-                   AS of_queue
+        -- The most rows to count in one level and in one queue. Only the long ones share the budget.
+        SELECT {_share("long_levels")} AS of_level, {_share("long_queues")} AS of_queue
     ), counts AS (
         -- For each level, `total` counts the ready and running jobs in the index, and `sample` reads the first ones
         -- from the table. `more` and `more_running` say that a count has stopped at its limit.
@@ -91,9 +111,7 @@ QUEUES = Statement(
             FROM (
                 SELECT leased_until, ready_at
                 FROM pgbus_messages
-                WHERE queue = level.queue
-                  AND priority = level.priority
-                  AND suspect = level.suspect
+                WHERE {_IN_LEVEL}
                 ORDER BY position
                 -- Table rows cost more to read than index entries, so the sample gets only a fifth of the share.
                 LIMIT (SELECT greatest(100, of_level / 5) FROM share)
@@ -104,9 +122,7 @@ QUEUES = Statement(
             FROM (
                 SELECT position
                 FROM pgbus_messages
-                WHERE queue = level.queue
-                  AND priority = level.priority
-                  AND suspect = level.suspect
+                WHERE {_IN_LEVEL}
                 ORDER BY position
                 LIMIT (SELECT of_level FROM share) + running + 1
             ) AS job
@@ -270,20 +286,6 @@ RUNNING = Statement(
     WHERE first_jobs.leased_until IS NOT NULL
     ORDER BY first_jobs.id DESC
     LIMIT %(limit)s::int
-    """
-)
-
-# Counts the dead letters of the last `seconds` seconds. A result of `limit` + 1 means that there are more than `limit`.
-RECENT_DEAD_LETTERS = Statement(
-    sql="""
-    SELECT count(*) AS number
-    FROM (
-        SELECT letter.died_at
-        FROM pgbus_dead_letters AS letter
-        WHERE letter.died_at > statement_timestamp() - make_interval(secs => %(seconds)s::float8)
-        ORDER BY letter.died_at
-        LIMIT %(limit)s::int + 1
-    ) AS counted
     """
 )
 

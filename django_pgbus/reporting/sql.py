@@ -755,7 +755,7 @@ DEAD_TASKS = Statement(
     SELECT worst.*, commonest.*
     FROM worst
     CROSS JOIN LATERAL (
-        SELECT mode() WITHIN GROUP (ORDER BY exception) AS exception, count(DISTINCT exception) > 1 AS is_mixed
+        SELECT mode() WITHIN GROUP (ORDER BY exception) AS exception, min(exception) <> max(exception) AS is_mixed
         FROM (SELECT id FROM newest WHERE task = worst.task ORDER BY died_at DESC LIMIT %(sample)s::int) AS sampled
         CROSS JOIN LATERAL (
             SELECT coalesce(errors -> -1 ->> 'exception', '') AS exception
@@ -765,15 +765,6 @@ DEAD_TASKS = Statement(
         ) AS letter
     ) AS commonest
     ORDER BY recent DESC, number DESC, task
-    """
-)
-
-# The time since the last dispatcher's term ended. It is negative until then.
-VACANCY = Statement(
-    sql="""
-    SELECT extract(epoch FROM statement_timestamp() - until)::float8 AS seconds
-    FROM pgbus_election
-    WHERE office = 'dispatcher'
     """
 )
 

@@ -154,13 +154,10 @@ WORKERS = Statement(
            worker.started_at,
            worker.beat_at,
            extract(epoch FROM statement_timestamp() - worker.beat_at)::float8 AS silent_for,
-           coalesce(worker.id = (
-               SELECT election.worker
-               FROM pgbus_election AS election
-               WHERE election.office = 'dispatcher'
-                 AND election.until > statement_timestamp()
-           ), false) AS dispatcher
+           coalesce(worker.id = election.worker AND election.until > statement_timestamp(), false) AS dispatcher,
+           extract(epoch FROM statement_timestamp() - election.until)::float8 AS vacant_for
     FROM pgbus_workers AS worker
+    LEFT JOIN pgbus_election AS election ON election.office = 'dispatcher'
     ORDER BY worker.name, worker.host, worker.pid, worker.id
     LIMIT %(most)s::int
     """

@@ -49,6 +49,7 @@ class WorkerStats:
     beat_at: datetime
     silent_for: float
     dispatcher: bool
+    vacant_for: float | None = None  # the seconds since the last dispatcher's term ended; negative until then
     features: Sequence[str] = ()
     suffix: str = ""
     shortage: Shortage | None = None  # why a running worker claims fewer jobs, or delays some

@@ -434,7 +434,7 @@ def test_the_job_page_lists_the_history_in_order(admin_client: Client) -> None:
         *past,
         ("Parked", "waiting for a slot"),
     ]
-    assert steps(admin_client, DeadLetterFactory(worker=worker.id, **history)) == [
+    assert steps(admin_client, DeadLetterFactory(worker=worker.id, delivery=3, **history)) == [
         *past[:-1],
         ("Last run started", "on shop-1"),
         ("Became a dead letter", "no attempts left"),

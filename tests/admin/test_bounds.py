@@ -93,7 +93,8 @@ def asked(client: Client, *, job_lists: bool = True) -> dict[str, list[str]]:
         ContentType.objects.clear_cache()
         with CaptureQueriesContext(connection) as queries:
             assert client.get(address, follow=True).status_code == 200, address
-        found[re.sub(r"/\d+/", "/1/", address)] = [query["sql"] for query in queries.captured_queries]
+        sent = [query["sql"] for query in queries.captured_queries]
+        found[re.sub(r"/\d+/", "/1/", address)] = [sql for sql in sent if not sql.startswith(measure.FRAMES)]
     return found
 
 

@@ -256,5 +256,5 @@ def test_other_pages_link_to_the_groups(admin_client):
     def links(url):
         return set(map(unescape, re.findall(f'href="({URL}[^"]*)"', admin_client.get(url).text)))
 
-    assert links("/admin/pgbus/") == {URL, f"{URL}?since=1h"}
+    assert links("/admin/pgbus/") == {URL, f"{URL}?task={rows.TASK}", f"{URL}retry/?task={rows.TASK}&all=dead"}
     assert any(f"task={rows.TASK}" in link for link in links(reverse("admin:pgbus_runcount_changelist")))

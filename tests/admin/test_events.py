@@ -485,12 +485,16 @@ def test_the_index_names_queues_with_handlers_that_nobody_serves(admin_client: C
     SubscriptionFactory(pattern="orders.paid", queue="@mail")
     SubscriptionFactory(pattern="orders.#", queue="@events")
     index = reverse("admin:app_list", args=["pgbus"])
-    warning = "Handlers are subscribed, and no running worker serves their queue: @mail."
-    assert warning not in admin_client.get(index).content.decode(), "that no worker runs is said already"
+
+    def unserved() -> list[str]:
+        warnings = admin_client.get(index).context["warnings"]
+        return [one["subject"] for one in warnings if one["code"] == "unserved_subscriptions"]
+
+    assert unserved() == [], "that no worker runs is said already"
     WorkerFactory(queues="@events: 5")
-    assert warning in admin_client.get(index).content.decode()
+    assert unserved() == ["@mail"]
     WorkerFactory(queues="*, @*: 5")
-    assert warning not in admin_client.get(index).content.decode()
+    assert unserved() == []
 
 
 def test_unbinding_is_confirmed_carried_out_and_logged(admin_client: Client) -> None:
@@ -619,7 +623,7 @@ def test_an_incomplete_event_is_shown_as_an_event_in_every_state(lacking: str, a
                 admin_client.get(reverse(f"admin:pgbus_{name}_changelist", query=query), follow=True).status_code == 200
             )
     listing = admin_client.get(reverse("admin:pgbus_message_changelist")).content.decode()
-    assert listing.count("without a topic") == (8 if listed else 0)
+    assert listing.count(">without a topic<") == (8 if listed else 0)
 
 
 def test_the_page_shows_whether_a_handler_is_idempotent(admin_client: Client) -> None:

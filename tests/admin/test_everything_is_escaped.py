@@ -72,6 +72,7 @@ DOCUMENTS: Final = {
     "callbacks": {"on_finish": {"task": EVIL, "queue": EVIL, "priority": 0, "backend": "default", "due_in": 0.0}},
     "declared_by": [EVIL],
     "skips": [{"first": "2026-01-01T00:00Z", "last": "2026-01-01T00:00Z", "count": 1, "reason": EVIL}],
+    "stack": {"frames": [{"file": EVIL, "line": 1, "function": EVIL, "in_project": True}]},
     "history": [],
     "released": [],
     "result": {EVIL: EVIL},

@@ -465,7 +465,8 @@ def test_the_index_warns_of_groups_that_need_attention(admin_client: Client, log
     said = text(admin_client, index)
     warned = {one["code"]: one["text"] for one in admin_client.get(index).context["warnings"]}
     assert "ledger/mail" in warned["halted_groups"]
-    assert "1 consumer group is paused: ledger/audit." in said
+    assert "ledger/audit" in warned["paused_groups"]
+    assert "ledger/audit" in said
     assert "1 dead letter" in warned["dead_entries"]
     assert "ledger/" not in text(login("view_queuestate"), index)
     StreamLog.objects.all().delete()
