@@ -9,6 +9,7 @@ from django.urls import reverse
 from django.utils import timezone, translation
 
 from django_pgbus import Limit, Unique, task
+from django_pgbus.doctor import workload
 from django_pgbus.models import Message, UniquenessKey
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import formatting, notes
@@ -143,6 +144,7 @@ def test_a_queue_without_a_success_is_failing(admin_client, success, failure, ex
     (queue,) = document("status")["queues"]
     assert (queue["failing"], queue["state"]) == (expected, "parked")
     assert ("failing" in pgbus("status").out) is expected
+    assert [finding.grade for finding in workload.queues()] == ["warn" if expected else "ok"]
     shown = overview(admin_client)
     listed = admin_client.get(reverse("admin:pgbus_queuestate_changelist")).context["rows"]
     assert [row["status"] == "failing" for row in (*shown["queues"]["rows"], *listed)] == [expected] * 2

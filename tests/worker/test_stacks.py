@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import json
 import threading
 from io import StringIO
@@ -180,7 +181,7 @@ def test_a_short_job_costs_no_frames_and_no_statement(monkeypatch, django_assert
     job.started, job.started_at = True, job.confirmed_at
     monkeypatch.setattr(sampling, "sys", None)
     with django_assert_num_queries(0):
-        stacks.store(sampling.sample([job], lease=3600), "w")
+        stacks.store(sampling.Sampler(lease=3600).sample([job]), "w")
 
 
 def test_only_a_change_is_written(django_assert_num_queries):
@@ -221,7 +222,7 @@ def test_a_failure_costs_no_heartbeat(monkeypatch):
     def note(exception, **kwargs):
         reported.append(exception)
 
-    monkeypatch.setattr(sampling, "sample", lambda jobs, lease: 1 / 0)
+    monkeypatch.setattr(sampling.Sampler, "sample", lambda self, jobs: 1 / 0)
     signals.loop_failed.connect(note)
     result = in_a_thread.enqueue()
     here.finish.set()
@@ -231,6 +232,38 @@ def test_a_failure_costs_no_heartbeat(monkeypatch):
         assert worker.process._heartbeat.alive
     signals.loop_failed.disconnect(note)
     assert result.status == "SUCCESSFUL"
+
+
+@reads_frames
+def test_a_sample_that_blocks_delays_only_the_next_sample(monkeypatch):
+    """A finalizer of a job's variable can run, and block, in the thread that drops its frame."""
+    samples, unblock = [], threading.Event()
+
+    def blocked(jobs):
+        samples.append(jobs)
+        unblock.wait(TIMEOUT_SECONDS)
+        return dict.fromkeys(jobs, FRAMES)
+
+    monkeypatch.setattr(sampling, "_find", blocked)
+    put()
+    job = claim_one()
+    job.started, job.started_at = True, 0.0
+    sampler = sampling.Sampler(lease=0.01)
+    assert [sampler.sample([job]), sampler.sample([job])] == [{}, {}]
+    assert until(lambda: samples) == [[job]]
+    unblock.set()
+    until(lambda: sampler.sample([job]) == {job: FRAMES})
+
+
+@reads_frames
+def test_python_3_11_collects_no_garbage_while_it_lists_the_frames(monkeypatch):
+    collecting = []
+    old_python = SimpleNamespace(
+        version_info=(3, 11, 2), _current_frames=lambda: collecting.append(gc.isenabled()) or {}
+    )
+    monkeypatch.setattr(sampling, "sys", old_python)
+    sampling._calls_by_thread(set())
+    assert (collecting, gc.isenabled()) == ([False], True)
 
 
 @reads_frames

@@ -88,6 +88,7 @@ class HeartbeatLoop(ConnectedLoop):
         self._on_peers = on_peers
         self._streams = streams
         self._capacity = plan.threads + children
+        self._sampler = sampling.Sampler(plan.lease)
         self.is_dispatcher = False
         self.alive = False
 
@@ -220,7 +221,7 @@ class HeartbeatLoop(ConnectedLoop):
     def _store_stacks(self) -> None:
         """Record where the long jobs are. A failure must not count as a missed heartbeat, which would stop the claims."""
         try:
-            stacks.store(sampling.sample(self._held.all(), self._plan.lease), str(self._worker))
+            stacks.store(self._sampler.sample(self._held.all()), str(self._worker))
         except Exception as error:
             if is_connection_loss(error):
                 raise
