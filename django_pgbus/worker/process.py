@@ -197,7 +197,7 @@ class WorkerProcess:
             held=self._held,
             queue_groups=self._groups,
             reporter=self._reporter,
-            stop_run=self._stop_run,
+            stop_run=self.stop_run,
             force_stop=self._force_stop,
             declare=self._declare,
             completer_is_behind=self._completer.is_behind,
@@ -212,7 +212,7 @@ class WorkerProcess:
             groups=self._groups,
             consumer=self._consumer,
             reporter=self._reporter,
-            stop_run=self._stop_run,
+            stop_run=self.stop_run,
             on_outcome=self._on_outcome,
         )
         self._stream_loop = StreamLoop(
@@ -234,18 +234,8 @@ class WorkerProcess:
             supervisor=supervisor,
             name=name,
             held=self._held,
-            status=self._stored_status,
-            on_superseded=self._stop_run,
-            on_discarded=self._stop_run,
-            on_heartbeat=self._on_heartbeat,
-            on_elected=self._on_elected,
-            on_unresponsive=self._on_unresponsive,
-            on_refused=self._consumer.wake,
-            renew_stream_leases=self._stream_loop.renew,
-            expire_stream_leases=self._stream_loop.expire_unconfirmed,
-            on_schedules_seen=self._scheduler.table_has_rows,
-            on_peers=self._consumer.on_peers,
-            streams=self._stream_loop.names,
+            process=self,
+            streams=self._stream_loop,
             children=sum(group.spec.threads for group in self._child_groups),
         )
         self._deadlines = DeadlineLoop(self._watch, shutdown.poke, self._heartbeat.check)
@@ -411,7 +401,7 @@ class WorkerProcess:
         """
         self._state = "draining"
         if StopSignal.received or code in {RECYCLE, THREAD_FAILED}:
-            self._heartbeat.wake()  # It stores the new state. See `_stored_status()`.
+            self._heartbeat.wake()  # It stores the new state. See `stored_status()`.
         self._completer.prompt = True
         self._scheduler.drain()
         self._inbox_loop.drain()
@@ -560,7 +550,7 @@ class WorkerProcess:
             self._reporter.timed_out(stuck)
         if suspects := [job.id for group in self._groups for job in group.coroutines.suspects()]:
             self._reporter.suspects(suspects)
-        self._on_heartbeat(self._heartbeat.alive)  # The exit code of a burst depends on the reported failures.
+        self.on_heartbeat(confirmed=self._heartbeat.alive)  # A burst's exit code depends on the reported failures.
         self._reporter.leaving(code)
         self._heartbeat.stop()
         self._threads[self._heartbeat].join(1.0)
@@ -651,13 +641,23 @@ class WorkerProcess:
     def _stand_in_for_heartbeat(self) -> None:
         self._heartbeat.stand_in()
 
-    def _on_elected(self) -> None:
+    def on_fleet_seen(self, peers: list[list[str]], *, has_schedules: bool) -> None:
+        """Pass on what a heartbeat has read."""
+        self._scheduler.table_has_rows(has_schedules)
+        self._consumer.on_peers(peers)
+
+    def on_refused(self) -> None:
+        """Wake the consumer, which sends the heartbeats while a limit refuses their connection."""
+        self._consumer.wake()
+
+    def on_elected(self) -> None:
+        """Wake the dispatcher."""
         self._dispatcher.wake()
 
     def _wake_deadline_loop(self) -> None:
         self._deadlines.wake()
 
-    def _stop_run(self, delivery: Delivery) -> None:
+    def stop_run(self, delivery: Delivery) -> None:
         """Interrupt a job that was discarded or whose lease was lost, if it can be interrupted."""
         self._cancel_coroutine(delivery)
         self._lost_runs.add(delivery, time.monotonic())
@@ -671,10 +671,12 @@ class WorkerProcess:
         self._watch.force(delivery)
         self._deadlines.wake()
 
-    def _on_unresponsive(self) -> None:
+    def on_unresponsive(self) -> None:
+        """Stop claiming until the next heartbeat."""
         self._consumer.may_claim = self._stream_loop.may_claim = False
 
-    def _on_heartbeat(self, confirmed: bool) -> None:  # noqa: FBT001
+    def on_heartbeat(self, *, confirmed: bool) -> None:
+        """Allow or stop claims, and report the process's state to the supervisor."""
         self._has_beaten.set()
         if self._consumer.may_claim != confirmed:
             self._consumer.may_claim = confirmed
@@ -710,7 +712,7 @@ class WorkerProcess:
             return Shortage.DELAYED_WRITES
         return Shortage.NEW_RULES if time.monotonic() < self._completer.unbound_until else None
 
-    def _stored_status(self) -> dict[str, Any]:
+    def stored_status(self) -> dict[str, Any]:
         """
         Return the status for the worker's row, in which a shortage takes the place of the state "running".
 

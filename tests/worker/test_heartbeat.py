@@ -14,7 +14,7 @@ from django_pgbus.queues import leases
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import sql
-from django_pgbus.worker.loops.heartbeat import HeartbeatLoop
+from django_pgbus.worker.loops.heartbeat import HeartbeatLoop, Process
 from tests.support.queueing import COMMITTED, LEASE, claim, leased_for, long_server_uptime, put, requeue  # noqa: F401
 from tests.support.running import a_plan
 from tests.support.sessions import execute, sessions
@@ -24,6 +24,20 @@ pytestmark = COMMITTED
 STATUS = {"running": 1, "superseded": 0, "state": "running", "listening": True}
 
 
+class RecordingProcess(Process):
+    def __init__(self):
+        self.superseded, self.discarded, self.beaten = [], [], []
+
+    def stored_status(self):
+        return STATUS
+
+    def stop_run(self, delivery):
+        (self.superseded if delivery.superseded else self.discarded).append(delivery)
+
+    def on_heartbeat(self, *, confirmed):
+        self.beaten.append(confirmed)
+
+
 @pytest.fixture
 def hearts():
     with sessions() as session:
@@ -31,7 +45,7 @@ def hearts():
         made = []
 
         def make(**options):
-            told = SimpleNamespace(superseded=[], discarded=[], beaten=[])
+            told = RecordingProcess()
             held = HeldDeliveries()
             heart = HeartbeatLoop(
                 plan=a_plan(**{"lease": LEASE, "beat": LEASE / 3, **options}),
@@ -39,10 +53,8 @@ def hearts():
                 supervisor=None,
                 name="w",
                 held=held,
-                status=lambda: STATUS,
-                on_superseded=told.superseded.append,
-                on_discarded=told.discarded.append,
-                on_heartbeat=told.beaten.append,
+                process=told,
+                streams=SimpleNamespace(names="", renew=lambda: None, expire_unconfirmed=lambda: None),
             )
             made.append(heart)
             return SimpleNamespace(heart=heart, held=held, told=told, beat=lambda: session.do(heart.step))

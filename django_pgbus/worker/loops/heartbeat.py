@@ -5,8 +5,7 @@ from __future__ import annotations
 import os
 import socket
 import time
-from collections.abc import Callable
-from typing import Any
+from typing import Any, Protocol
 from uuid import UUID
 
 import django_pgbus
@@ -25,6 +24,45 @@ from django_pgbus.worker import sql
 from django_pgbus.worker.config import ProcessPlan
 
 LEADER_ROLE = "dispatcher"
+
+
+class Process(Protocol):
+    """The worker process that the heartbeat describes and informs."""
+
+    def stored_status(self) -> dict[str, Any]:
+        """Return the columns of the worker's row that change."""
+
+    def stop_run(self, delivery: Delivery) -> None:
+        """Stop the run of a job that was discarded or has lost its lease."""
+
+    def on_fleet_seen(self, peers: list[list[str]], *, has_schedules: bool) -> None:
+        """Take note of the other workers, and of whether any schedule is stored."""
+
+    def on_heartbeat(self, *, confirmed: bool) -> None:
+        """Take note of a heartbeat that has succeeded or failed."""
+
+    def on_unresponsive(self) -> None:
+        """Stop claiming, because the heartbeat hangs."""
+
+    def on_refused(self) -> None:
+        """Have another loop call `stand_in()`, because a limit refuses the heartbeat its connection."""
+
+    def on_elected(self) -> None:
+        """Begin the work of the dispatcher."""
+
+
+class StreamLeases(Protocol):
+    """The leases of the process's consumer groups."""
+
+    @property
+    def names(self) -> str:
+        """Return the groups' names, as the worker's row stores them."""
+
+    def renew(self) -> None:
+        """Renew the leases."""
+
+    def expire_unconfirmed(self) -> None:
+        """Give up the leases that were not renewed in time."""
 
 
 class HeartbeatLoop(ConnectedLoop):
@@ -47,18 +85,8 @@ class HeartbeatLoop(ConnectedLoop):
         supervisor: UUID | None,
         name: str,
         held: HeldDeliveries,
-        status: Callable[[], dict[str, Any]],
-        on_superseded: Callable[[Delivery], None],
-        on_discarded: Callable[[Delivery], None],
-        on_heartbeat: Callable[[bool], None],
-        on_elected: Callable[[], None] = lambda: None,
-        on_unresponsive: Callable[[], None] = lambda: None,
-        on_refused: Callable[[], None] = lambda: None,
-        renew_stream_leases: Callable[[], None] = lambda: None,
-        expire_stream_leases: Callable[[], None] = lambda: None,
-        on_schedules_seen: Callable[[bool], None] = lambda has_schedules: None,
-        on_peers: Callable[[list[list[str]]], None] = lambda peers: None,
-        streams: str = "",
+        process: Process,
+        streams: StreamLeases,
         children: int = 0,
     ) -> None:
         # Use short network timeouts. This thread must notice when leases could not be renewed, so it must not hang on a
@@ -72,20 +100,10 @@ class HeartbeatLoop(ConnectedLoop):
         self._supervisor = supervisor
         self._name = name
         self._held = held
-        self._status = status
-        self._on_superseded = on_superseded
-        self._on_discarded = on_discarded
-        self._on_heartbeat = on_heartbeat
-        self._on_elected = on_elected
-        self._on_unresponsive = on_unresponsive
-        self._on_refused = on_refused
+        self._process = process
         self._is_refused = False  # a connection limit keeps this thread from reconnecting
         self._stand_in_at = 0.0  # when `stand_in()` sends its next heartbeat
         self._last_heartbeat_at = float("inf")
-        self._renew_stream_leases = renew_stream_leases
-        self._expire_stream_leases = expire_stream_leases
-        self._on_schedules_seen = on_schedules_seen
-        self._on_peers = on_peers
         self._streams = streams
         self._capacity = plan.threads + children
         self._sampler = sampling.Sampler(plan.lease)
@@ -105,21 +123,19 @@ class HeartbeatLoop(ConnectedLoop):
         if doubtful := [one for one in unrepeatable if one.may_be_taken_over(began)]:
             hooks.take_back(doubtful, str(self._worker))
         beat = leases.renew(self._held, self._plan.lease)
-        for delivery in beat.superseded:
-            self._on_superseded(delivery)
-        for delivery in beat.discarded:
-            self._on_discarded(delivery)
-        self._renew_stream_leases()
+        for delivery in (*beat.superseded, *beat.discarded):
+            self._process.stop_run(delivery)
+        self._streams.renew()
         was_dispatcher = self.is_dispatcher
         self._write_heartbeat()
         self._expire_unconfirmed()
         self._last_heartbeat_at = time.monotonic()
         self.alive = True
-        self._on_heartbeat(True)
+        self._process.on_heartbeat(confirmed=True)
         # Wake the loop that runs the maintenance sweeps if this process has just become the leader. This must follow
         # setting `alive`, which that loop checks.
         if self.is_dispatcher and not was_dispatcher:
-            self._on_elected()
+            self._process.on_elected()
         self._store_stacks()
         return began + self._plan.beat - time.monotonic()
 
@@ -134,10 +150,10 @@ class HeartbeatLoop(ConnectedLoop):
         self._is_refused = is_connection_loss(error) and shortages.refusal_in(error) is not None
         if not (self._is_refused and time.monotonic() < self._stand_in_at + self._plan.beat):
             self.alive = False
-            self._on_heartbeat(False)
+            self._process.on_heartbeat(confirmed=False)
         self._expire_unconfirmed()
         if self._is_refused:
-            self._on_refused()
+            self._process.on_refused()
         return min(super().on_error(error), self._plan.beat / 4)
 
     def check(self) -> float:
@@ -149,7 +165,7 @@ class HeartbeatLoop(ConnectedLoop):
         """
         if self.alive and time.monotonic() - self._last_heartbeat_at > self._plan.lease:
             self.alive = False
-            self._on_unresponsive()
+            self._process.on_unresponsive()
             # Wake the heartbeat thread. If that thread has just recovered, its next heartbeat sets `alive` again.
             self.wake()
         self._expire_unconfirmed()
@@ -202,13 +218,12 @@ class HeartbeatLoop(ConnectedLoop):
             features=",".join(sorted(requirements.supported())),
             release=own.fingerprint(),
             queues=self._plan.queues_text,
-            streams=self._streams,
+            streams=self._streams.names,
             capacity=self._capacity,
             lease=f"{self._plan.lease} seconds",
-            **self._status(),
+            **self._process.stored_status(),
         )
-        self._on_schedules_seen(row.has_schedules)
-        self._on_peers(row.peers)
+        self._process.on_fleet_seen(row.peers, has_schedules=row.has_schedules)
         was_dispatcher = self.is_dispatcher
         if row.is_vacant and not row.is_dispatcher:
             term = f"{self._plan.lease} seconds"
@@ -236,5 +251,5 @@ class HeartbeatLoop(ConnectedLoop):
             if leases.last_confirmed(delivery.confirmed_at, lease) < cutoff and not delivery.superseded:
                 leases.LeaseDoubt.of(delivery).was_overdue = True
                 delivery.superseded = True
-                self._on_superseded(delivery)
-        self._expire_stream_leases()
+                self._process.stop_run(delivery)
+        self._streams.expire_unconfirmed()
