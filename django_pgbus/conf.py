@@ -29,6 +29,7 @@ ANY_EVENT_QUEUE = EVENT_QUEUE + ANY_QUEUE
 EVERYTHING = f"{ANY_QUEUE}, {ANY_EVENT_QUEUE}"
 THREAD, PROCESS = POOLS = ("thread", "process")  # where a sync job can run
 KEEP_LOG_CHOICES = ("failed", "always", "never")
+PATCH_GROUPS = ("threads", "processes", "logging")
 
 _FLAGS = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(("false", "no", "off", "0"), False)
 
@@ -182,6 +183,11 @@ class Settings:
         kind="duration",
         low=0,
     )
+    DISABLED_PATCHES: tuple[str, ...] = _setting(
+        (),
+        "The groups of patches that pgbus does not install: a list with any of `threads`, `processes` and `logging`.",
+        kind="patch_groups",
+    )
     HEALTH_PORT: int | None = _setting(
         None, "Port of the worker's health endpoint. None disables it.", kind="count?", low=0
     )
@@ -331,6 +337,8 @@ def _read(setting: Any, value: Any) -> Any:
         if value not in choices:
             raise ValueError(f"must be {' or '.join(map(repr, choices))}, not {short_repr(value)}.")
         return value
+    if kind == "patch_groups":
+        return _patch_groups(value)
     if isinstance(value, str):
         value = _parse(value, kind)
     if kind == "text":
@@ -370,6 +378,15 @@ def _paths(value: Any) -> tuple[str, ...]:
     for path in value:
         if not isinstance(path, str) or "." not in path or not all(name.isidentifier() for name in path.split(".")):
             raise ValueError(f"must contain dotted paths such as 'shop.tasks.send_digest', not {short_repr(path)}.")
+    return tuple(dict.fromkeys(value))
+
+
+def _patch_groups(value: Any) -> tuple[str, ...]:
+    if not isinstance(value, (list, tuple)) or any(name not in PATCH_GROUPS for name in value):
+        raise ValueError(f"must be a list with any of {', '.join(map(repr, PATCH_GROUPS))}, not {short_repr(value)}.")
+    # Without the patch of `Thread.start`, a pool's thread would show one job's context variables to every later job.
+    if "threads" in value and getattr(sys.flags, "thread_inherit_context", False):
+        raise ValueError("cannot contain 'threads' while threads inherit a context. Set PYTHON_THREAD_INHERIT_CONTEXT=0.")
     return tuple(dict.fromkeys(value))
 
 

@@ -50,6 +50,7 @@ def examine() -> Findings:
     """Run all checks in order and yield their findings."""
     yield from _run_check("configuration", project.configuration)
     yield from _run_check("driver", project.driver)
+    yield from _run_check("patches", project.patches)
     try:
         alias = database()
     except ImproperlyConfigured as error:

@@ -54,6 +54,12 @@ def driver() -> Findings:
         )
 
 
+def patches() -> Findings:
+    """List the groups of patches that the project has disabled."""
+    if groups := get_settings().DISABLED_PATCHES:
+        yield Finding(Grade.OK, "patches", f"PGBUS['DISABLED_PATCHES'] disables these groups: {', '.join(groups)}")
+
+
 def routing() -> Findings:
     """Check that all pgbus models are read and written on one database alias, also in tests."""
     found = [*_misrouted_models(), *_second_test_database()]

@@ -2,6 +2,7 @@
 Check every promise for each kind of work, pool and ending, in real workers.
 
 CI runs cells that cover every pair of these. `--all` runs every cell, and `-k celery-child` those of one kind and pool.
+`-k unpatched` runs them with every group of patches disabled.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from typing import NamedTuple
 
 import pytest
 
+from django_pgbus.conf import PATCH_GROUPS
 from tests.contract import driving
 from tests.contract.pairs import covering_every_pair
 from tests.contract.project import journal
@@ -50,11 +52,13 @@ CI_CELLS = covering_every_pair(
 
 
 def groups():
-    """Yield the cells that share a worker."""
+    """Yield the cells that share a worker, and the groups of patches that it disables."""
     for pool in POOLS:
-        yield pytest.param([cell for cell in CI_CELLS if cell.pool == pool], id=f"pairs-{pool}")
-    for (kind, pool), cells in itertools.groupby(CELLS, lambda cell: (cell.kind, cell.pool)):
-        yield pytest.param(list(cells), id=f"{kind}-{pool}", marks=pytest.mark.release)
+        yield pytest.param([cell for cell in CI_CELLS if cell.pool == pool], [], id=f"pairs-{pool}")
+    for kind, pool in dict.fromkeys(cell[:2] for cell in CELLS):
+        cells = [cell for cell in CELLS if cell[:2] == (kind, pool)]
+        yield pytest.param(cells, [], id=f"{kind}-{pool}", marks=pytest.mark.release)
+        yield pytest.param(cells, PATCH_GROUPS, id=f"unpatched-{kind}-{pool}", marks=pytest.mark.release)
 
 
 def run_cell(cell, job):
@@ -68,16 +72,16 @@ def run_cell(cell, job):
 @pytest.mark.processes
 @pytest.mark.timeout(280)
 @pytest.mark.django_db(transaction=True)
-@pytest.mark.parametrize("cells", list(groups()))
+@pytest.mark.parametrize(("cells", "disabled"), list(groups()))
 @pytest.mark.full_start
-def test_every_promise_holds(cells, runworker, settings, tmp_path):  # noqa: F811
+def test_every_promise_holds(cells, disabled, runworker, settings, tmp_path):  # noqa: F811
     settings.PGBUS = PGBUS
     (tmp_path / journal.FILE).touch()
     worker = runworker(
         "--pool=process" if cells[0].pool == "child" else "--pool=thread",
         "--threads=2",
         "--interval=0.2",
-        pgbus=PGBUS,
+        pgbus=PGBUS | {"DISABLED_PATCHES": disabled},
         settings={"INSTALLED_APPS": [*WORKER_APPS, *CELERY_APPS, "tests.contract.project"]},
         hard_margin=3,
     )
