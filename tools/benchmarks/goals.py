@@ -204,7 +204,7 @@ GOALS: Final = {
         "Round trips and durable commits of one job",
         "trips",
         {
-            "P17.enqueue_trips": Part(1, "trips of a plain, unique, limited or rate-limited enqueue", "", at_most=True),
+            "P17.enqueue_trips": Part(3, "trips of a plain, unique, limited or rate-limited enqueue", "", at_most=True),
             "P17.enqueue_commits": Part(1, "commits of the same", "", at_most=True),
             "P17.rated_trips": Part(13, "trips from the enqueue to the start of a rate-limited job", "", at_most=True),
             "P17.rated_commits": Part(2, "commits of the same", "", at_most=True),

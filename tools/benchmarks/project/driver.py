@@ -89,7 +89,7 @@ def commit_times() -> Iterator[list[float]]:
     The reply to such a message comes too late to mark the commit: the worker may already have the job.
     """
     times: list[float] = []
-    if not (follow_up := sys.modules.get("django_pgbus.postgres.follow_up")):  # Releases up to 0.3.0 lack it.
+    if not (follow_up := sys.modules.get("django_pgbus.postgres.follow_up")):  # Only 0.4.0 to 0.8.0 have it.
         yield times
         return
     exchange = follow_up._Cursor._exchange
@@ -115,7 +115,7 @@ def send_delayed(count: int, first: float, gap: float) -> list[tuple[int, float]
 def send_unheard(count: int, gap: float) -> list[tuple[int, float]]:
     """Enqueue tasks whose wake-up is lost, and return when each was committed."""
     rows = []
-    # Otherwise the notification travels with the insert. Releases up to 0.3.0 lack this method.
+    # In 0.4.0 to 0.8.0, the notification would otherwise travel with the insert.
     apart = mock.patch("django_pgbus.queues.wake.Coalescer.is_calm", return_value=False, create=True)
     with sender() as send, mock.patch("django_pgbus.queues.wake.notify"), apart:
         for number in range(count):
