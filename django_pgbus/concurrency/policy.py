@@ -114,9 +114,10 @@ class Limit(Rule):
     def bind(self, key: str, name: str) -> BoundLimit:
         """Return the rule as it is stored with a job."""
         if self.ordered:
-            return OrderedLimit(key=key, name=name, duration=self.seconds, on_dead_letter=self.on_dead_letter)
-        kind = ReleasingLimit if self.on_retry == "release" else BoundLimit
-        return kind(key=key, name=name, to=self.to, duration=self.seconds, on_conflict=self.on_conflict)
+            return OrderedLimit.of(key, name, self.seconds, self.on_dead_letter)
+        return BoundLimit(
+            key=key, name=name, to=self.to, duration=self.seconds, on_conflict=self.on_conflict, on_retry=self.on_retry
+        )
 
     @property
     def phrase(self) -> str:
@@ -163,6 +164,7 @@ class BoundLimit(Bound):
     to: int
     duration: float
     on_conflict: str
+    on_retry: str = "hold"  # django-pgbus 0.5.0 ignores this field, so there the job keeps its slot.
 
     @classmethod
     def parse(cls, key: str, name: str, terms: dict[str, Any]) -> BoundLimit | None:
@@ -172,9 +174,11 @@ class BoundLimit(Bound):
                 is_in_range = 1 <= to < _INTEGER_BOUND and 0 < duration < _DURATION_BOUND
                 if is_in_range and on_conflict in ON_CONFLICT:
                     if (mode := terms.get("on_dead_letter")) in ON_DEAD_LETTER:  # Only ordered jobs store this.
-                        return OrderedLimit(key=key, name=name, duration=float(duration), on_dead_letter=str(mode))
-                    kind = ReleasingLimit if terms.get("on_retry") == "release" else cls
-                    return kind(key=key, name=name, to=to, duration=float(duration), on_conflict=on_conflict)
+                        return OrderedLimit.of(key, name, float(duration), str(mode))
+                    on_retry = "release" if terms.get("on_retry") == "release" else "hold"
+                    return cls(
+                        key=key, name=name, to=to, duration=float(duration), on_conflict=on_conflict, on_retry=on_retry
+                    )
         return None
 
     def describe(self, formats: Formats) -> str:
@@ -211,13 +215,6 @@ class BoundLimit(Bound):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ReleasingLimit(BoundLimit):
-    """The concurrency key of a job that gives up its slot until its retry. Under pgbus 0.5.0, the job keeps the slot."""
-
-    on_retry: str = "release"
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class OrderedLimit(BoundLimit):
     """
     The concurrency key of an ordered job.
@@ -230,9 +227,12 @@ class OrderedLimit(BoundLimit):
     ordered = True
     requires = frozenset({ORDERED})
 
-    to: int = 1
-    on_conflict: str = "block"
     on_dead_letter: str
+
+    @classmethod
+    def of(cls, key: str, name: str, duration: float, on_dead_letter: str) -> Self:
+        """Return an ordered limit, which always has one slot and makes its jobs wait."""
+        return cls(key=key, name=name, to=1, duration=duration, on_conflict="block", on_dead_letter=on_dead_letter)
 
     def describe(self, formats: Formats) -> str:
         """Describe the rule in the user's language."""

@@ -46,10 +46,13 @@ class Texts(NamedTuple):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Bound:
     """
-    A task's rule, such as a concurrency limit, bound to the key of one job. All fields are stored with the job.
+    A task's rule, such as a concurrency limit, bound to the key of one job. Its fields are stored with the job.
 
     A subclass adds fields for the settings that the task declared at enqueue. For example, the rule "two jobs at a time
     per account" is bound to one job with `key="account:7"` and `to=2`.
+
+    A field that has its default is not stored, so a new field leaves the text of other jobs as it is. Never give a default
+    to a field that a release has stored, and never change one.
 
     `name` is the display name if the key is hashed or contains a secret, and otherwise empty.
     """
@@ -69,6 +72,10 @@ class Bound:
     def parse(cls, key: str, name: str, terms: dict[str, Any]) -> Self | None:
         """Build the rule from `terms`, its fields as stored in a job's JSON. Return None if they are invalid."""
         raise NotImplementedError
+
+    def terms(self) -> dict[str, Any]:
+        """Return the fields to store, in the order of their definition."""
+        return {name: value for name, default in _defaults(type(self)) if (value := getattr(self, name)) != default}
 
     def describe(self, formats: Formats) -> str:
         """Describe the rule in the user's language, such as "100 per 1 min"."""
@@ -107,6 +114,12 @@ class Bound:
     def is_held_from_enqueue(self) -> bool:
         """Return whether the job holds an exclusive key even while it waits."""
         return False
+
+
+@cache
+def _defaults(kind: Any) -> list[tuple[str, Any]]:
+    """Return the name and default of each field. Every enqueue needs them, and `fields()` is slow."""
+    return [(field.name, field.default) for field in fields(kind)]
 
 
 class FailureTask(NamedTuple):
@@ -173,9 +186,7 @@ class Constraints:
             {"limit": {"key": "account:7", ...}}
             [["ordered"], {"limit": {"key": "account:7", ...}}]
         """
-        document: dict[str, Any] = {
-            rule.option: {field.name: getattr(rule, field.name) for field in fields(rule)} for rule in self.rules
-        }
+        document: dict[str, Any] = {rule.option: rule.terms() for rule in self.rules}
         if self.idempotent:
             document["idempotent"] = True
         if self.parked_in_outage:

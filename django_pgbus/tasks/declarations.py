@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import sys
-from dataclasses import asdict
 from typing import Any, Final
 
 from django.apps import apps
@@ -34,7 +33,7 @@ def _imported_tasks() -> dict[str, str]:
 
 def _terms(rule: Any) -> dict[str, Any]:
     """Return the terms of a `Rule` as a job stores them. Its "key" is whether it has a key function."""
-    return {**({} if rule.merges_calls else asdict(rule.bind("", ""))), "key": rule.key is not None}
+    return {**({} if rule.merges_calls else rule.bind("", "").terms()), "key": rule.key is not None}
 
 
 def _resolve(path: str, declaration: Declaration | None) -> str | None:

@@ -42,7 +42,7 @@ from django_pgbus.postgres.after_commit import collect
 from django_pgbus.postgres.idle_transactions import atomically
 from django_pgbus.queues.message import Delivery
 from django_pgbus.uniqueness import keep_last_sql as sql
-from django_pgbus.uniqueness.policy import KeepLastKey
+from django_pgbus.uniqueness.policy import BoundKey, keeping_last
 
 # How many of a key's parked jobs are looked at, besides the new ones. Usually there is one.
 MAX_OLDER_JOBS: Final = 100
@@ -67,7 +67,7 @@ class _Waiter(NamedTuple):
     task: str
     queue: str
     priority: int
-    key: KeepLastKey
+    key: BoundKey
     deadline: float  # when the job expires
     waits_for: str
     awaited_key: str  # the uniqueness, concurrency or rate key for which the job is parked
@@ -93,7 +93,7 @@ class _Search:
 
 def with_unstarted_mark(job: Delivery, stored: Constraints) -> Constraints:
     """Return a claimed job's constraints for parking, so that a job that has never started can still be replaced."""
-    key = stored.get(KeepLastKey)
+    key = keeping_last(stored)
     # A job counts as never started while its delivery number equals `unstarted_delivery`. The claim has added 1 to the
     # delivery number, and parking will add 1 more. If the two were equal before the claim, keep them equal.
     if key and key.unstarted_delivery == job.delivery - 1:
@@ -104,7 +104,7 @@ def with_unstarted_mark(job: Delivery, stored: Constraints) -> Constraints:
 
 def replace_after_commit(parked: Iterable[Delivery]) -> None:
     """Let the `keep_last` jobs among these replace older parked jobs, after the commit."""
-    keys = (constraints.readable(job.constraints).get(KeepLastKey) for job in parked)
+    keys = (keeping_last(constraints.readable(job.constraints)) for job in parked)
     collect(_replace_older, [key.key for key in keys if key])
 
 
@@ -116,7 +116,7 @@ def _replace_older(newly_parked: Counter[str]) -> None:
 
 def merge_backlog_after_commit(holders: Iterable[Delivery]) -> None:
     """After the commit, reduce the waiting duplicates of the `keep_last` jobs among these, which have taken their keys."""
-    collect(_merge_backlog, [job for job in holders if constraints.readable(job.constraints).get(KeepLastKey)])
+    collect(_merge_backlog, [job for job in holders if keeping_last(constraints.readable(job.constraints))])
 
 
 def _merge_backlog(holders: Iterable[Delivery]) -> None:
@@ -180,7 +180,7 @@ def _as_waiter(row: Any) -> _Waiter | None:
     if row.waits_for not in _REPLACEABLE_WAITS:
         return None  # The job waits for something that may never come, such as a newer worker.
     stored = constraints.readable(row.constraints)
-    key = stored.get(KeepLastKey)
+    key = keeping_last(stored)
     if key is None or key.unstarted_delivery != row.delivery:
         return None  # The job does not use `keep_last`, or may have started before.
     if row.batch_id is not None or (row.payload and document.has_chain(row.payload)):

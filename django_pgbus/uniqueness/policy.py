@@ -68,7 +68,7 @@ class Unique(Rule):
     def bind(self, key: str, name: str) -> BoundKey:
         """Return the rule as it is stored with a job."""
         if self.on_conflict == "keep_last":
-            return KeepLastKey(key=key, name=name)
+            return BoundKey(key=key, name=name, strategy=self.strategy, on_conflict="reject", unstarted_delivery=0)
         return BoundKey(key=key, name=name, strategy=self.strategy, on_conflict=self.on_conflict)
 
     @property
@@ -96,13 +96,19 @@ class BoundKey(Bound):
 
     strategy: str
     on_conflict: str
+    # Only "keep_last" sets this. It is stored as "reject", so that django-pgbus 0.5.0, which lacks it, lets the job wait.
+    # The value is the last delivery number at which the job had never started. A job may replace another, or be replaced,
+    # only while it still has this number. See `keep_last.py`.
+    unstarted_delivery: int | None = None
 
     @classmethod
     def parse(cls, key: str, name: str, terms: dict[str, Any]) -> BoundKey | None:
         """Build the rule from `terms`, its fields as stored in a job's JSON. Return None if they are invalid."""
-        match terms:  # "keep_last" is stored as "reject" with the extra field `unstarted_delivery`.
+        match terms:
             case {"strategy": "while_executing", "on_conflict": "reject", "unstarted_delivery": int(number)}:
-                return KeepLastKey(key=key, name=name, unstarted_delivery=number)
+                return cls(
+                    key=key, name=name, strategy="while_executing", on_conflict="reject", unstarted_delivery=number
+                )
         if terms.get("strategy") in STRATEGIES and terms.get("on_conflict") in ON_CONFLICT:
             return cls(key=key, name=name, strategy=terms["strategy"], on_conflict=terms["on_conflict"])
         return None
@@ -124,20 +130,9 @@ class BoundKey(Bound):
         return self.strategy == "until_executed"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class KeepLastKey(BoundKey):
-    """
-    The key of a job with `on_conflict="keep_last"`. Such a job replaces its task's older jobs that wait for the key.
-
-    The rule is stored as "reject" with one more field, so that django-pgbus 0.5.0, which lacks "keep_last", lets the
-    job wait.
-    """
-
-    strategy: str = "while_executing"
-    on_conflict: str = "reject"
-    # The last delivery number at which the job had never started. A job may replace another, or be replaced, only while it
-    # still has this number. See `keep_last.py`.
-    unstarted_delivery: int = 0
+def keeping_last(constraints: Constraints) -> BoundKey | None:
+    """Return the key of a job with `on_conflict="keep_last"`, or None."""
+    return key if (key := constraints.get(BoundKey)) and key.unstarted_delivery is not None else None
 
 
 def until_executed(constraints: Constraints) -> BoundKey | None:

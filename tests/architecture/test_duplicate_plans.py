@@ -7,7 +7,7 @@ from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.uniqueness import keep_last_sql as sql
 from django_pgbus.uniqueness.keep_last import PAGE_SIZE
-from django_pgbus.uniqueness.policy import KeepLastKey
+from django_pgbus.uniqueness.policy import Unique
 from tests.architecture.backlog import copy_tables
 from tests.support.plans import explained, explained_prepared
 from tests.support.sessions import execute
@@ -19,7 +19,7 @@ TABLES = {"pgbus_messages": ("", ""), "pgbus_blocked_executions": (", waits_for,
 
 
 def rules(key):
-    return Constraints(rules=(KeepLastKey(key=key, name=""),)).text()
+    return Constraints(rules=(Unique(strategy="while_executing", on_conflict="keep_last").bind(key, ""),)).text()
 
 
 def rows_read(statement, **params):

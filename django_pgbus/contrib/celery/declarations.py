@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict
 from typing import Any, Final
 
 from django_pgbus.conf import get_settings
@@ -38,7 +37,7 @@ def _terms(task: Any) -> Terms:
         rate = rate_of(task)
     except ValueError:  # The system checks report it.
         return {}
-    return {rate.option: asdict(rate.bind("", ""))} if rate else {}
+    return {rate.option: rate.bind("", "").terms()} if rate else {}
 
 
 CELERY_TASKS: Final = Kind(name="Celery task", declared=_declared)
