@@ -386,7 +386,9 @@ def _patch_groups(value: Any) -> tuple[str, ...]:
         raise ValueError(f"must be a list with any of {', '.join(map(repr, PATCH_GROUPS))}, not {short_repr(value)}.")
     # Without the patch of `Thread.start`, a pool's thread would show one job's context variables to every later job.
     if "threads" in value and getattr(sys.flags, "thread_inherit_context", False):
-        raise ValueError("cannot contain 'threads' while threads inherit a context. Set PYTHON_THREAD_INHERIT_CONTEXT=0.")
+        raise ValueError(
+            "cannot contain 'threads' while threads inherit a context. Set PYTHON_THREAD_INHERIT_CONTEXT=0."
+        )
     return tuple(dict.fromkeys(value))
 
 

@@ -37,6 +37,7 @@ JOB_TABLES = re.compile(r"\b(messages|delayed|dead_letters|blocked_executions|ba
 # --- settings -----------------------------------------------------------------------------------------
 
 ACCEPTS = {
+    "patch_groups": "a list, not a string",
     "duration": "seconds or timedelta",
     "count": "integer",
     "share": "number",
@@ -826,7 +827,39 @@ pgbus imports neither Loguru nor structlog. If one is installed but not yet impo
 `sys.meta_path` that patches it on import. If its version lacks the attribute, the worker logs a warning and runs
 without that patch.
 
-A child of the process pool runs one job at a time, and installs only the patches that say so."""
+A child of the process pool runs one job at a time, and installs only the patches that say so.
+
+## Disabling patches
+
+If a patch collides with another library, disable its group in your settings. `pgbus_doctor` lists the disabled groups.
+
+```python
+PGBUS = {"DISABLED_PATCHES": ["threads", "logging"]}
+```
+
+A process reads the setting when it installs the patches, so `override_settings` cannot remove them.
+
+This is what you give up:
+
+- `threads`: A job's own threads, `ThreadPool` calls and callbacks no longer work for it. In them, `current_job()` returns
+  None, `is_cancelled()` returns False, `report_progress()` does nothing, a workflow step raises `WorkflowError`, and log
+  lines are not kept with the job. The worker does not close their connections, and their statements and programs go on when
+  it stops the job. A replay does not wait for the step of a thread that runs in a copy of the job's context, so a race can
+  get another winner. Calls in a `ThreadPoolExecutor` are not affected.
+- `processes`: When the worker stops a job, it finds only the children of the job's threads and their descendants, and only
+  on Linux. Orphans and the programs of a coroutine go on, and can overlap a retry or the next holder of a key. The worker
+  may also end the processes that the job has started for a shared pool, which breaks that pool. A job whose program fails
+  because of a shutdown may use an attempt.
+- `logging`: A timeout or forced cancellation can arrive inside a log call. A handler may then swallow it, or leave a lock
+  taken that other jobs need. This includes Loguru and structlog.
+
+In the process pool, all threads of a child still work for its job. You cannot disable `threads` while Python lets threads
+inherit a context, which is the default of free-threaded builds.
+
+With all three disabled, every row of the contract of jobs (`tests/contract/table.py` in the repository) still holds.
+
+A patch without a group cannot be disabled, because a feature would go wrong in silence. For example, without that of
+`ThreadPoolExecutor.submit`, concurrent async jobs would share each other's tenant and database session."""
 
 HOOKS_INTRO = """## Hooks into internals
 
@@ -848,12 +881,13 @@ def patches() -> str:
             (
                 f"`{patch.owner.replace(':', '.')}`",
                 ", ".join(f"`{name}`" for name in patch.names.split()),
+                f"`{patch.group}`" if patch.group else "",
                 f"{patch.reason} Also in a child." if patch.in_child else patch.reason,
             )
             for patch in PATCHES
             if patch.when is when
         ]
-        parts += [f"## {when.value}", _table(("Owner", "Attributes", "Reason"), rows)]
+        parts += [f"## {when.value}", _table(("Owner", "Attributes", "Group", "Reason"), rows)]
     objects = [(f"`{name}`", reason) for name, _, reason in ON_OBJECTS]
     parts += ["## On single objects", _table(("Attribute", "Reason"), objects)]
     hooks = [(", ".join(f"`{name}`" for name in hook.modules.split()), hook.action, hook.if_changed) for hook in HOOKS]

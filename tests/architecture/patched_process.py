@@ -26,12 +26,13 @@ SECONDS = 30
 calls = Counter()
 
 
-def set_up(*apps):
+def set_up(*apps, **pgbus):
     contrib = [f"django.contrib.{name}" for name in ("admin", "auth", "contenttypes", "sessions", "messages")]
     settings.configure(
         INSTALLED_APPS=[*contrib, *["django_tasks"] * (django.VERSION < (6,)), "django_pgbus", *apps],
         DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "unused"}},
         TASKS={"default": {"BACKEND": "django_pgbus.PgbusBackend"}},
+        PGBUS=pgbus,
     )
     django.setup()
 
@@ -49,6 +50,17 @@ def imports():
         (id(pkgutil.resolve_name(patch.owner)), name) for patch in patches.PATCHES for name in patch.names.split()
     }
     assert foreign.replaced_attributes() == listed
+
+
+def disabled(process, *groups):
+    set_up("django_pgbus.contrib.celery", DISABLED_PATCHES=groups)
+    patches.is_child = process == "child"
+    for when in patches.When:
+        patches.install(when)
+    for patch in patches.PATCHES:
+        is_wanted = patch.group not in groups and (patch.in_child or not patches.is_child)
+        for name in patch.names.split():
+            assert reaches_pgbus(patches.find_owner(patch), name) == is_wanted, patch
 
 
 def wrap(owner, name, layer):

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import ast
+import re
 import subprocess
 import sys
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
+from django_pgbus.conf import PATCH_GROUPS, problems
 from django_pgbus.patches import HOOKS, ON_OBJECTS, PATCHES
 from tests.architecture import foreign
 
@@ -107,6 +110,39 @@ def test_a_log_library_is_patched_once_the_project_imports_it(moment):
 
 def test_a_log_library_without_the_patched_name_causes_only_a_warning():
     run("changed_log_libraries")
+
+
+@pytest.mark.parametrize(
+    ("process", "groups"), [*(("worker", [group]) for group in PATCH_GROUPS), ("child", PATCH_GROUPS)]
+)
+def test_only_the_disabled_groups_are_left_out(process, groups, monkeypatch):
+    monkeypatch.setenv("PYTHON_THREAD_INHERIT_CONTEXT", "0")
+    run("disabled", process, *groups)
+
+
+def test_the_setting_the_table_and_the_page_name_the_same_groups():
+    page = (foreign.PACKAGE.parent / "docs/reference/patches.md").read_text()
+    section = page.partition("## Disabling patches")[2].partition("\n## ")[0]
+    assert tuple(re.findall(r"^- `(\w+)`:", section, re.MULTILINE)) == PATCH_GROUPS
+    assert {patch.group for patch in PATCHES} == {None, *PATCH_GROUPS}
+
+
+def test_the_patches_that_separate_tenants_and_order_the_errors_of_steps_are_in_no_group():
+    needed = {"execution.threads:submit", "execution.threads:read_future"}
+    assert needed <= {patch.replace for patch in PATCHES if patch.group is None}
+
+
+@pytest.mark.parametrize("value", ["logging", ["loging"], [["logging"]], [None], True, None])
+def test_a_bad_list_of_groups_is_refused(value):
+    ((message, _),) = problems({"DISABLED_PATCHES": value})
+    assert all(name in message for name in ("DISABLED_PATCHES", *PATCH_GROUPS))
+
+
+@pytest.mark.parametrize("inherits", [False, True])
+def test_threads_stay_patched_while_they_inherit_a_context(inherits, monkeypatch):
+    monkeypatch.setattr("django_pgbus.conf.sys", mock.Mock(**{"flags.thread_inherit_context": inherits}))
+    assert any(problems({"DISABLED_PATCHES": ["threads"]})) == inherits
+    assert not any(problems({"DISABLED_PATCHES": ["processes", "logging"]}))
 
 
 def test_datadogs_plugin_is_not_loaded():

@@ -2,7 +2,7 @@
 Check every promise for each kind of work, pool and ending, in real workers.
 
 CI runs cells that cover every pair of these. `--all` runs every cell, and `-k celery-child` those of one kind and pool.
-`-k unpatched` runs them with every group of patches disabled.
+`-k unpatched` runs them with every group of patches disabled. The patches page says that every row then holds.
 """
 
 from __future__ import annotations
@@ -55,6 +55,13 @@ def groups():
     """Yield the cells that share a worker, and the groups of patches that it disables."""
     for pool in POOLS:
         yield pytest.param([cell for cell in CI_CELLS if cell.pool == pool], [], id=f"pairs-{pool}")
+    for pool in POOLS:  # The patches matter most when the worker stops a job.
+        cells = [
+            cell
+            for cell in CI_CELLS
+            if cell.pool == pool and cell.ending in {"success", "timeout", "cancel_during_call"}
+        ]
+        yield pytest.param(cells, PATCH_GROUPS, id=f"unpatched-few-{pool}")
     for kind, pool in dict.fromkeys(cell[:2] for cell in CELLS):
         cells = [cell for cell in CELLS if cell[:2] == (kind, pool)]
         yield pytest.param(cells, [], id=f"{kind}-{pool}", marks=pytest.mark.release)

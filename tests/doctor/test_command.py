@@ -67,6 +67,14 @@ def test_a_healthy_system_is_one_line_for_each_check(healthy, monkeypatch):
         assert text in out.getvalue()
 
 
+def test_disabled_groups_of_patches_are_listed(healthy, settings):
+    assert list(doctor_project.patches()) == []
+    settings.PGBUS = {"DISABLED_PATCHES": ["processes", "logging"]}
+    (found,) = [one for one in doctor.examine() if one.subject == "patches"]
+    assert found.grade == Grade.OK
+    assert "processes, logging" in repr(found)
+
+
 def test_psycopg2_is_reported_until_it_is_silenced(healthy, monkeypatch, settings):
     monkeypatch.setattr(doctor_project, "find_spec", lambda name: name == "psycopg2")
     assert [one.grade for one in doctor.examine() if one.subject == "driver"] == [Grade.WARN]
