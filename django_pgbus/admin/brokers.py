@@ -11,6 +11,7 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import SinglePageAdmin
+from django_pgbus.admin.entries import BrokersEntry
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.brokers import stats
 from django_pgbus.brokers.config import RemoteConfig, get_config
@@ -34,14 +35,10 @@ HEALTH_LABELS: Final[dict[InboxHealth, tuple[str, Text]]] = {
 }
 
 
-class BrokersAdmin(SinglePageAdmin):
+class BrokersAdmin(SinglePageAdmin, BrokersEntry):
     """A single read-only page. The admin lists it only if a broker is configured."""
 
     page_template = "brokers.html"
-
-    def get_model_perms(self, request: HttpRequest) -> dict[str, bool]:
-        """Return no permissions if there is no broker, which hides the page from the index and the sidebar."""
-        return super().get_model_perms(request) if get_settings().BROKERS else {}
 
     def page_context(self, request: HttpRequest) -> dict[str, Any]:
         """Return the context for the page."""

@@ -24,6 +24,7 @@ from django_pgbus.actions.base import Action, Confirmation, Data, Operator, Refu
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.objects import ObjectActionAdmin
 from django_pgbus.admin.common.params import clean_parameter
+from django_pgbus.admin.entries import EventsEntry
 from django_pgbus.admin.jobs.event_copies import copy_rows, visible
 from django_pgbus.admin.jobs.labels import MODELS, standing, why_skipped
 from django_pgbus.conf import database
@@ -100,7 +101,7 @@ SKIP_REASON_LABELS: Final = {
 }
 
 
-class EventsAdmin(ObjectActionAdmin):
+class EventsAdmin(ObjectActionAdmin, EventsEntry):
     """The Events page. A section that lists jobs is shown only to users who may view the matching job lists."""
 
     object_actions = (UNBIND,)

@@ -19,6 +19,7 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import SinglePageAdmin
 from django_pgbus.admin.common.params import clean_parameter
+from django_pgbus.admin.entries import InsightsEntry
 from django_pgbus.admin.errors.entry import Error
 from django_pgbus.insights import stats
 from django_pgbus.insights.stats import Point, Runs, Window
@@ -67,7 +68,7 @@ class InsightFilters:
         return f"?{urlencode({name: value for name, value in query.items() if value})}"
 
 
-class InsightsAdmin(SinglePageAdmin):
+class InsightsAdmin(SinglePageAdmin, InsightsEntry):
     """The admin page with statistics about finished runs."""
 
     page_template = "insights.html"

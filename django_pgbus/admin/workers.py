@@ -10,6 +10,7 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import SinglePageAdmin
+from django_pgbus.admin.entries import WorkerEntry
 from django_pgbus.queues.models import Message
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.formatting import path_html, status_html
@@ -34,7 +35,7 @@ RECOVERY_TEXTS: Final[dict[Recovery, Text]] = {
 MAX_QUEUES_CHARACTERS: Final = 200
 
 
-class WorkerAdmin(SinglePageAdmin):
+class WorkerAdmin(SinglePageAdmin, WorkerEntry):
     """A single page that lists every worker process seen in the last hour."""
 
     page_template = "workers.html"

@@ -13,7 +13,7 @@ register = template.Library()
 def pgbus_overview(context: dict[str, Any]) -> dict[str, Any]:
     """Render the overview, limited to the models that the user may view."""
     # Django imports every tag library, also in a project that has not installed the admin.
-    from django_pgbus.admin.overview import overview
+    from django_pgbus.admin.entries import load
 
     user = getattr(context.get("request"), "user", None) or context.get("user")
-    return overview(context.get("app_list") or [], user) if user else {}
+    return load("overview.overview")(context.get("app_list") or [], user) if user else {}

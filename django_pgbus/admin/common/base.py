@@ -1,5 +1,5 @@
 """
-The base class of all pgbus admin pages.
+The base class of all pgbus admin pages. Their routes and permissions are in `admin/entries.py`.
 
 Pages are read-only by default, and a GET request never changes anything. Changes are made through admin actions
 (`objects.py`), each with a permission, a confirmation page and a log entry. Queries have size and time limits
@@ -8,10 +8,9 @@ Pages are read-only by default, and a GET request never changes anything. Change
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Sequence
 from functools import wraps
-from typing import TYPE_CHECKING, Any, ClassVar, Concatenate, ParamSpec, TypeVar, cast
+from typing import Any, ClassVar, Concatenate, ParamSpec, TypeVar, cast
 from urllib.parse import urlencode
 
 from django.contrib import admin
@@ -20,27 +19,18 @@ from django.core.exceptions import PermissionDenied
 from django.db.models import Model, QuerySet
 from django.http import HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
-from django.urls import NoReverseMatch, URLPattern, path, reverse
+from django.urls import NoReverseMatch, reverse
 from django.utils.translation import gettext as _
 
-from django_pgbus.admin.common import formatting, menu
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.limits import BoundedPaginator, PageTimeoutError, bounded
 from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP, BoundedChangeList
+from django_pgbus.admin.entries import Entry, SinglePageEntry, install_menu
 from django_pgbus.conf import database
 from django_pgbus.postgres.keys import key_problem
 from django_pgbus.queues.stats import Count
-from django_pgbus.reprs import escaped
-
-if TYPE_CHECKING:
-    ModelAdmin = admin.ModelAdmin[Any]
-else:
-    ModelAdmin = admin.ModelAdmin
 
 METHODS = ("GET", "HEAD", "POST")  # The methods that confirmation pages and forms accept.
-# Control characters and bidirectional overrides, outside the values that a form must send back unchanged.
-CONTROLS = re.compile(
-    r'(<textarea\b[^<]*| value="[^"]*")|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]|\r(?!\n)'
-)
 
 P = ParamSpec("P")
 Self = TypeVar("Self", bound="PgbusAdmin")
@@ -75,22 +65,6 @@ def viewing(view: View[Self, P]) -> View[Self, P]:
     return with_statement_timeout(cast("View[Self, P]", wrapper))
 
 
-def escaping_controls(view: Callable[..., Any]) -> Callable[..., Any]:
-    """Escape the control characters on a view's page, including those in the titles and messages that Django renders."""
-
-    def escape(response: Any) -> None:
-        html = response.content.decode(response.charset)
-        response.content = CONTROLS.sub(lambda found: found[1] or escaped(found[0]), html)
-
-    @wraps(view)
-    def wrapper(*args: Any, **kwargs: Any) -> Any:
-        if isinstance(response := view(*args, **kwargs), TemplateResponse):
-            response.add_post_render_callback(escape)
-        return response
-
-    return wrapper
-
-
 def timestamp_field(name: str, label: Any) -> Any:
     """Return a ModelAdmin method that shows the row's timestamp `name`, including its seconds."""
 
@@ -101,7 +75,7 @@ def timestamp_field(name: str, label: Any) -> Any:
     return show
 
 
-class PgbusAdmin(ModelAdmin):
+class PgbusAdmin(Entry):
     """A read-only ModelAdmin for a pgbus table, with size and time limits on its queries."""
 
     heavy: ClassVar[tuple[str, ...]] = ()  # Large columns that the change list does not load.
@@ -121,32 +95,7 @@ class PgbusAdmin(ModelAdmin):
 
     def __init__(self, model: Any, admin_site: admin.AdminSite) -> None:
         super().__init__(model, admin_site)
-        menu.install(admin_site)
-
-    @property
-    def urls(self) -> list[URLPattern]:
-        """Return the URL patterns of all views, whichever class added them."""
-        patterns = self.get_urls()
-        for pattern in patterns:
-            pattern.callback = escaping_controls(pattern.callback)
-        return patterns
-
-    def has_add_permission(self, request: HttpRequest) -> bool:
-        """Return False: rows cannot be added in the admin."""
-        return False
-
-    def has_change_permission(self, request: HttpRequest, obj: Any = None) -> bool:
-        """Return False: rows cannot be edited in the admin."""
-        return False
-
-    def has_delete_permission(self, request: HttpRequest, obj: Any = None) -> bool:
-        """Return False. Jobs are discarded instead of deleted, which frees their concurrency slots and uniqueness keys."""
-        return False
-
-    def has_all(self, request: HttpRequest, *permissions: str) -> bool:
-        """Return whether the user has all of these permissions."""
-        user: Any = request.user
-        return bool(user.has_perms(permissions))
+        install_menu(admin_site)
 
     def lookup_allowed(self, lookup: str, value: Any, request: HttpRequest | None = None) -> bool:
         """Allow only the declared filters. Arbitrary lookups would let a user guess a masked payload piece by piece."""
@@ -195,10 +144,6 @@ class PgbusAdmin(ModelAdmin):
         """Redirect to the admin's index with Django's message that the object does not exist."""
         return self._get_obj_does_not_exist_redirect(request, self.opts, object_id)  # type: ignore[attr-defined,no-any-return]
 
-    def route(self, name: str, route: str, view: Callable[..., Any]) -> URLPattern:
-        """Return the URL pattern of a view that `url(name)` links to."""
-        return path(route, self.admin_site.admin_view(view), name=f"pgbus_{self.opts.model_name}_{name}")
-
     def page(
         self, request: HttpRequest, template: str, context: dict[str, Any], *, status: int = 200
     ) -> TemplateResponse:
@@ -236,14 +181,10 @@ class PgbusAdmin(ModelAdmin):
         return {"label": label, "number": formatting.count(number), "url": url}
 
 
-class SinglePageAdmin(PgbusAdmin):
+class SinglePageAdmin(PgbusAdmin, SinglePageEntry):
     """An admin whose main page is not a list of rows. It renders `page_template` with `page_context()`."""
 
     page_template: ClassVar[str]
-
-    def get_urls(self) -> list[URLPattern]:
-        """Return the URL of the page."""
-        return [self.route("changelist", "", self.changelist_view)]
 
     @viewing
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:

@@ -80,14 +80,8 @@ class Usage:
 usage: Final = Usage()
 
 
-def install(site: Any) -> None:
-    """Make the site arrange its pgbus entries. Calling this again does nothing."""
-    own = vars(site).get("get_app_list")
-    if getattr(own, "func", None) is not _get_app_list:
-        site.get_app_list = partial(_get_app_list, site, own)
-
-
-def _get_app_list(site: AdminSite, own: Any, request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
+def get_app_list(site: AdminSite, own: Any, request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
+    """Return the list from the site's method, or from its replacement `own`, with the pgbus entries arranged."""
     # Look the class's method up on each call, because some projects replace it in their URLconf.
     app_list = (own or partial(site.__class__.get_app_list, site))(request, *args, **kwargs)
     if not isinstance(app_list, list):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, fields
-from functools import partial
 from typing import Any, ClassVar
 from urllib.parse import urlencode
 
@@ -14,7 +13,6 @@ from django.contrib.admin.models import CHANGE, DELETION, LogEntry
 from django.core.exceptions import PermissionDenied
 from django.db.models import Model
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
-from django.urls import URLPattern
 from django.utils.translation import gettext
 
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
@@ -108,12 +106,9 @@ class ObjectActionAdmin(SinglePageAdmin):
 
     object_actions: ClassVar[tuple[Action, ...]] = ()
 
-    def get_urls(self) -> list[URLPattern]:
-        """Return the URLs of the page and its actions. Keys may contain any character, so they are not part of the path."""
-        return super().get_urls() + [
-            self.route(action.name, f"{action.name}/", partial(self._handle_action, action=action))
-            for action in self.object_actions
-        ]
+    def get_action_names(self) -> list[str]:
+        """Return the names of `object_actions`."""
+        return [action.name for action in self.object_actions]
 
     def may(self, request: HttpRequest, action: Action) -> bool:
         """Return whether the user has all permissions that the action requires, including the view permission."""
@@ -131,5 +126,7 @@ class ObjectActionAdmin(SinglePageAdmin):
         """Return the URL to redirect to after an action."""
         return self.url("changelist")
 
-    def _handle_action(self, request: HttpRequest, action: Action) -> HttpResponse:
+    def named_action_view(self, request: HttpRequest, name: str) -> HttpResponse:
+        """Show or carry out the action of this name."""
+        action = next(action for action in self.object_actions if action.name == name)
         return action_view(self, request, action, request.GET, self.home(request))

@@ -7,20 +7,18 @@ They turn the Errors page's query string into a job search, for the view in `job
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from functools import partial
 from typing import Any, Final
 from urllib.parse import urlencode
 
 from django.core.exceptions import BadRequest, PermissionDenied
-from django.db.models import Model
 from django.http import HttpRequest, HttpResponse, QueryDict
-from django.urls import URLPattern
 from django.utils.translation import gettext
 
 from django_pgbus.actions.jobs import CANCEL, RETRY, RETRY_OR_RUN, RUN_NOW, JobAction
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import SinglePageAdmin, with_statement_timeout
 from django_pgbus.admin.common.params import clean_parameter
+from django_pgbus.admin.entries import ErrorsEntry
 from django_pgbus.admin.jobs.actions import MATCHING_LABELS
 from django_pgbus.admin.jobs.search_form import FILTER_LABELS, JobSearch
 from django_pgbus.admin.jobs.selection import act, permitted_states
@@ -35,8 +33,7 @@ FILTERS: Final = ("task", "queue", "exception", "since", "until")
 JOB_LIST_FILTERS: Final = [name for name in FILTER_LABELS if name not in FILTERS]  # Only the Jobs page has these.
 MAX_FILTER_LENGTH: Final = 1_000
 
-MODELS: Final[dict[GroupState, type[Model]]] = {"dead": DeadLetter, "retrying": Delayed}
-NAMES: Final = ("retry", "discard")  # in URLs
+MODELS: Final = ErrorsEntry.tables
 ACTIONS: Final[dict[tuple[GroupState, str], JobAction]] = {
     ("dead", "retry"): RETRY,
     ("dead", "discard"): CANCEL,
@@ -49,17 +46,13 @@ FAILURES: Final = ",".join([*DeadLetter.Reason.values, Delayed.Reason.RETRY])  #
 class GroupActionAdmin(SinglePageAdmin):
     """A single page with a confirmation view for each action. The query string identifies the group."""
 
-    def get_urls(self) -> list[URLPattern]:
-        """Return the URLs of the page and its actions."""
-        actions = [self.route(name, f"{name}/", partial(self._handle_action, name=name)) for name in NAMES]
-        return super().get_urls() + actions
-
     def may(self, request: HttpRequest, state: GroupState, name: str) -> bool:
         """Return whether the user may run the action on jobs in this state."""
         return errors.JOB_STATES[state] in permitted_states(self, request, ACTIONS[state, name])
 
     @with_statement_timeout
-    def _handle_action(self, request: HttpRequest, name: str) -> HttpResponse:
+    def named_action_view(self, request: HttpRequest, name: str) -> HttpResponse:
+        """Show or carry out the action of this name."""
         if not any(self.may(request, state, name) for state in MODELS):
             raise PermissionDenied
         group, chosen = clean_parameter(request.GET, "group"), chosen_filters(request.GET)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 from typing import Any, ClassVar, Final
 
 from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME
@@ -11,12 +10,12 @@ from django.contrib.admin.utils import quote, unquote
 from django.core.exceptions import PermissionDenied
 from django.db.models import Model
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
-from django.urls import URLPattern
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.actions.jobs import ACTIONS, CANCEL, CANCEL_SERIES, RETRY, RUN_NOW, JobAction
 from django_pgbus.actions.rerun import RERUN
 from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.entries import JobsEntry
 from django_pgbus.admin.jobs.labels import TABLES
 from django_pgbus.admin.jobs.search_form import JobSearch
 from django_pgbus.admin.jobs.selection import act, permitted_states
@@ -40,7 +39,7 @@ MATCHING_LABELS: Final[dict[JobAction, Text]] = {
 }
 
 
-class JobActionAdmin(PgbusAdmin):
+class JobActionAdmin(PgbusAdmin, JobsEntry):
     """The admin of one job table, with a route for each action that applies to its jobs."""
 
     place: ClassVar[str]  # the table, as `jobs.stats` names it
@@ -59,12 +58,9 @@ class JobActionAdmin(PgbusAdmin):
         found = operations.find(pk)
         return self.link(request, TABLES[found.state], "change", quote(pk)) if found else ""
 
-    def get_urls(self) -> list[URLPattern]:
-        """Add a confirmation URL for each action to Django's URLs."""
-        return [
-            self.route(action.name, f"<path:object_id>/{action.name}/", partial(self._act_on_job, action=action))
-            for action in self.job_actions()
-        ] + super().get_urls()
+    def get_action_names(self) -> list[str]:
+        """Return the names of `job_actions()`."""
+        return [action.name for action in self.job_actions()]
 
     def buttons(self, request: HttpRequest, pk: Any, row: Any) -> list[dict[str, Any]]:
         """Return a button for each action that applies to the row and that the user may run."""
@@ -116,7 +112,9 @@ class JobActionAdmin(PgbusAdmin):
         return act(self, request, action, chosen, request.get_full_path(), place=place)
 
     @with_statement_timeout
-    def _act_on_job(self, request: HttpRequest, action: JobAction, object_id: str) -> HttpResponse:
+    def named_action_view(self, request: HttpRequest, name: str, object_id: str) -> HttpResponse:
+        """Show or carry out the action of this name on one job."""
+        action = next(action for action in self.job_actions() if action.name == name)
         if not self.may(request, action):
             raise PermissionDenied
         if not ((pk := parsed_id(unquote(object_id))) and stats.jobs([pk], [self.place])):
@@ -125,9 +123,3 @@ class JobActionAdmin(PgbusAdmin):
         if isinstance(response, HttpResponseRedirect):  # The action may have moved the job to another table.
             return HttpResponseRedirect(self.current_url(request, pk) or self.url("changelist"))
         return response
-
-
-def jobs_page(page: PgbusAdmin, model: type[Model]) -> JobActionAdmin | None:
-    """Return the page of a job table on the same site as `page`, or None if the site does not have ours."""
-    found = page.admin_site.get_model_admin(model) if page.admin_site.is_registered(model) else None
-    return found if isinstance(found, JobActionAdmin) else None

@@ -16,7 +16,6 @@ from django.contrib.admin.utils import quote, unquote
 from django.db.models import Model, Subquery
 from django.db.models.functions import Left
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
-from django.urls import URLPattern
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.translation import gettext
@@ -24,7 +23,7 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import timestamp_field
-from django_pgbus.admin.jobs import by_hand
+from django_pgbus.admin.jobs.by_hand import ByHandAdmin
 from django_pgbus.admin.jobs.event_copies import EventCopiesAdmin
 from django_pgbus.admin.jobs.labels import TABLES, is_event_copy, progress_bar
 from django_pgbus.admin.jobs.log import log_rows
@@ -64,7 +63,7 @@ HELP_TEXTS: Final = {
 }
 
 
-class BaseJobAdmin(EventCopiesAdmin):
+class BaseJobAdmin(EventCopiesAdmin, ByHandAdmin):
     """The page of a job in one table. The URL of a job that has moved to another table redirects there."""
 
     enqueued = timestamp_field("enqueued_at", _("enqueued at"))
@@ -73,10 +72,6 @@ class BaseJobAdmin(EventCopiesAdmin):
     def standing(self, row: Any) -> DisplayStatus:
         """Return the status of a job of this table."""
         raise NotImplementedError
-
-    def get_urls(self) -> list[URLPattern]:
-        """Add the pages that enqueue a task and send a message."""
-        return by_hand.routes(self) + super().get_urls()
 
     def get_form(self, request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
         """Add the texts that explain the fields."""

@@ -9,13 +9,14 @@ from django.utils.translation import gettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common.base import timestamp_field
+from django_pgbus.admin.entries import DeadLetterEntry
 from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
 from django_pgbus.jobs.stats import DEAD
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job_status import DisplayStatus
 
 
-class DeadLetterAdmin(AllJobsAdmin):
+class DeadLetterAdmin(AllJobsAdmin, DeadLetterEntry):
     """The admin page for jobs that failed permanently."""
 
     place = DEAD

@@ -20,8 +20,9 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin, timestamp_field
+from django_pgbus.admin.entries import jobs_page
 from django_pgbus.admin.jobs import labels as job_labels
-from django_pgbus.admin.jobs.actions import JobActionAdmin, jobs_page
+from django_pgbus.admin.jobs.actions import JobActionAdmin
 from django_pgbus.events import stats
 from django_pgbus.events.models import Subscription
 from django_pgbus.events.processed_events import is_rerun

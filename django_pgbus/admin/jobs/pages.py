@@ -15,6 +15,7 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import timestamp_field
+from django_pgbus.admin.entries import ArchivedEntry, DelayedEntry, MessageEntry
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
 from django_pgbus.jobs.stats import DELAYED, DONE, MESSAGES, discard_reason
@@ -27,7 +28,7 @@ from django_pgbus.reporting.job_status import DisplayStatus, StatusKind
 TASK_FIELDSET: Final[Any] = (_("Task"), {"fields": ("arguments",)})
 
 
-class MessageAdmin(AllJobsAdmin):
+class MessageAdmin(AllJobsAdmin, MessageEntry):
     """The admin page for ready and running jobs. Its list URL is that of the job list."""
 
     place = MESSAGES
@@ -103,7 +104,7 @@ class MessageAdmin(AllJobsAdmin):
     lease = timestamp_field("leased_until", _("leased until"))
 
 
-class DelayedAdmin(AllJobsAdmin):
+class DelayedAdmin(AllJobsAdmin, DelayedEntry):
     """The admin page for jobs that are due at a later time, including retries."""
 
     place = DELAYED
@@ -140,7 +141,7 @@ class DelayedAdmin(AllJobsAdmin):
         return f"{formatting.timestamp(obj.due_at)} ({job_labels.relative(obj.due_at, obj.situation.pauses.now)})"
 
 
-class ArchivedAdmin(AllJobsAdmin):
+class ArchivedAdmin(AllJobsAdmin, ArchivedEntry):
     """The admin page for finished jobs: succeeded, skipped or discarded."""
 
     place = DONE

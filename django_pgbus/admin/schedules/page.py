@@ -1,4 +1,4 @@
-"""The ModelAdmin of schedules: its URLs, its permissions and the list."""
+"""The ModelAdmin of schedules: the list, the page of one schedule, and the forms."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ from django.core.exceptions import PermissionDenied
 from django.db import transaction
 from django.db.models import Q, QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
-from django.urls import URLPattern
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.translation import gettext, override
 from django.utils.translation import gettext_lazy as _
-from django.views.decorators.debug import sensitive_post_parameters, sensitive_variables
+from django.views.decorators.debug import sensitive_variables
 
 from django_pgbus.actions.schedules import ACTIONS, RUN, ScheduleAction
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import METHODS, PgbusAdmin, viewing
 from django_pgbus.admin.common.objects import action_view
+from django_pgbus.admin.entries import ScheduleEntry
 from django_pgbus.admin.schedules.forms import MISSED_CHOICES, OVERLAP_CHOICES, ScheduleForm, why_not_editable
 from django_pgbus.admin.schedules.states import (
     SOURCES,
@@ -50,8 +50,8 @@ from django_pgbus.tasks.lookup import task_at
 EDIT: Final = ("pgbus.view_schedule", "pgbus.change_schedule")
 
 
-class ScheduleAdmin(PgbusAdmin):
-    """Lists schedules. All changes go through schedules.operations, so Django's own form views get no URLs."""
+class ScheduleAdmin(PgbusAdmin, ScheduleEntry):
+    """The list of schedules, the page of one schedule, and the forms."""
 
     actions = None
     heavy: ClassVar[tuple[str, ...]] = ("payload", "declared_by")
@@ -62,33 +62,6 @@ class ScheduleAdmin(PgbusAdmin):
     search_fields = ("name", "task")
     search_help_text = _("Part of a name or of a task path")
     sortable_by = ("name_and_task", "next_run")
-
-    def get_urls(self) -> list[URLPattern]:
-        """Return the URLs of the list, the forms and the actions."""
-        hide_arguments = sensitive_post_parameters("args", "kwargs")
-        return [
-            self.route("changelist", "", self.changelist_view),
-            self.route("upcoming", "upcoming/", self.upcoming_view),
-            self.route("add", "add/", hide_arguments(self.add_view)),
-            self.route("change", "<path:object_id>/change/", self.change_view),
-            self.route("history", "<path:object_id>/history/", self.history_view),
-            self.route("edit", "<path:object_id>/edit/", hide_arguments(self._guard(EDIT, form_view))),
-        ] + [
-            self.route(
-                action.name,
-                f"<path:object_id>/{action.name}/",
-                self._guard(action.permissions, partial(_action_view, action=action)),
-            )
-            for action in ACTIONS
-        ]
-
-    def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
-        """Require `view_schedule`. Django would also accept `change_schedule`."""
-        return self.has_all(request, "pgbus.view_schedule")
-
-    def has_add_permission(self, request: HttpRequest) -> bool:
-        """Return whether the user may add schedules."""
-        return self.has_all(request, "pgbus.view_schedule", "pgbus.add_schedule")
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
         """Return the schedules, each with its `state`."""
@@ -119,18 +92,25 @@ class ScheduleAdmin(PgbusAdmin):
             return self.not_found(request, object_id)
         return self.page(request, "schedule/detail.html", detail_context(self, request, schedule))
 
-    def _guard(self, permissions: tuple[str, ...], view: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
-        """Return a view that checks the permission and the method, and calls `view` with the schedule."""
+    def edit_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
+        """Show or save the form that changes a schedule."""
+        return self._guarded(request, object_id, EDIT, form_view)
 
-        def guarded(request: HttpRequest, object_id: str) -> HttpResponse:
-            if not self.has_all(request, *permissions):
-                raise PermissionDenied
-            if request.method not in METHODS:
-                return HttpResponseNotAllowed(METHODS)
-            schedule = self.get_object(request, unquote(object_id))
-            return self.not_found(request, object_id) if schedule is None else view(self, request, schedule)
+    def named_action_view(self, request: HttpRequest, name: str, object_id: str) -> HttpResponse:
+        """Show or carry out the action of this name."""
+        action = next(action for action in ACTIONS if action.name == name)
+        return self._guarded(request, object_id, action.permissions, partial(_action_view, action=action))
 
-        return guarded
+    def _guarded(
+        self, request: HttpRequest, object_id: str, permissions: tuple[str, ...], view: Callable[..., HttpResponse]
+    ) -> HttpResponse:
+        """Check the permission and the method, and call `view` with the schedule."""
+        if not self.has_all(request, *permissions):
+            raise PermissionDenied
+        if request.method not in METHODS:
+            return HttpResponseNotAllowed(METHODS)
+        schedule = self.get_object(request, unquote(object_id))
+        return self.not_found(request, object_id) if schedule is None else view(self, request, schedule)
 
     # --- the list -----------------------------------------------------------------------------------------
 

@@ -13,7 +13,6 @@ from urllib.parse import urlencode
 from django.contrib.admin.utils import unquote
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
-from django.urls import URLPattern
 from django.utils.translation import gettext, ngettext, pgettext
 from django.utils.translation import gettext_lazy as _
 
@@ -22,6 +21,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import viewing
 from django_pgbus.admin.common.objects import ObjectActionAdmin
 from django_pgbus.admin.common.params import clean_parameter, parse_position
+from django_pgbus.admin.entries import StreamsEntry
 from django_pgbus.admin.streams import entries
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.admin.streams.entry_actions import ALL_GROUPS, DISCARD, DISCARD_DEAD, REDRIVE, REDRIVE_DEAD
@@ -64,22 +64,11 @@ ENTRY_LABELS: Final[dict[str, tuple[StatusKind, Text]]] = {
 }
 
 
-class StreamsAdmin(ObjectActionAdmin):
+class StreamsAdmin(ObjectActionAdmin, StreamsEntry):
     """A list of the streams, a page for each, and a page for each failed entry."""
 
     page_template = "streams.html"
     object_actions = (PAUSE, RESUME, REWIND, OVERRIDE, REDRIVE, DISCARD, REDRIVE_DEAD, DISCARD_DEAD)
-
-    def get_urls(self) -> list[URLPattern]:
-        """Return the URLs of the list, the actions and the pages of a single stream."""
-        return [
-            *super().get_urls(),
-            self.route("entry", "<path:object_id>/entry/<int:entry>/", self.entry_view),
-            self.route("entries", "<path:object_id>/entries/", self.entries_view),
-            self.route("position", "<path:object_id>/entries/<int:position>/", self.entries_view),
-            self.route("history", "<path:object_id>/history/", self.history_view),
-            self.route("change", "<path:object_id>/change/", self.change_view),
-        ]
 
     def home(self, request: HttpRequest) -> str:
         """Return the URL to go back to after an action: the stream's page, or the list if no stream was given."""

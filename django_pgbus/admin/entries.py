@@ -1,0 +1,326 @@
+"""
+The routes and permissions of each page, which is all that the URLconf and the admin's index need.
+
+Each page inherits from its class here. Every process of a project imports this module, so import nothing at the top that
+`django.setup()` does not need. `stand_ins.py` lets a site use these classes until a request needs the page.
+"""
+
+from __future__ import annotations
+
+import re
+import threading
+from collections.abc import Callable, Sequence
+from functools import partial, wraps
+from typing import TYPE_CHECKING, Any, ClassVar, Final, cast
+
+from django.contrib import admin
+from django.db.models import Model
+from django.http import HttpRequest
+from django.template.response import TemplateResponse
+from django.urls import URLPattern, path
+from django.utils.module_loading import import_string
+from django.views.decorators.debug import sensitive_post_parameters
+
+from django_pgbus.conf import get_settings
+from django_pgbus.queues.models import DeadLetter, Delayed
+from django_pgbus.reprs import escaped
+
+if TYPE_CHECKING:
+    from django_pgbus.admin.jobs.actions import JobActionAdmin
+    from django_pgbus.reporting.errors import GroupState
+
+    ModelAdmin = admin.ModelAdmin[Any]
+else:
+    ModelAdmin = admin.ModelAdmin
+
+# Control characters and bidirectional overrides, outside the values that a form must send back unchanged.
+CONTROLS: Final = (
+    r'(<textarea\b[^<]*| value="[^"]*")|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]|\r(?!\n)'
+)
+
+# Python can raise a deadlock error if one thread imports a package while another imports a module of that package.
+_importing: Final = threading.RLock()
+
+
+def load(name: str) -> Any:
+    """Import and return a part of the dashboard, by its dotted path below this package."""
+    with _importing:
+        return import_string(f"django_pgbus.admin.{name}")
+
+
+def install_menu(site: Any) -> None:
+    """Make the site arrange its pgbus entries. Calling this again does nothing."""
+    own = vars(site).get("get_app_list")
+    if getattr(own, "func", None) is not _get_app_list:
+        site.get_app_list = partial(_get_app_list, site, own)
+
+
+def _get_app_list(*args: Any, **kwargs: Any) -> Any:
+    return load("common.menu.get_app_list")(*args, **kwargs)
+
+
+def escaping_controls(view: Callable[..., Any]) -> Callable[..., Any]:
+    """Escape the control characters on a view's page, including those in the titles and messages that Django renders."""
+
+    def escape(response: Any) -> None:
+        html = response.content.decode(response.charset)
+        response.content = re.sub(CONTROLS, lambda found: found[1] or escaped(found[0]), html)
+
+    @wraps(view)
+    def wrapper(*args: Any, **kwargs: Any) -> Any:
+        if isinstance(response := view(*args, **kwargs), TemplateResponse):
+            response.add_post_render_callback(escape)
+        return response
+
+    return wrapper
+
+
+class Entry(ModelAdmin):
+    """The routes and permissions of a read-only page."""
+
+    page_path: ClassVar[str]  # the class of the page, for `load()`
+    action_names: ClassVar[tuple[str, ...]] = ()
+    action_path: ClassVar[str] = "<path:object_id>/{}/"
+
+    @property
+    def urls(self) -> list[URLPattern]:
+        """Return the URL patterns of all views, whichever class added them."""
+        install_menu(self.admin_site)
+        patterns = self.get_urls()
+        for pattern in patterns:
+            pattern.callback = escaping_controls(pattern.callback)
+        return patterns
+
+    def get_view(self, name: str) -> Any:
+        """Return the page's method of this name."""
+        return getattr(self, name)
+
+    def route(self, name: str, route: str, view: Callable[..., Any] | None = None) -> URLPattern:
+        """Return the URL pattern that `url(name)` links to. By default, it leads to the page's `NAME_view()`."""
+        view = view or self.get_view(f"{name}_view")
+        return path(route, self.admin_site.admin_view(view), name=f"pgbus_{self.opts.model_name}_{name}")
+
+    def get_action_names(self) -> Sequence[str]:
+        """Return the names of the actions. A page that lists action objects reads them, so a subclass can add one."""
+        return self.action_names
+
+    def action_routes(self) -> list[URLPattern]:
+        """Return the URL of each action's confirmation page."""
+        return [
+            self.route(name, self.action_path.format(name), partial(self.get_view("named_action_view"), name=name))
+            for name in self.get_action_names()
+        ]
+
+    def has_add_permission(self, request: HttpRequest) -> bool:
+        """Return False: rows cannot be added in the admin."""
+        return False
+
+    def has_change_permission(self, request: HttpRequest, obj: Any = None) -> bool:
+        """Return False: rows cannot be edited in the admin."""
+        return False
+
+    def has_delete_permission(self, request: HttpRequest, obj: Any = None) -> bool:
+        """Return False. Jobs are discarded instead of deleted, which frees their concurrency slots and uniqueness keys."""
+        return False
+
+    def has_all(self, request: HttpRequest, *permissions: str) -> bool:
+        """Return whether the user has all of these permissions."""
+        user: Any = request.user
+        return bool(user.has_perms(permissions))
+
+
+# --- pages with Django's URLs -----------------------------------------------------------------------------
+
+
+class JobsEntry(Entry):
+    """A job table."""
+
+    by_hand: ClassVar[dict[str, str]] = {}  # the name and path of each view in `jobs/by_hand.py` that the table has
+
+    def get_urls(self) -> list[URLPattern]:
+        """Put the actions before Django's URLs, because the last of those matches any path."""
+        return [*(self.route(*route) for route in self.by_hand.items()), *self.action_routes(), *super().get_urls()]
+
+
+def jobs_page(page: Entry, model: type[Model]) -> JobActionAdmin | None:
+    """Return the page of a job table on the same site as `page`, or None if the site does not have ours."""
+    found = page.admin_site.get_model_admin(model) if page.admin_site.is_registered(model) else None
+    return cast("JobActionAdmin", found) if isinstance(found, JobsEntry) else None
+
+
+class MessageEntry(JobsEntry):
+    """Ready and running jobs, and the list of all jobs."""
+
+    page_path = "jobs.pages.MessageAdmin"
+    action_names = ("hand_back", "discard", "force_cancel")
+    by_hand = {"enqueue": "enqueue/"}
+
+
+class DelayedEntry(JobsEntry):
+    """Jobs that are due later."""
+
+    page_path = "jobs.pages.DelayedAdmin"
+    action_names = ("run_now", "discard")
+    by_hand = {"send": "<path:object_id>/send/"}
+
+
+class ParkedEntry(DelayedEntry):
+    """Jobs that wait for a slot or a key."""
+
+    page_path = "jobs.parked.ParkedAdmin"
+
+
+class ArchivedEntry(JobsEntry):
+    """Finished jobs."""
+
+    page_path = "jobs.pages.ArchivedAdmin"
+    action_names = ("discard",)
+    by_hand = {"rerun": "<path:object_id>/rerun/"}
+
+
+class DeadLetterEntry(JobsEntry):
+    """Jobs that failed permanently."""
+
+    page_path = "jobs.dead_letters.DeadLetterAdmin"
+    action_names = ("redrive", "discard")
+
+
+class BatchEntry(Entry):
+    """Batches."""
+
+    page_path = "batches.BatchAdmin"
+
+
+# --- pages with only their own URLs -----------------------------------------------------------------------
+
+
+class ScheduleEntry(Entry):
+    """Schedules. All changes go through schedules.operations, so Django's own form views get no URLs."""
+
+    page_path = "schedules.page.ScheduleAdmin"
+    action_names = ("pause", "resume", "run", "delete")
+
+    def get_urls(self) -> list[URLPattern]:
+        """Return the URLs of the list, the forms and the actions."""
+        hide_arguments = sensitive_post_parameters("args", "kwargs")
+        return [
+            self.route("changelist", ""),
+            self.route("upcoming", "upcoming/"),
+            self.route("add", "add/", hide_arguments(self.add_view)),
+            self.route("change", "<path:object_id>/change/"),
+            self.route("history", "<path:object_id>/history/"),
+            self.route("edit", "<path:object_id>/edit/", hide_arguments(self.get_view("edit_view"))),
+            *self.action_routes(),
+        ]
+
+    def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
+        """Require `view_schedule`. Django would also accept `change_schedule`."""
+        return self.has_all(request, "pgbus.view_schedule")
+
+    def has_add_permission(self, request: HttpRequest) -> bool:
+        """Return whether the user may add schedules."""
+        return self.has_all(request, "pgbus.view_schedule", "pgbus.add_schedule")
+
+
+class SinglePageEntry(Entry):
+    """A page that is not one of Django's lists."""
+
+    action_path = "{}/"  # The query string names the object, because a key may contain any character.
+
+    def get_urls(self) -> list[URLPattern]:
+        """Return the URLs of the page and its actions."""
+        return [self.route("changelist", ""), *self.action_routes()]
+
+
+class ErrorsEntry(SinglePageEntry):
+    """Failed jobs, grouped by their error."""
+
+    page_path = "errors.page.ErrorsAdmin"
+    action_names = ("retry", "discard")
+    tables: ClassVar[dict[GroupState, type[Model]]] = {"dead": DeadLetter, "retrying": Delayed}
+
+    def visible_states(self, request: HttpRequest) -> list[GroupState]:
+        """Return the states whose jobs the user may view."""
+        return [
+            state
+            for state, model in self.tables.items()
+            if (page := jobs_page(self, model)) and page.has_view_permission(request)
+        ]
+
+    def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
+        """Return whether the user may view dead letters or delayed jobs."""
+        return bool(self.visible_states(request))
+
+
+class EventsEntry(SinglePageEntry):
+    """Subscriptions, event jobs and idempotency records."""
+
+    page_path = "events.EventsAdmin"
+    action_names = ("unbind",)
+
+
+class StreamsEntry(SinglePageEntry):
+    """Streams and their consumer groups."""
+
+    page_path = "streams.pages.StreamsAdmin"
+    action_names = ("pause", "resume", "rewind", "override", "redrive", "discard", "redrive_dead", "discard_dead")
+
+    def get_urls(self) -> list[URLPattern]:
+        """Add the pages of a single stream."""
+        return [
+            *super().get_urls(),
+            self.route("entry", "<path:object_id>/entry/<int:entry>/"),
+            self.route("entries", "<path:object_id>/entries/"),
+            self.route("position", "<path:object_id>/entries/<int:position>/", self.get_view("entries_view")),
+            self.route("history", "<path:object_id>/history/"),
+            self.route("change", "<path:object_id>/change/"),
+        ]
+
+
+class BrokersEntry(SinglePageEntry):
+    """Inboxes and relays."""
+
+    page_path = "brokers.BrokersAdmin"
+
+    def get_model_perms(self, request: HttpRequest) -> dict[str, bool]:
+        """Return no permissions if there is no broker, which hides the page from the index and the sidebar."""
+        return super().get_model_perms(request) if get_settings().BROKERS else {}
+
+
+class LocksEntry(SinglePageEntry):
+    """Concurrency, uniqueness and rate keys."""
+
+    page_path = "locks.LocksAdmin"
+    action_names = ("release", "discard_parked", "discard_lock", "resume", "set_limit")
+
+    def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
+        """Return whether the user may view at least one of the sections."""
+        return self.has_all(request, "pgbus.view_semaphore") or self.has_all(request, "pgbus.view_uniquenesskey")
+
+
+class QueueEntry(SinglePageEntry):
+    """Queues. A queue has a database row only once it was paused."""
+
+    page_path = "queues.QueueAdmin"
+    action_names = ("pause", "resume", "purge")
+    action_path = Entry.action_path
+
+    def get_urls(self) -> list[URLPattern]:
+        """Add the URLs that the admin log links to."""
+        return [
+            *super().get_urls(),
+            self.route("history", "<path:object_id>/history/"),
+            self.route("change", "<path:object_id>/change/"),
+        ]
+
+
+class WorkerEntry(SinglePageEntry):
+    """Workers."""
+
+    page_path = "workers.WorkerAdmin"
+
+
+class InsightsEntry(SinglePageEntry):
+    """Charts of runs."""
+
+    page_path = "insights.InsightsAdmin"
