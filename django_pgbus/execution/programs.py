@@ -14,6 +14,7 @@ from dataclasses import field
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from django_pgbus import internals
 from django_pgbus.queues.run_state import LOCAL, RunState
 
 # The environment variable that tags a job's subprocesses. Their descendants inherit it, so they can be found even after
@@ -63,6 +64,8 @@ def _inherited_environment() -> dict[str, str] | None:
 
 def children_of(thread_id: int | None, since: float) -> list[int]:
     """Return the processes that a thread of this process has started since a monotonic time. Linux only."""
+    if not internals.has(*internals.SHARED_SERVERS):  # Any of them could be a server that other jobs need.
+        return []
     try:
         children = [int(pid) for pid in (PROC / f"self/task/{thread_id}/children").read_text().split()]
     except OSError:

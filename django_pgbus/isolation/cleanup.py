@@ -166,10 +166,7 @@ def thread_connections() -> list[Any]:
 def _end_job(*, idle: bool) -> None:
     if asyncio._get_running_loop() is not None and thread_state.runs_jobs:
         _forget_running_loop()
-    # Read the thread's event loop through asyncio's private API, because the public functions raise or create a loop if
-    # there is none.
-    policy = asyncio.events._event_loop_policy  # type: ignore[attr-defined]
-    if policy is not None and (loop := getattr(getattr(policy, "_local", None), "_loop", None)) and loop.is_closed():
+    if (loop := _thread_loop()) and loop.is_closed():
         asyncio.set_event_loop(None)
     if thread_state.runs_jobs and (scope := thread_state.scope) is not None:
         thread_state.scope = None
@@ -179,6 +176,17 @@ def _end_job(*, idle: bool) -> None:
             call_in_sync_thread(reset_sync_thread)
     if helper_threads.helpers or helper_threads.retired:
         helper_threads.sweep(idle=idle)
+
+
+def _thread_loop() -> asyncio.AbstractEventLoop | None:
+    """Return the event loop that is set for this thread, without creating one."""
+    try:
+        policy = asyncio.events._event_loop_policy  # type: ignore[attr-defined]
+    except AttributeError:  # Python 3.16 has no policies. Only a policy makes the public function create a loop.
+        with contextlib.suppress(RuntimeError):
+            return asyncio.get_event_loop()
+        return None
+    return getattr(getattr(policy, "_local", None), "_loop", None)
 
 
 def _forget_running_loop() -> None:
@@ -229,15 +237,22 @@ def _closed_by_server(connection: Any) -> bool:
     return session is not None and connection.vendor == "postgresql" and kept_sessions.is_closed(session)
 
 
+def _request_health_check(connection: Any) -> None:
+    if hasattr(connection, "health_check_done"):
+        connection.health_check_done = False
+    elif connection.settings_dict["CONN_HEALTH_CHECKS"]:  # Django has dropped its private flag, so check at once.
+        connection.errors_occurred = True
+
+
 def _refresh(connection: Any, *, idle: bool) -> None:
     settings = connection.settings_dict
-    connection.health_check_done = False
+    _request_health_check(connection)
     if settings["CONN_MAX_AGE"] != 0 or connection.errors_occurred or idle or settings["OPTIONS"].get("pool"):
         connection.close_if_unusable_or_obsolete()
 
 
 def _close_if_broken(connection: Any) -> None:
-    connection.health_check_done = False
+    _request_health_check(connection)
     if connection.errors_occurred and not connection.is_usable():
         connection.close()
     connection.errors_occurred = False

@@ -18,10 +18,9 @@ from typing import Any
 import psycopg
 from asgiref.sync import SyncToAsync
 from django.db import connections
-from django.db.backends.base import base
 from django.db.backends.signals import connection_created
 
-from django_pgbus import interrupts, patches
+from django_pgbus import internals, interrupts, patches
 from django_pgbus.exceptions import TaskTimeout
 from django_pgbus.execution import programs, shortages, threads
 from django_pgbus.execution.scope import Scope, current, of_process, thread_state
@@ -38,6 +37,7 @@ def install() -> None:
     connection_created.connect(_connected, dispatch_uid="pgbus.interception")
     threads.install()
     if patches.install(patches.When.WORKER):
+        internals.has(internals.INITIALIZER, *internals.SHARED_SERVERS)  # Warn before a job needs them.
         os.register_at_fork(after_in_child=kept_sessions.forget_in_child)
         for when, library in patches.OPTIONAL.items():
             imports.after_import(library, partial(interrupts.shielded(patches.install), when))
@@ -131,7 +131,7 @@ def _prepare_pool_call(scope: Scope, executor: Any, call: Callable[[], Any]) -> 
         return partial(helper_threads.run_for_no_job, call)
     # Track session changes only if the executor has no initializer. A changed connection is replaced, which would lose
     # the settings that an initializer has applied to it.
-    if getattr(executor, "_initializer", None) is None:
+    if internals.initializer_of(executor) is None:
         call = partial(_with_tracked_sessions, call)
     return partial(
         helper_threads.run_for,
@@ -250,7 +250,8 @@ def _belongs_to_job(scope: Scope) -> bool:
         return False
     frame = inspect.currentframe()
     while frame is not None:
-        if frame.f_code.co_name == "connect" and frame.f_globals is vars(base):
+        # Look for our own wrapper of connect(), because Django may rename or move the function behind it.
+        if frame.f_globals is vars(kept_sessions) and frame.f_code.co_qualname.startswith("reuse_or_connect."):
             return False
         frame = frame.f_back
     return True

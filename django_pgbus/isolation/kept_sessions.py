@@ -25,7 +25,7 @@ from psycopg.pq import ExecStatus
 from django_pgbus.conf import get_settings
 from django_pgbus.execution import scope, shortages
 from django_pgbus.postgres import cleanup
-from django_pgbus.postgres.session_state import settings_of, state_of
+from django_pgbus.postgres.session_state import keep_out_of_pool, settings_of, state_of
 
 # A session is pinged if its last use began longer ago than this. A server that vanishes in a failover does not close its
 # sockets, but a failover takes longer than this.
@@ -75,7 +75,7 @@ def keep(connection: Any) -> bool:
     if not seconds or max_age is None or connection.errors_occurred:
         return False
     # Without a state we cannot tell what jobs did to the session. A pooled session may be needed by another thread.
-    if (state := state_of(session)) is None or state.cursors or getattr(session, "_pool", None) is not None:
+    if (state := state_of(session)) is None or state.cursors or state.is_pooled or getattr(session, "_pool", None):
         return False
     now = time.monotonic()
     until = connection.close_at if max_age else now + seconds
@@ -137,6 +137,7 @@ def close_kept_too(close: Callable[..., Any]) -> Callable[..., Any]:
     @wraps(close)
     def wrapper(connection: Any, /, *args: Any, **kwargs: Any) -> Any:
         _close(connection)
+        keep_out_of_pool(connection.connection)
         return close(connection, *args, **kwargs)
 
     return wrapper
@@ -156,7 +157,9 @@ def _reuse(connection: Any) -> bool:
             and (not needs_ping or ping(session, PING_TIMEOUT_SECONDS))
         ):
             state.taken_at = now
-            connection.connection, connection.health_check_done = session, True
+            if hasattr(connection, "health_check_done"):  # `cleanup.py` must notice if Django drops this private flag.
+                connection.health_check_done = True
+            connection.connection = session
     finally:  # The job's timeout may interrupt the ping.
         if connection.connection is not session:
             session.close()

@@ -72,6 +72,11 @@ class SessionState:
     options: tuple[Any, ...] = ()  # the `driver_options()` that the session was opened with
     taken_at: float = field(default_factory=time.monotonic)  # when a job opened the session or took it back into use
 
+    @property
+    def is_pooled(self) -> bool:
+        """Whether the session comes from Django's connection pool."""
+        return bool(self.settings.get("OPTIONS", {}).get("pool"))
+
     def is_change(self, sql: str) -> bool:
         """Return whether a statement changes the session in a way that only a new session undoes."""
         if self.has_tenants and command_of(sql) == "SET" and _ONLY_SEARCH_PATH.fullmatch(code := without_comments(sql)):
@@ -111,7 +116,14 @@ def mark_changed(session: Any) -> None:
     """Record that a job has changed this database session, so that no other job uses it."""
     session.pgbus_state.changed = True
     # Mark the connection as expired, so that psycopg's pool replaces it when it is returned, even by the job itself.
-    session._expire_at = 0.0
+    if hasattr(session, "_expire_at"):
+        session._expire_at = 0.0
+
+
+def keep_out_of_pool(session: Any) -> None:
+    """Close a changed session that is about to return to a pool, if psycopg no longer has the private `_expire_at`."""
+    if (state := state_of(session)) and state.changed and state.is_pooled and not hasattr(session, "_expire_at"):
+        session.pgconn.finish()  # close() may return the session to its pool.
 
 
 def discard(session: Any) -> None:

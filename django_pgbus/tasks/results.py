@@ -19,6 +19,7 @@ from typing import Any, Final, TypeVar
 from django.conf import settings
 from django.utils import timezone
 
+from django_pgbus import internals
 from django_pgbus.compat import AnyTask, AnyTaskResult, TaskError, TaskResult, TaskResultStatus
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobExpired, WorkerLost
 from django_pgbus.formats.document import options_in
@@ -151,6 +152,7 @@ def stored(found: Any, alias: str) -> AnyTaskResult:
     if found.state == "discarded" and not found.note and not past.ends_with(stacks.CANCELLED):
         result.errors.append(final_error("cancelled"))
     if found.state == "succeeded":
+        internals.require(internals.RETURN_VALUE)
         object.__setattr__(result, "_return_value", decode_result(found.result))
     return result
 

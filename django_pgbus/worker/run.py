@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from django.core.exceptions import ImproperlyConfigured
 from django.db import DatabaseError, OperationalError
 
+from django_pgbus import internals
 from django_pgbus.conf import database
 from django_pgbus.log.core import migrate_command
 from django_pgbus.postgres.retrying import is_login_failure
@@ -35,6 +36,7 @@ def work(plan: WorkerPlan) -> int:
     The process's signal handlers are replaced until this returns. Raise `CannotStart` if the worker fails to start.
     """
     try:
+        internals.require(*internals.REQUIRED_BY_WORKER)
         if plan.process.reload and under_test.adopt_test_databases():
             under_test.forbid(under_test.real_aliases())
         described = None if plan.process.reload else django_setup.describe(from_command_line=plan.from_command_line)

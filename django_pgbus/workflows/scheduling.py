@@ -28,6 +28,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from asgiref.sync import sync_to_async
 from django.db import Error
 
+from django_pgbus import internals
 from django_pgbus.execution.awaiting import main_task, main_task_of
 from django_pgbus.execution.outcomes import StepPending
 from django_pgbus.execution.runnable import load
@@ -107,6 +108,7 @@ class Scheduler:
     """The async calls that one run makes in one event loop."""
 
     def __init__(self, run: WorkflowRun) -> None:
+        internals.has(*internals.ASYNCIO)  # Each use has a fallback, which must not be silent.
         self._run = run
         self._main = main_task.get()
         self._active: dict[AsyncCall, None] = {}  # the calls that are working on their outcome, oldest first

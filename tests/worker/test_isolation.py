@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
+import psycopg
 import pytest
 from asgiref.sync import SyncToAsync, sync_to_async
 from django.core.cache import caches
@@ -15,6 +18,7 @@ from django.db.backends.postgresql.base import DatabaseWrapper
 from django.db.backends.signals import connection_created
 
 from django_pgbus import enqueue_many, task
+from django_pgbus.isolation import cleanup, kept_sessions
 from django_pgbus.streams import logs
 from tests.support.following import a_group, a_stream, empty_registries
 from tests.support.privileges import skip_unless_superuser
@@ -349,3 +353,83 @@ def test_session_state_does_not_reach_the_next_entry_of_a_stream(handler):
         assert run_burst(streams=("*",), poll=0.05) == 0
         logs.forget()
     assert seen == [execute(SESSION)] * 2
+
+
+# --- private names that a library may drop -------------------------------------------------------------
+
+
+def rename(monkeypatch, owner, name, *, used_by):
+    """Make an attribute exist only for the library that owns it. Other code reads and writes a different one."""
+
+    def key():
+        return f"renamed{name}" if sys._getframe(2).f_globals["__name__"].startswith(used_by) else f"stray{name}"
+
+    def read(instance):
+        try:
+            return vars(instance)[key()]
+        except KeyError:
+            raise AttributeError(name) from None
+
+    def write(instance, value):
+        vars(instance)[key()] = value
+
+    monkeypatch.setattr(owner, name, property(read, write), raising=False)
+
+
+@pytest.mark.parametrize("name", ["_expire_at", "_pool"])
+def test_a_pool_gets_back_only_clean_sessions_without_psycopgs_private_name(monkeypatch, configure, name):
+    pytest.importorskip("psycopg_pool")
+    rename(monkeypatch, psycopg.Connection, name, used_by=("psycopg", "django."))
+    pool = {"min_size": 1, "max_size": 1, "timeout": TIMEOUT_SECONDS}
+    configure(CONN_MAX_AGE=0, OPTIONS={**connection.settings_dict["OPTIONS"], "pool": pool})
+    run_in_order(does, ["change", "close"], ["look"], ["change"], ["look"])
+    # Another thread needs the pool's only session.
+    with kept_sessions.keeping(600):
+        run_in_order(does, ["look"])
+        shared.executor.submit(do, "look", "close").result(2 * TIMEOUT_SECONDS)
+    assert seen == [execute(SESSION)] * 4
+
+
+def test_a_shared_connection_is_checked_without_djangos_private_flag(monkeypatch, configure):
+    def lose_the_session():
+        rename(monkeypatch, DatabaseWrapper, "health_check_done", used_by="django.")
+        [(backend,)] = execute("SELECT pg_backend_pid()")
+        with psycopg.connect(**connection.get_connection_params()) as other:
+            other.execute("SELECT pg_terminate_backend(%s, 30000)", [backend])
+        cleanup.reset_thread(idle=True, in_use=True)
+        return execute("SELECT 1")
+
+    configure(CONN_MAX_AGE=600, CONN_HEALTH_CHECKS=True, OPTIONS={**connection.settings_dict["OPTIONS"], "pool": False})
+    assert shared.executor.submit(lose_the_session).result(TIMEOUT_SECONDS) == [(1,)]
+
+
+def test_a_receivers_settings_are_no_change_if_django_renames_the_function_behind_connect(monkeypatch, configure):
+    function = inspect.unwrap(DatabaseWrapper.connect)
+    monkeypatch.setattr(function, "__code__", function.__code__.replace(co_name="renamed"))
+    test_jobs_that_change_nothing_share_a_session_with_the_projects_settings(configure, does)
+
+
+def test_jobs_are_cleaned_up_without_asyncios_policies(monkeypatch):
+    class WithoutPolicies(type(asyncio.events)):
+        @property
+        def _event_loop_policy(self):
+            raise AttributeError
+
+    monkeypatch.setattr(asyncio.events, "__class__", WithoutPolicies)
+    kept.append(asyncio.new_event_loop())
+    kept[0].close()
+    run_in_order(does, ["change"], ["look"], ["set a closed loop"], ["get the loop"])
+    assert seen == [execute(SESSION)]
+
+
+@pytest.mark.parametrize("is_known", [True, False], ids=["known", "hidden"])
+def test_a_connection_of_an_initializer_is_replaced_only_if_python_hides_the_initializer(monkeypatch, is_known):
+    for name in () if is_known else ("_initializer", "_create_worker_context"):
+        rename(monkeypatch, ThreadPoolExecutor, name, used_by="concurrent.")
+    with ThreadPoolExecutor(1, initializer=do, initargs=["SET lock_timeout = '7s'"]) as executor:
+        monkeypatch.setattr(shared, "executor", executor)
+        executor.submit(int).result(TIMEOUT_SECONDS)
+        run_in_order(delegates, ["change"], ["backend"])
+        executor.submit(connections.close_all).result(TIMEOUT_SECONDS)
+        monkeypatch.undo()
+    assert (seen[0][1] == "7s") is is_known
