@@ -75,7 +75,11 @@ class Bound:
 
     def terms(self) -> dict[str, Any]:
         """Return the fields to store, in the order of their definition."""
-        return {name: value for name, default in _defaults(type(self)) if (value := getattr(self, name)) != default}
+        return {
+            name: value
+            for name, default in _defaults(type(self))  # type: ignore[arg-type]  # A class is hashable.
+            if (value := getattr(self, name)) != default
+        }
 
     def describe(self, formats: Formats) -> str:
         """Describe the rule in the user's language, such as "100 per 1 min"."""
@@ -117,7 +121,7 @@ class Bound:
 
 
 @cache
-def _defaults(kind: Any) -> list[tuple[str, Any]]:
+def _defaults(kind: type[Bound]) -> list[tuple[str, Any]]:
     """Return the name and default of each field. Every enqueue needs them, and `fields()` is slow."""
     return [(field.name, field.default) for field in fields(kind)]
 
