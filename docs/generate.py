@@ -844,8 +844,8 @@ This is what you give up:
 - `threads`: A job's own threads, `ThreadPool` calls and callbacks no longer work for it. In them, `current_job()` returns
   None, `is_cancelled()` returns False, `report_progress()` does nothing, a workflow step raises `WorkflowError`, and log
   lines are not kept with the job. The worker does not close their connections, and their statements and programs go on when
-  it stops the job. A replay does not wait for the step of a thread that runs in a copy of the job's context, so a race can
-  get another winner. Calls in a `ThreadPoolExecutor` are not affected.
+  it stops the job. A workflow's replay waits for steps in other threads even if there are none.
+  Calls in a `ThreadPoolExecutor` are not affected.
 - `processes`: When the worker stops a job, it finds only the children of the job's threads and their descendants, and only
   on Linux. Orphans and the programs of a coroutine go on, and can overlap a retry or the next holder of a key. The worker
   may also end the processes that the job has started for a shared pool, which breaks that pool. A job whose program fails

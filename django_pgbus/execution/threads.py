@@ -27,6 +27,7 @@ from types import MethodType
 from typing import Any, Final, NamedTuple
 
 from django_pgbus import patches
+from django_pgbus.conf import get_settings
 from django_pgbus.execution import scope
 from django_pgbus.queues.message import Delivery, Token, current_job, handler_job
 
@@ -144,6 +145,8 @@ def has_threads(job: Delivery) -> bool:
     """Return whether a thread that `job` has started, or a call that it has submitted to an executor, is unfinished."""
     if job is scope.OnlyJob.running:  # A child does not track threads. Two are its own.
         return threading.active_count() > 2
+    if "threads" in get_settings().DISABLED_PATCHES:  # Nothing tracks the job's threads, so there may be one.
+        return True
     helpers = (ref() for ref in list(_helpers.get(job, ())))
     return any(not one.done() if isinstance(one, Future) else one is not None and one.is_alive() for one in helpers)
 

@@ -12,6 +12,7 @@ from unittest import mock
 import pytest
 
 from django_pgbus.conf import PATCH_GROUPS, problems
+from django_pgbus.execution import threads
 from django_pgbus.patches import HOOKS, ON_OBJECTS, PATCHES
 from tests.architecture import foreign
 
@@ -147,3 +148,10 @@ def test_threads_stay_patched_while_they_inherit_a_context(inherits, monkeypatch
 
 def test_datadogs_plugin_is_not_loaded():
     assert "ddtrace" not in sys.modules
+
+
+@pytest.mark.parametrize(("disabled", "expected"), [([], False), (["threads"], True)])
+def test_a_job_whose_threads_are_not_tracked_may_have_some(settings, disabled, expected):
+    """Otherwise a workflow's replay would not wait for a step in one, and a race could get another winner."""
+    settings.PGBUS = {"DISABLED_PATCHES": disabled}
+    assert threads.has_threads(object()) is expected
