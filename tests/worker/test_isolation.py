@@ -410,12 +410,7 @@ def test_a_receivers_settings_are_no_change_if_django_renames_the_function_behin
 
 
 def test_jobs_are_cleaned_up_without_asyncios_policies(monkeypatch):
-    class WithoutPolicies(type(asyncio.events)):
-        @property
-        def _event_loop_policy(self):
-            raise AttributeError
-
-    monkeypatch.setattr(asyncio.events, "__class__", WithoutPolicies)
+    monkeypatch.setattr(cleanup, "asyncio", SimpleNamespace(**{**vars(asyncio), "events": SimpleNamespace()}))
     kept.append(asyncio.new_event_loop())
     kept[0].close()
     run_in_order(does, ["change"], ["look"], ["set a closed loop"], ["get the loop"])
