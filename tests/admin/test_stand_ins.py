@@ -13,7 +13,7 @@ from django.contrib import admin
 from django_pgbus.admin import PAGES
 from django_pgbus.admin.entries import Entry
 from django_pgbus.admin.stand_ins import INHERITED
-from tests.architecture.test_startup import SET_UP
+from tests.support.startup import SET_UP
 
 IMPORTS = """
 from django.contrib import admin
