@@ -14,7 +14,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import cache
 from pkgutil import resolve_name
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from django.core.exceptions import ImproperlyConfigured
 
@@ -27,13 +27,7 @@ class Internal(NamedTuple):
     name: str  # as for pkgutil.resolve_name()
     harm: str  # what happens without it
     read: Callable[[], object] | None = None  # reads it from an instance, if only instances have it
-
-
-def initializer_of(executor: Any) -> Any:
-    """Return the initializer of a `ThreadPoolExecutor`, or None. Python 3.14 has moved it into a context object."""
-    if (create_context := getattr(executor, "_create_worker_context", None)) is not None:
-        return getattr(create_context(), "initializer", None)
-    return getattr(executor, "_initializer", None)
+    remedy: str = "Upgrade django-pgbus, or install a version of Python and Django that it supports."
 
 
 def _task() -> object:
@@ -62,11 +56,12 @@ SHARED_SERVERS: Final = (
     Internal("multiprocessing.forkserver:_forkserver._forkserver_pid", _PROGRAMS),
     Internal("multiprocessing.resource_tracker:_resource_tracker._pid", _PROGRAMS),
 )
-INITIALIZER: Final = Internal(
+# Python 3.14 no longer has this name.
+INITIALIZER: Final = _of(
+    ThreadPoolExecutor,
     "concurrent.futures:ThreadPoolExecutor._initializer",
     "a connection that an executor's initializer opened is replaced once a job changes its session",
-    lambda: initializer_of(ThreadPoolExecutor(1, initializer=int)).__call__,  # None is not callable.
-)
+)._replace(remedy="Set connections up in a connection_created receiver instead.")
 # These can be checked only in an asyncio task.
 ASYNCIO: Final = (
     _of(_task, "asyncio:Task._fut_waiter", _SUSPENSION),
@@ -106,7 +101,4 @@ def _exists_or_warn(internal: Internal) -> bool:
 
 def _describe(internal: Internal) -> str:
     name = internal.name.removeprefix("django_pgbus.compat:").replace(":", ".")
-    return (
-        f"Expected the private name {name}, but found none. Without it, {internal.harm}. "
-        "Upgrade django-pgbus, or install a version of Python and Django that it supports."
-    )
+    return f"Expected the private name {name}, but found none. Without it, {internal.harm}. {internal.remedy}"

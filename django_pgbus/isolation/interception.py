@@ -37,7 +37,7 @@ def install() -> None:
     connection_created.connect(_connected, dispatch_uid="pgbus.interception")
     threads.install()
     if patches.install(patches.When.WORKER):
-        internals.has(internals.INITIALIZER, *internals.SHARED_SERVERS)  # Warn before a job needs them.
+        internals.has(*internals.SHARED_SERVERS)  # Warn before a job needs them.
         os.register_at_fork(after_in_child=kept_sessions.forget_in_child)
         for when, library in patches.OPTIONAL.items():
             imports.after_import(library, partial(interrupts.shielded(patches.install), when))
@@ -131,7 +131,7 @@ def _prepare_pool_call(scope: Scope, executor: Any, call: Callable[[], Any]) -> 
         return partial(helper_threads.run_for_no_job, call)
     # Track session changes only if the executor has no initializer. A changed connection is replaced, which would lose
     # the settings that an initializer has applied to it.
-    if internals.initializer_of(executor) is None:
+    if getattr(executor, "_initializer", None) is None:
         call = partial(_with_tracked_sessions, call)
     return partial(
         helper_threads.run_for,
@@ -165,6 +165,8 @@ def _connected(*, connection: Any, **kwargs: Any) -> None:
 
 def _with_tracked_sessions(call: Callable[[], Any]) -> Any:
     for connection in connections.all(initialized_only=True):  # Code outside any job may have opened these connections.
+        if connection.connection is not None and state_of(connection.connection) is None:
+            internals.has(internals.INITIALIZER)  # Warn if that code may have been an initializer.
         cancelling.abort_on_disconnect(connection.connection)  # first, so that it does not count as the job's change
         _track(connection)
     return call()

@@ -17,7 +17,7 @@ from django.db import connection, connections
 from django.db.backends.postgresql.base import DatabaseWrapper
 from django.db.backends.signals import connection_created
 
-from django_pgbus import enqueue_many, task
+from django_pgbus import enqueue_many, internals, task
 from django_pgbus.isolation import cleanup, kept_sessions
 from django_pgbus.streams import logs
 from tests.support.following import a_group, a_stream, empty_registries
@@ -417,10 +417,11 @@ def test_jobs_are_cleaned_up_without_asyncios_policies(monkeypatch):
     assert seen == [execute(SESSION)]
 
 
-@pytest.mark.parametrize("is_known", [True, False], ids=["known", "hidden"])
-def test_a_connection_of_an_initializer_is_replaced_only_if_python_hides_the_initializer(monkeypatch, is_known):
-    for name in () if is_known else ("_initializer", "_create_worker_context"):
-        rename(monkeypatch, ThreadPoolExecutor, name, used_by="concurrent.")
+def test_a_connection_of_an_initializer_is_replaced_only_with_a_warning(monkeypatch):
+    is_known = hasattr(ThreadPoolExecutor(), "_initializer")
+    warnings = []
+    internals._exists_or_warn.cache_clear()
+    monkeypatch.setattr(internals.logger, "warning", lambda message, *args, **kwargs: warnings.append(message))
     with ThreadPoolExecutor(1, initializer=do, initargs=["SET lock_timeout = '7s'"]) as executor:
         monkeypatch.setattr(shared, "executor", executor)
         executor.submit(int).result(TIMEOUT_SECONDS)
@@ -428,3 +429,4 @@ def test_a_connection_of_an_initializer_is_replaced_only_if_python_hides_the_ini
         executor.submit(connections.close_all).result(TIMEOUT_SECONDS)
         monkeypatch.undo()
     assert (seen[0][1] == "7s") is is_known
+    assert any("_initializer" in message for message in warnings) is not is_known

@@ -66,7 +66,7 @@ def test_this_version_has_every_name(monkeypatch, warnings, loop):
         return internals.has(*internals.ASYNCIO)
 
     assert asyncio.run(check())
-    assert internals.has(*internals.REQUIRED_BY_WORKER, *internals.SHARED_SERVERS, internals.INITIALIZER)
+    assert internals.has(*internals.REQUIRED_BY_WORKER, *internals.SHARED_SERVERS)
     assert not warnings
 
 
@@ -102,9 +102,9 @@ def test_a_process_that_may_be_a_shared_server_is_not_taken_for_the_jobs(monkeyp
 
 
 def test_a_hidden_initializer_is_reported_once(monkeypatch, warnings):
-    monkeypatch.setattr(internals, "ThreadPoolExecutor", lambda *args, **kwargs: object())
-    assert not internals.has(internals.INITIALIZER)
-    assert not internals.has(internals.INITIALIZER)
+    hidden = internals.INITIALIZER._replace(read=lambda: object()._initializer)
+    assert not internals.has(hidden)
+    assert not internals.has(hidden)
     assert len(warnings) == 1
 
 
