@@ -337,10 +337,10 @@ def _read(setting: Any, value: Any) -> Any:
         if value not in choices:
             raise ValueError(f"must be {' or '.join(map(repr, choices))}, not {short_repr(value)}.")
         return value
-    if kind == "patch_groups":
-        return _patch_groups(value)
     if isinstance(value, str):
         value = _parse(value, kind)
+    if kind == "patch_groups":
+        return _patch_groups(value)
     if kind == "text":
         if not isinstance(value, str):
             raise TypeError(f"must be a string, not {type(value).__name__}.")
@@ -394,7 +394,7 @@ def _patch_groups(value: Any) -> tuple[str, ...]:
 
 def _parse(text: str, kind: str) -> Any:
     """Parse a string as a boolean, list or number. Return the string unchanged if that is not possible."""
-    if kind == "paths":
+    if kind in {"paths", "patch_groups"}:
         return text.replace(",", " ").split()
     if kind == "flag":
         return _FLAGS.get(text.strip().lower(), text)

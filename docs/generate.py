@@ -37,7 +37,7 @@ JOB_TABLES = re.compile(r"\b(messages|delayed|dead_letters|blocked_executions|ba
 # --- settings -----------------------------------------------------------------------------------------
 
 ACCEPTS = {
-    "patch_groups": "a list, not a string",
+    "patch_groups": "list",
     "duration": "seconds or timedelta",
     "count": "integer",
     "share": "number",
@@ -844,7 +844,8 @@ This is what you give up:
 - `threads`: A job's own threads, `ThreadPool` calls and callbacks no longer work for it. In them, `current_job()` returns
   None, `is_cancelled()` returns False, `report_progress()` does nothing, a workflow step raises `WorkflowError`, and log
   lines are not kept with the job. The worker does not close their connections, and their statements and programs go on when
-  it stops the job. A workflow's replay waits for steps in other threads even if there are none.
+  it stops the job. A workflow's replay takes any thread that has started during the run for the job's own. If the code
+  skips a stored step, the replay can then wait for it and fail the attempt.
   Calls in a `ThreadPoolExecutor` are not affected.
 - `processes`: When the worker stops a job, it finds only the children of the job's threads and their descendants, and only
   on Linux. Orphans and the programs of a coroutine go on, and can overlap a retry or the next holder of a key. The worker

@@ -7,6 +7,7 @@ Each page inherits from its class here. Every process of a project imports this 
 
 from __future__ import annotations
 
+import logging
 import re
 import threading
 from collections.abc import Callable, Sequence
@@ -55,8 +56,13 @@ def install_menu(site: Any) -> None:
         site.get_app_list = partial(_get_app_list, site, own)
 
 
-def _get_app_list(*args: Any, **kwargs: Any) -> Any:
-    return load("common.menu.get_app_list")(*args, **kwargs)
+def _get_app_list(site: Any, own: Any, *args: Any, **kwargs: Any) -> Any:
+    try:
+        arranged = load("common.menu.get_app_list")
+    except ImportError:  # A deploy has replaced the files of this running process. The project's pages must still work.
+        logging.getLogger("django_pgbus").exception("Could not import the admin's menu. Restart this process.")
+        return (own or partial(site.__class__.get_app_list, site))(*args, **kwargs)
+    return arranged(site, own, *args, **kwargs)
 
 
 def escaping_controls(view: Callable[..., Any]) -> Callable[..., Any]:

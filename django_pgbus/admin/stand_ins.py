@@ -15,6 +15,7 @@ from django.forms.widgets import MediaDefiningClass
 
 from django_pgbus.admin.entries import Entry, load
 
+BASE_MODULE: Final = "django_pgbus.admin.common.base"
 SET_BY_INIT: Final = {"model", "opts", "admin_site", "formfield_overrides"}
 # What else Django reads for its URLs, checks and index. A page must not override these or its entry's permissions.
 INHERITED: Final = {"__class__", "get_urls", "get_model_perms", "has_module_permission", "has_view_permission"}
@@ -30,10 +31,17 @@ class _StandInClass(MediaDefiningClass):
         return type(name, tuple(_page_class(base) if type(base) is cls else base for base in bases), namespace)
 
     def __getattribute__(cls, name: str) -> Any:  # noqa: N805
-        return super().__getattribute__(name) if name.startswith("__") else getattr(_page_class(cls), name)
+        # Django reads `__dict__` while it creates the class, which gets the page's name only afterwards.
+        is_forwarded = name in {"__bases__", "__dict__"} and cls.__name__ != "StandIn"
+        if is_forwarded or not name.startswith("__"):
+            return getattr(_page_class(cls), name)
+        return super().__getattribute__(name)
 
     def __setattr__(cls, name: str, value: Any) -> None:  # noqa: N805
         setattr(_page_class(cls), name, value)
+
+    def __delattr__(cls, name: str) -> None:  # noqa: N805
+        delattr(_page_class(cls), name)
 
 
 def _page_class(stand_in: Any) -> Any:
@@ -64,7 +72,8 @@ def stand_in_for(entry: type[Entry]) -> Any:
     # These methods cannot use super(), because another thread may change the class of `self` while they run.
     class StandIn(entry, metaclass=_StandInClass):  # type: ignore[misc,valid-type]
         def __getattribute__(self, name: str) -> Any:
-            is_imported = module in sys.modules  # A project may then have changed the page's class.
+            # A project may have changed an imported class. It does that to the pages' base before it builds the URLs.
+            is_imported = (BASE_MODULE if name in {"urls", "__class__"} else module) in sys.modules
             if name == "__class__" and is_imported:
                 return load(entry.page_path)  # isinstance() ignores an answer that equals type(self).
             if name in DJANGO_VIEWS and not is_imported:

@@ -99,6 +99,8 @@ _this_thread: Final = _ThisThread()
 _inherited: Final[ContextVar[_Origin | None]] = ContextVar("pgbus_origin", default=None)
 _running: Final[dict[Delivery, Runner]] = {}
 _helpers: Final[dict[Delivery, set[weakref.ref[Any]]]] = {}  # the threads and futures of running jobs
+# The threads that existed when each running job began. Only kept if no patch tracks the threads that jobs start.
+_earlier_threads: Final[dict[Delivery, set[threading.Thread]]] = {}
 # The failed pool calls whose errors a job has read, until its workflow takes them. One per parent call is enough.
 _read_errors: Final[dict[Delivery, dict[PoolCall | None, PoolCall]]] = {}
 _last_ended: Final[deque[Token]] = deque(maxlen=1)
@@ -114,6 +116,8 @@ def install() -> None:
 def job_began(job: Delivery) -> None:
     """Record that this thread has begun to run `job`."""
     _running[job] = Runner(threading.get_ident())
+    if "threads" in get_settings().DISABLED_PATCHES:
+        _earlier_threads.setdefault(job, set(threading.enumerate()))
 
 
 def runner_of(job: Delivery) -> Runner | None:
@@ -132,6 +136,7 @@ def job_ended(job: Delivery) -> None:
     _last_ended.append(job.token)
     _running.pop(job, None)
     _helpers.pop(job, None)
+    _earlier_threads.pop(job, None)
     _read_errors.pop(job, None)
 
 
@@ -145,10 +150,16 @@ def has_threads(job: Delivery) -> bool:
     """Return whether a thread that `job` has started, or a call that it has submitted to an executor, is unfinished."""
     if job is scope.OnlyJob.running:  # A child does not track threads. Two are its own.
         return threading.active_count() > 2
-    if "threads" in get_settings().DISABLED_PATCHES:  # Nothing tracks the job's threads, so there may be one.
+    earlier = _earlier_threads.get(job)
+    if earlier is not None and any(_may_be_a_jobs(thread) for thread in set(threading.enumerate()) - earlier):
         return True
     helpers = (ref() for ref in list(_helpers.get(job, ())))
     return any(not one.done() if isinstance(one, Future) else one is not None and one.is_alive() for one in helpers)
+
+
+def _may_be_a_jobs(thread: threading.Thread) -> bool:
+    """Return False for the worker's own threads, and for those of executors, whose calls are always tracked."""
+    return not thread.name.startswith(("pgbus", "ThreadPoolExecutor", "asyncio"))
 
 
 def _add_helper(job: Delivery, helper: threading.Thread | Future[Any]) -> None:

@@ -157,3 +157,41 @@ def test_threads_can_make_their_first_requests_at_once() -> None:
             assert set(pool.map(use, models)) == {50}
         assert all(type(own.get_model_admin(model)) is PAGES[model] for model in PAGES)
     """)
+
+
+def test_a_change_of_the_pages_base_reaches_every_page() -> None:
+    run("""
+        from django_pgbus.admin.common.base import PgbusAdmin
+
+        PgbusAdmin.has_module_permission = lambda self, request: "changed"
+        assert isinstance(admin.site.get_model_admin(Batch), PgbusAdmin)
+        own.urls
+        assert {own.get_model_admin(model).has_module_permission(request) for model in PAGES} == {"changed"}
+    """)
+
+
+def test_the_registered_class_can_be_patched_and_given_a_mixin() -> None:
+    run("""
+        from unittest import mock
+
+        page = own.get_model_admin(Semaphore)
+        registered = page.__class__
+        with mock.patch.object(registered, "has_add_permission", lambda self, request: True):
+            assert page.has_add_permission(request)
+        assert not page.has_add_permission(request)
+
+        class Mixin:
+            marker = True
+
+        registered.__bases__ = (Mixin, *registered.__bases__)
+        assert page.marker and own.urls
+    """)
+
+
+def test_the_sites_list_survives_a_menu_that_cannot_be_imported() -> None:
+    run("""
+        own.get_app_list = lambda request: ["the project's"]
+        own.urls
+        sys.modules["django_pgbus.admin.common.menu"] = None
+        assert own.get_app_list(request) == ["the project's"]
+    """)

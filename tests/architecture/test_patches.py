@@ -6,6 +6,7 @@ import ast
 import re
 import subprocess
 import sys
+import threading
 from pathlib import Path
 from unittest import mock
 
@@ -133,7 +134,7 @@ def test_the_patches_that_separate_tenants_and_order_the_errors_of_steps_are_in_
     assert needed <= {patch.replace for patch in PATCHES if patch.group is None}
 
 
-@pytest.mark.parametrize("value", ["logging", ["loging"], [["logging"]], [None], True, None])
+@pytest.mark.parametrize("value", ["loging", ["loging"], [["logging"]], [None], True, None])
 def test_a_bad_list_of_groups_is_refused(value):
     ((message, _),) = problems({"DISABLED_PATCHES": value})
     assert all(name in message for name in ("DISABLED_PATCHES", *PATCH_GROUPS))
@@ -150,8 +151,17 @@ def test_datadogs_plugin_is_not_loaded():
     assert "ddtrace" not in sys.modules
 
 
-@pytest.mark.parametrize(("disabled", "expected"), [([], False), (["threads"], True)])
-def test_a_job_whose_threads_are_not_tracked_may_have_some(settings, disabled, expected):
-    """Otherwise a workflow's replay would not wait for a step in one, and a race could get another winner."""
-    settings.PGBUS = {"DISABLED_PATCHES": disabled}
-    assert threads.has_threads(object()) is expected
+def test_a_thread_that_no_patch_tracks_counts_only_if_it_started_during_the_job(settings):
+    """A workflow's replay must wait for a step in such a thread, but not for a monitoring agent's thread."""
+    settings.PGBUS = {"DISABLED_PATCHES": "threads, logging"}
+    job, finish = mock.Mock(), threading.Event()
+    agent, own = (threading.Thread(target=finish.wait) for _ in range(2))
+    agent.start()
+    threads.job_began(job)
+    try:
+        before = threads.has_threads(job)
+        own.start()
+        assert (before, threads.has_threads(job)) == (False, True)
+    finally:
+        finish.set()
+        threads.job_ended(job)
