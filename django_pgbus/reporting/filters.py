@@ -8,10 +8,9 @@ from datetime import UTC, datetime
 from typing import Final
 from uuid import UUID
 
-from django.utils.timezone import is_aware, make_aware
-
 from django_pgbus.jobs.stats import STATES
 from django_pgbus.postgres.keys import key_problem
+from django_pgbus.reporting.formatting import aware
 from django_pgbus.reprs import short_repr
 
 MAX_CHARACTERS: Final = 1_000
@@ -76,11 +75,6 @@ class JobFilter:
         cleaned = {"states": _states(self.states), "worker": _worker(self.worker), "text": self.text.strip()}
         for name, value in {**cleaned, "since": since, "until": until}.items():
             object.__setattr__(self, name, value)
-
-
-def aware(at: datetime) -> datetime:
-    """Return `at` with a time zone. Without USE_TZ, the database returns naive times in the current zone."""
-    return at if is_aware(at) else make_aware(at)
 
 
 def _states(given: object) -> tuple[str, ...]:

@@ -5,21 +5,21 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from itertools import groupby
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from django.apps import apps
 from django.utils.formats import date_format, number_format
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString, mark_safe
-from django.utils.timezone import is_aware, localtime
+from django.utils.timezone import is_aware, localtime, make_aware
 from django.utils.translation import get_language, gettext, ngettext, pgettext_lazy
 
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting.errors import message_in
-from django_pgbus.reporting.filters import aware
-from django_pgbus.reporting.job_status import DisplayStatus
-from django_pgbus.reporting.masking import as_json
 from django_pgbus.reprs import escaped
+
+# The menu of every admin page needs this module, so it imports the modules that read jobs only where it uses them.
+if TYPE_CHECKING:
+    from django_pgbus.reporting.job_status import DisplayStatus
 
 MINUTE, HOUR, DAY = 60, 3600, 86400
 # The name of the Django date format used in tables. Translators choose it, because SHORT_DATE_FORMAT suits German
@@ -101,6 +101,11 @@ def dated_timestamp(at: datetime | None) -> str:
 def exact_timestamp(at: datetime) -> str:
     """Format a timestamp in the current time zone with its offset and any microseconds, so that it is unambiguous."""
     return _local(aware(at)).isoformat(" ")
+
+
+def aware(at: datetime) -> datetime:
+    """Return `at` with a time zone. Without USE_TZ, the database returns naive times in the current zone."""
+    return at if is_aware(at) else make_aware(at)
 
 
 def _local(at: datetime) -> datetime:
@@ -233,11 +238,15 @@ def dead_letter_summary(reason: str, attempts: int) -> str:
 
 def pretty(value: Any) -> str:
     """Return a masked value as indented JSON, truncated if it is long."""
+    from django_pgbus.reporting.masking import as_json
+
     return printable(as_json(value, indent=2), MAX_CHARACTERS)
 
 
 def error_summary(exception: Any, traceback: Any) -> str:
     """Return a one-line summary of an error, such as "ValueError: bad date", from its class name and traceback."""
+    from django_pgbus.reporting.errors import message_in
+
     name = str(exception or "").rpartition(".")[2]
     summary = message_in(str(traceback or ""), name)
     text = f"{name}: {summary}" if name and summary else name or summary

@@ -23,7 +23,8 @@ from django.utils.timezone import get_current_timezone
 from django.utils.translation import gettext
 
 from django_pgbus.reporting import sql
-from django_pgbus.reporting.filters import MAX_CHARACTERS, JobFilter, aware
+from django_pgbus.reporting.filters import MAX_CHARACTERS, JobFilter
+from django_pgbus.reporting.formatting import aware
 from django_pgbus.reprs import short_repr
 
 MAX_DAYS: Final = 36_500

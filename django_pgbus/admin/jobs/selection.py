@@ -38,8 +38,8 @@ from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.queues.stats import MAX_COUNT, pauses
 from django_pgbus.reporting import errors, job_status
-from django_pgbus.reporting.filters import JobFilter, aware
-from django_pgbus.reporting.formatting import counted
+from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.reporting.formatting import aware, counted
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.reporting.scan import Scan, oldest_matches
 from django_pgbus.tasks.results import parsed_id

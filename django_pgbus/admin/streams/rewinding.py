@@ -17,7 +17,7 @@ from django_pgbus.admin.common.params import parse_position
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.admin.streams.group_actions import VIEW, GroupAction, SelectedGroup, find_group, logged_as
 from django_pgbus.exceptions import StreamDoesNotExist
-from django_pgbus.reporting.filters import aware
+from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.inputs import parse_time
 from django_pgbus.streams import groups, stats
 from django_pgbus.streams.stats import StreamState

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.reporting.filters import aware
+from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.job_status import Text
 
 MIN_WIDTH: Final = 0.6  # percent of the axis, so that an instant stays visible

@@ -17,7 +17,7 @@ from django.core.management.base import CommandError, OutputWrapper
 
 from django_pgbus.management.cli.base import Document, UsageError
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting.filters import aware
+from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.health import age
 from django_pgbus.reprs import escaped as escaped
 

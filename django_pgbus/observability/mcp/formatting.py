@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Final
 
-from django_pgbus.reporting.filters import aware
+from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.health import age as age
 from django_pgbus.reporting.health import count_with_noun as count_with_noun
 
