@@ -17,11 +17,7 @@ _PARKED = f"parked AS NOT MATERIALIZED (SELECT queue FROM pgbus_blocked_executio
 
 
 def distinct_queues(name: str, table: str) -> str:
-    """
-    Return a recursive CTE, called `name`, that lists the queues in a table with a loose index scan.
-
-    Keep it short: `QUEUES` contains it three times, and psycopg does not cache statements of more than 4,096 characters.
-    """
+    """Return a recursive CTE, called `name`, that lists the queues in a table with a loose index scan."""
     return f"""{name} AS (
         (SELECT queue FROM {table} ORDER BY queue LIMIT 1)
         UNION ALL
