@@ -149,6 +149,7 @@ def parameters(statement: Statement, target: Target, waits_for: str) -> dict[str
         **dict.fromkeys(["constraints", "errors", "lost", "results", "texts"], None),
         **dict.fromkeys(["limit", "limits", "most", "to"], 2),
         "lock_timeout": "1s",
+        "frames": "[]",
         "payloads": "{}",
         "value": "1",
         "states": f'[{{"key": "{target.name}"}}]',
