@@ -84,7 +84,7 @@ def fate_of(call: Call, outcome: Outcome) -> Fate:
 
 def _is_noticed(call: Call, outcome: Outcome) -> bool:
     """Return False for a wait that only leads to a line at INFO, which is worth no statement."""
-    if isinstance(outcome, Rescheduled) and outcome.is_snooze:
+    if isinstance(outcome, Rescheduled) and outcome.reason == "snoozed" and (outcome.error is None or outcome.shortage):
         return bool(call.observers) or signals.task_snoozed.has_project_receivers()
     return True
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -117,7 +118,7 @@ class Rescheduled:
     @property
     def is_snooze(self) -> bool:
         """Return whether the run counts as postponed. A failure that a breaker has excused only shares the reason."""
-        return self.reason == "snoozed" and (self.error is None or bool(self.shortage))
+        return self.reason == "snoozed" and not (self.error and json.loads(self.error).get("excused"))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
