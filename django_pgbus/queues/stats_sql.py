@@ -50,7 +50,7 @@ _IN_LEVEL = "queue = level.queue AND priority = level.priority AND suspect = lev
 def _is_long(table: str, condition: str, order: str) -> str:
     """Return a condition that is true if the rows exceed the least share. `order` selects the index."""
     least = f"least(%(limit)s::bigint, {_LEAST_SHARE})"
-    return f"(SELECT true FROM {table} WHERE {condition} ORDER BY {order} LIMIT 1 OFFSET {least})"
+    return f"EXISTS (SELECT FROM {table} WHERE {condition} ORDER BY {order} LIMIT 1 OFFSET {least})"
 
 
 def _share(sharers: str) -> str:

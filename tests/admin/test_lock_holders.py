@@ -101,7 +101,7 @@ def test_the_task_is_shown_only_to_a_user_who_may_view_the_job(login, task):
 
 def test_a_key_that_is_freed_between_two_queries_does_not_make_the_list_look_cut(admin_client, monkeypatch):
     enqueue(unique, "a")
-    monkeypatch.setattr(uniqueness_stats, "total", lambda: Count(2))
+    monkeypatch.setattr(uniqueness_stats, "total", lambda limit: Count(2))
     assert shown(admin_client)["unique"]["most"] == ""
 
 
