@@ -134,7 +134,7 @@ def test_the_patches_that_separate_tenants_and_order_the_errors_of_steps_are_in_
     assert needed <= {patch.replace for patch in PATCHES if patch.group is None}
 
 
-@pytest.mark.parametrize("value", ["loging", ["loging"], [["logging"]], [None], True, None])
+@pytest.mark.parametrize("value", ["sockets", ["sockets"], [["logging"]], [None], True, None])
 def test_a_bad_list_of_groups_is_refused(value):
     ((message, _),) = problems({"DISABLED_PATCHES": value})
     assert all(name in message for name in ("DISABLED_PATCHES", *PATCH_GROUPS))
