@@ -187,6 +187,25 @@ def test_bench_fleet_measures_each_number_of_processes(postgres_programs):
 @pytest.mark.release
 @pytest.mark.processes
 @pytest.mark.timeout(300)
+def test_bench_load_measures_each_kind_at_each_rate(postgres_programs):
+    median = dev_json("bench", "load", "--runs=1", "--seconds=0.5")["median"]
+    for kind in ("entry", "keyed", "job"):
+        for rate in (2, 12, 30):
+            assert 0 < median[f"{kind}_{rate}_p50_ms"] <= median[f"{kind}_{rate}_p95_ms"]
+
+
+@pytest.mark.release
+@pytest.mark.processes
+@pytest.mark.timeout(300)
+def test_bench_receiver_calls_the_receiver_once_for_each_job(postgres_programs):
+    report = dev_json("bench", "receiver", "--runs=1", "--jobs=1000")
+    assert report["checks"] == {"lost": 0, "doubled": 0, "wrong_receiver_calls": 0}
+    assert report["ratios"]["drain"] > 0
+
+
+@pytest.mark.release
+@pytest.mark.processes
+@pytest.mark.timeout(300)
 def test_bench_heldkey_counts_the_buffers_of_each_round(postgres_programs):
     median = dev_json("bench", "heldkey", "--runs=1", "--jobs=10", "--parts=limited_held")["median"]
     assert list(median) == [f"limited_held_{name}" for name in (1, 2, 3, 4, "after")]

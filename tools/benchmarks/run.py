@@ -54,6 +54,8 @@ MAX_RUNS: Final = {
     "hotkey": None,
     "streams": None,
     "fleet": SOME,
+    "load": SOME,
+    "receiver": SOME,
     "schedules": SOME,
     "rates": SOME,
     "options": SOME,

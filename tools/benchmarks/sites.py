@@ -31,17 +31,22 @@ class Site:
 
     def run(self, task: str = "plain", offsets: Sequence[float] = (0,), queues: int = 1) -> list[tuple[float, float]]:
         """Enqueue a job at each offset in seconds. Return the times of each job's enqueue call and of its start."""
-        calls = dict(self.call("send", task, offsets, queues))
+        return self._wait_for_starts(dict(self.call("send", task, offsets, queues)))
+
+    def append(self, stream: str, offsets: Sequence[float]) -> list[tuple[float, float]]:
+        """Do the same as `run()` with the entries of a stream that has one consumer group."""
+        return self._wait_for_starts(dict(self.call("append_at", stream, offsets)))
+
+    def _wait_for_starts(self, calls: dict[int, float]) -> list[tuple[float, float]]:
         self.wait(lambda: calls.keys() <= self.counters.stamps().keys())
         starts = self.counters.stamps()
         if any(len(starts[number]) > 1 for number in calls):
-            raise self.worker.failed("ran a job twice")
+            raise self.worker.failed("ran a job or an entry twice")
         return [(called, starts[number][0]) for number, called in calls.items()]
 
     def trickle(self, seconds: float, seed: int = 0, queues: int = 1) -> list[float]:
         """Run jobs that arrive at random times, and return how long each waited."""
-        generator = random.Random(seed)
-        offsets = sorted(generator.uniform(0, seconds) for _ in range(max(1, round(RATE * seconds))))
+        offsets = random_offsets(RATE, seconds, seed)
         return [started - called for called, started in self.run("plain", offsets, queues)]
 
     def wait(self, condition: Callable[[], bool], pause: float = 0.02) -> None:
@@ -53,14 +58,22 @@ class Site:
             time.sleep(pause)
 
 
+def random_offsets(rate: float, seconds: float, seed: int) -> list[float]:
+    """Return the sorted times at which `rate` items a second arrive."""
+    generator = random.Random(seed)
+    return sorted(generator.uniform(0, seconds) for _ in range(max(1, round(rate * seconds))))
+
+
 @contextlib.contextmanager
-def running(system: System, counters: Counters, database: Database, processes: int = 1) -> Iterator[Site]:
+def running(
+    system: System, counters: Counters, database: Database, processes: int = 1, *options: str
+) -> Iterator[Site]:
     """Start a producer and a worker, and wait until all the worker's processes listen."""
     counters.clear()
     # Without a safe path, the working directory's package would hide that of `system`.
     environment = system.environment(counters, database) | {"PGAPPNAME": PRODUCER, "PYTHONSAFEPATH": "1"}
     with (
-        Worker(system, counters, database, f"--processes={processes}") as worker,
+        Worker(system, counters, database, f"--processes={processes}", *options) as worker,
         turns.served(system.python, "tools.benchmarks.project.growth", environment) as call,
     ):
         if not Path(imported := call("package_folder")).samefile(system.package or ROOT):

@@ -43,5 +43,14 @@ def append(stream: str) -> tuple[int, float]:
     return number, called
 
 
+def append_at(stream: str, offsets: list[float]) -> list[tuple[int, float]]:
+    """Append an entry at each offset in seconds. Return each entry's number and time of call."""
+    began, calls = time.time(), []
+    for offset in offsets:
+        time.sleep(max(0, began + offset - time.time()))
+        calls.append(append(stream))
+    return calls
+
+
 def serve() -> None:
-    turns.serve(send, send_backlog, append, driver.package_folder)
+    turns.serve(send, send_backlog, append, append_at, driver.package_folder)

@@ -1,6 +1,8 @@
-"""The tasks of the `growth` and `trips` benchmarks. Each only records its start."""
+"""The tasks of the `growth`, `trips` and `load` benchmarks. Each records its start."""
 
 from __future__ import annotations
+
+import time
 
 from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, task
 from tools.benchmarks import counters
@@ -9,6 +11,12 @@ from tools.benchmarks import counters
 @task
 def plain(number: int) -> None:
     counters.stamp(number)
+
+
+@task
+def slow(number: int) -> None:
+    counters.stamp(number)
+    time.sleep(0.1)
 
 
 @ensures_uniqueness(key=lambda number: str(number))

@@ -1,0 +1,1 @@
+"""The app that declares the consumer groups of the `load` benchmark."""

@@ -1,0 +1,1 @@
+"""The app that connects the receiver of the `receiver` benchmark."""
