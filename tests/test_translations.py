@@ -9,6 +9,7 @@ import subprocess
 import sys
 from collections import Counter
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -49,16 +50,28 @@ def edges(text: str) -> tuple[str, str]:
 
 
 @pytest.fixture(scope="module")
-def extracted(tmp_path_factory: pytest.TempPathFactory) -> polib.POFile:
-    """Return the texts that the code has now."""
+def makemessages(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
+    """Run the command in a copy of the package. Return the copy and the command's output."""
     if not shutil.which("xgettext"):
         pytest.skip("GNU gettext is not installed")
     copy = tmp_path_factory.mktemp("texts") / "django_pgbus"
     shutil.copytree(PACKAGE, copy, ignore=shutil.ignore_patterns("locale", "__pycache__"))
     (copy / "locale").mkdir()
-    command = [sys.executable, "-m", "django", "makemessages", "--locale", "de", "--verbosity", "0"]
-    subprocess.run(command, cwd=copy, check=True, capture_output=True, env={"PATH": "/usr/bin:/bin:/usr/local/bin"})
+    command = [sys.executable, "-m", "django", "makemessages", "--locale", "de"]
+    environment = {"PATH": "/usr/bin:/bin:/usr/local/bin"}
+    return copy, subprocess.check_output(command, cwd=copy, env=environment, stderr=subprocess.STDOUT, text=True)
+
+
+@pytest.fixture(scope="module")
+def extracted(makemessages: tuple[Path, str]) -> polib.POFile:
+    """Return the texts that the code has now."""
+    copy, _ = makemessages
     return catalog("de", copy)
+
+
+def test_makemessages_does_not_warn(makemessages: tuple[Path, str]) -> None:
+    _, output = makemessages
+    assert "warning" not in output.lower(), output
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
@@ -139,9 +152,9 @@ def test_the_compiled_catalog_matches_its_source(language: str) -> None:
         compiled = gettext.GNUTranslations(file)
     written = catalog(language)
     for entry in written:
-        assert not (entry.msgctxt and entry.msgid_plural), "npgettext is not looked up here yet"
         if entry.msgid_plural:
-            numbers = [compiled.ngettext(entry.msgid, entry.msgid_plural, number) for number in (1, 2)]
+            translate = partial(compiled.npgettext, entry.msgctxt) if entry.msgctxt else compiled.ngettext
+            numbers = [translate(entry.msgid, entry.msgid_plural, number) for number in (1, 2)]
             assert numbers == [entry.msgstr_plural[0], entry.msgstr_plural[1]], entry.msgid
         elif entry.msgctxt:
             assert compiled.pgettext(entry.msgctxt, entry.msgid) == entry.msgstr

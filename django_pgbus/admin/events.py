@@ -17,7 +17,7 @@ from uuid import UUID
 from django.contrib.admin.utils import quote
 from django.db.models import Model
 from django.http import HttpRequest
-from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext, ngettext, npgettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
@@ -235,11 +235,16 @@ class EventsAdmin(ObjectActionAdmin, EventsEntry):
         card = partial(self.card, request, kind="events")
         total = sum((one.number for one in counters.skipped), Count(0))
         return [
-            card(ngettext("ready", "ready", counts.ready.number), counts.ready, Message, state="ready"),
-            card(ngettext("running", "running", counts.running.number), counts.running, Message, state="running"),
-            card(ngettext("delayed", "delayed", counts.delayed.number), counts.delayed, Delayed),
+            card(npgettext("count", "ready", "ready", counts.ready.number), counts.ready, Message, state="ready"),
+            card(
+                npgettext("count", "running", "running", counts.running.number),
+                counts.running,
+                Message,
+                state="running",
+            ),
+            card(npgettext("count", "delayed", "delayed", counts.delayed.number), counts.delayed, Delayed),
             {
-                **card(ngettext("dead letter", "dead letters", counts.dead.number), counts.dead, DeadLetter),
+                **card(npgettext("count", "dead letter", "dead letters", counts.dead.number), counts.dead, DeadLetter),
                 "alarm": bool(counts.dead),
             },
             {
@@ -255,7 +260,7 @@ class EventsAdmin(ObjectActionAdmin, EventsEntry):
                 outcome="succeeded",
             ),
             {
-                "label": ngettext("skipped", "skipped", total.number),
+                "label": npgettext("count", "skipped", "skipped", total.number),
                 "number": formatting.count(total),
                 "url": "#skipped" if total else "",
             },

@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 from django.http import HttpRequest
 from django.utils.formats import date_format
 from django.utils.timezone import is_aware, localtime
-from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext, ngettext, npgettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
@@ -138,9 +138,9 @@ def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
             "note": quantiles % params if runs.number else "",
         }
     other_outcomes = (
-        (ngettext("snoozed", "snoozed", runs.snoozed), runs.snoozed),
-        (ngettext("superseded", "superseded", runs.superseded), runs.superseded),
-        (ngettext("handed back", "handed back", runs.handed_back), runs.handed_back),
+        (npgettext("count", "snoozed", "snoozed", runs.snoozed), runs.snoozed),
+        (npgettext("count", "superseded", "superseded", runs.superseded), runs.superseded),
+        (npgettext("count", "handed back", "handed back", runs.handed_back), runs.handed_back),
     )
     for ended, number in other_outcomes:
         if number:

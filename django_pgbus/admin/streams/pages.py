@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 from django.contrib.admin.utils import unquote
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
-from django.utils.translation import gettext, ngettext, pgettext
+from django.utils.translation import gettext, ngettext, npgettext, pgettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.actions.base import Action
@@ -467,7 +467,7 @@ def _cards(stream: StreamState, retrying: Mapping[int, Count]) -> list[dict[str,
             "url": _failed_url(None, Section.RETRYING) if failed or waiting else "",
         },
         {
-            "label": ngettext("dead letter", "dead letters", stream.dead.number),
+            "label": npgettext("count", "dead letter", "dead letters", stream.dead.number),
             "number": formatting.count(stream.dead),
             "url": _failed_url(None) if stream.dead else "",
             "alarm": bool(stream.dead),
