@@ -17,8 +17,8 @@ from django.db import connections, transaction
 from django_pgbus import __version__, features, signals
 from django_pgbus.conf import database
 from django_pgbus.observability import core_metrics, demand
+from django_pgbus.observability.sql import NO_JIT, ONE_SNAPSHOT
 from django_pgbus.plugins.families import Family, Metric, Readings, Section
-from django_pgbus.postgres import Statement
 from django_pgbus.postgres.shared_reads import shared_reads
 from django_pgbus.postgres.timeouts import time_limited
 
@@ -105,10 +105,6 @@ STATEMENT_TIMEOUT_MS: Final = 1_500
 SECTION_TIMEOUT_SECONDS: Final = 3.0
 # The time limit for reading all metrics. It is below the 10 seconds after which Prometheus gives up by default.
 SCRAPE_TIMEOUT_SECONDS: Final = 6.0
-
-ONE_SNAPSHOT = Statement(sql="SET TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY")
-# The planner overestimates loose index scans, and would compile them for longer than they run.
-NO_JIT = Statement(sql="SELECT set_config('jit', 'off', true)")
 
 
 class ScrapeTimeoutError(Exception):

@@ -27,7 +27,8 @@ from django_pgbus.conf import database
 from django_pgbus.observability.access import Access, access, bearer
 from django_pgbus.observability.demand import measure
 from django_pgbus.observability.metrics import open_snapshot, scrape
-from django_pgbus.postgres import Statement, is_connection_loss
+from django_pgbus.observability.sql import SERVER
+from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.timeouts import time_limited
 from django_pgbus.worker import stats
 
@@ -121,8 +122,6 @@ def ready(request: HttpRequest) -> HttpResponse:
 # outage.
 
 STATEMENT_TIMEOUT_MS: Final = 1_000
-
-SERVER = Statement(sql="SELECT pg_is_in_recovery() AS standby")
 
 
 @dataclass(slots=True)

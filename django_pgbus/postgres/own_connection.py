@@ -94,6 +94,9 @@ BASE_SETTINGS = SessionSettings(
     """
 )
 STATEMENT_TIMEOUT = SessionSettings(sql="SELECT set_config('statement_timeout', %(milliseconds)s::text, false)")
+# Commit without waiting for the WAL flush. A PostgreSQL crash can then lose the stream loop's latest claims and
+# completions. Those entries are handled again, as after a worker crash.
+ASYNC_COMMIT = SessionSettings(sql="SELECT set_config('synchronous_commit', 'off', false)")
 
 
 def own_connection(purpose: str, *, stall_seconds: float = STALL_SECONDS, **options: Any) -> BaseDatabaseWrapper:

@@ -1,4 +1,4 @@
-"""Statements about the database server itself."""
+"""Statements about the database server itself: its settings, sequences, catalogs and statistics."""
 
 from django_pgbus.postgres.statement import Statement
 
@@ -10,6 +10,93 @@ LOCK_TIMEOUT = Statement(sql="SELECT current_setting('lock_timeout') AS lock_tim
 SET_LOCK_TIMEOUT = Statement(
     sql="""
     SELECT set_config('lock_timeout', coalesce(%(lock_timeout)s::text, current_setting('lock_timeout')), true)
+    """
+)
+
+# Set `statement_timeout` for this transaction, unless the project has configured a shorter one. Turn JIT off,
+# because the planner expects one group's backlog in every group, and compiling then takes longer than the query.
+LIMIT_TIME = Statement(
+    sql="""
+    SELECT setting AS before, current_setting('jit') AS jit, set_config('jit', 'off', true),
+           set_config('statement_timeout',
+                      CASE WHEN setting::int BETWEEN 1 AND %(most)s::int THEN setting ELSE %(most)s::text END,
+                      true) AS now
+    FROM pg_settings
+    WHERE name = 'statement_timeout'
+    """
+)
+
+RESTORE_TIME = Statement(
+    sql="SELECT set_config('statement_timeout', %(before)s::text, true) AS now, set_config('jit', %(jit)s::text, true)"
+)
+
+# Move a sequence forward to a target value. Reading the sequence and then calling setval() is not atomic: another
+# session could pass the target in between, and its numbers would then be issued twice. A gap of up to `steps` is
+# therefore closed with nextval(), which also needs only the USAGE privilege. setval() is used only for a larger gap,
+# which other sessions cannot use up between two function calls. The advisory lock prevents two concurrent setval()
+# calls. The gap is measured with nextval() because pg_sequence_last_value() is NULL after ALTER SEQUENCE RESTART.
+ADVANCE = Statement(
+    sql="""
+    WITH behind AS MATERIALIZED (
+        SELECT named.sequence,
+               has_sequence_privilege(named.sequence, 'UPDATE')
+                   AND pg_try_advisory_xact_lock(hashtextextended(%(name)s::text, 20620)) AS may_set
+        FROM to_regclass(%(name)s::text) AS named (sequence)
+        WHERE CASE
+                  WHEN has_sequence_privilege(named.sequence, 'USAGE')
+                  THEN coalesce(pg_sequence_last_value(named.sequence), 0) < %(highest)s::bigint
+              END
+    ), measured AS MATERIALIZED (
+        SELECT behind.sequence, behind.may_set, %(highest)s::bigint - nextval(behind.sequence) AS gap
+        FROM behind
+    )
+    SELECT CASE
+               WHEN measured.may_set AND measured.gap > %(steps)s::bigint
+               THEN setval(measured.sequence, %(highest)s::bigint)
+               ELSE (
+                   SELECT max(taken.value)
+                   FROM (
+                       SELECT nextval(measured.sequence) AS value
+                       FROM generate_series(1, least(measured.gap, %(steps)s::bigint))
+                   ) AS taken
+               )
+           END AS last
+    FROM measured
+    """
+)
+
+# The planner's estimate of the number of rows in a table.
+ESTIMATE = Statement(
+    sql="""
+    SELECT reltuples::float8 AS number
+    FROM pg_class
+    WHERE oid = to_regclass(%(table)s::text)
+    """
+)
+
+# List the table privileges that every worker needs and that the current role lacks. pgbus_doctor checks all other
+# privileges. Row-level security without a policy for the role counts too, because it hides every row without an error.
+MISSING_PRIVILEGES = Statement(
+    sql="""
+    SELECT name, string_agg(privilege, ', ') AS privileges, row_security_active(to_regclass(name)) AS is_secured
+    FROM unnest(ARRAY['pgbus_messages', 'pgbus_workers']) AS name,
+         unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE'], ARRAY['r', 'a', 'w', 'd']) AS wanted (privilege, command)
+    WHERE has_table_privilege(to_regclass(name), privilege) IS NOT TRUE
+       OR row_security_active(to_regclass(name)) AND NOT EXISTS (
+           SELECT FROM pg_policy, unnest(polroles) AS role
+           WHERE polrelid = to_regclass(name) AND polpermissive AND polcmd::text IN ('*', command)
+             AND CASE WHEN role = 0 THEN true ELSE pg_has_role(role, 'USAGE') END
+       )
+    GROUP BY name
+    ORDER BY name
+    """
+)
+
+HAS_COLUMNS = Statement(
+    sql="""
+    SELECT count(attname) = count(*) AS has_all
+    FROM unnest(%(tables)s::text[], %(columns)s::text[]) AS wanted (table_name, column_name)
+    LEFT JOIN pg_attribute ON attrelid = to_regclass(table_name) AND attname = column_name::name
     """
 )
 

@@ -12,7 +12,6 @@ from django_pgbus.conf import database
 from django_pgbus.postgres import sql
 from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.retrying import is_lock_timeout, retrying
-from django_pgbus.postgres.statement import Statement
 
 # --- Run transactions with a short `lock_timeout`, so that a long application transaction cannot block a worker
 
@@ -66,22 +65,6 @@ def _unless_blocked(items: Sequence[Item], transition: Transition[Item, T], lock
 
 CANCELED: Final = "57014"  # the SQLSTATE of a statement that was cancelled or timed out
 
-# Set `statement_timeout` for this transaction, unless the project has configured a shorter one. Turn JIT off,
-# because the planner expects one group's backlog in every group, and compiling then takes longer than the query.
-LIMIT_TIME = Statement(
-    sql="""
-    SELECT setting AS before, current_setting('jit') AS jit, set_config('jit', 'off', true),
-           set_config('statement_timeout',
-                      CASE WHEN setting::int BETWEEN 1 AND %(most)s::int THEN setting ELSE %(most)s::text END,
-                      true) AS now
-    FROM pg_settings
-    WHERE name = 'statement_timeout'
-    """
-)
-RESTORE_TIME = Statement(
-    sql="SELECT set_config('statement_timeout', %(before)s::text, true) AS now, set_config('jit', %(jit)s::text, true)"
-)
-
 
 @contextmanager
 def time_limited(milliseconds: int, *, restore: bool = True) -> Iterator[None]:
@@ -91,7 +74,7 @@ def time_limited(milliseconds: int, *, restore: bool = True) -> Iterator[None]:
     Use this inside a transaction. After an error, rolling back the transaction or savepoint restores the previous
     timeout. `restore=False` saves a statement if the transaction ends with the block.
     """
-    saved = LIMIT_TIME.row(most=milliseconds)
+    saved = sql.LIMIT_TIME.row(most=milliseconds)
     yield
     if restore:
-        RESTORE_TIME.row(before=saved.before, jit=saved.jit)
+        sql.RESTORE_TIME.row(before=saved.before, jit=saved.jit)

@@ -17,9 +17,9 @@ from django.db.migrations.recorder import MigrationRecorder
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.postgres import Statement
 from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.postgres.retrying import is_login_failure
+from django_pgbus.postgres.sql import HAS_COLUMNS, MISSING_PRIVILEGES
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 
 MAX_WAIT_SECONDS: Final = 60.0
@@ -27,31 +27,6 @@ POLL_SECONDS: Final = 1.0
 # Consecutive rejected logins before giving up. A new server may get its roles and databases shortly after it starts.
 MAX_REJECTED_LOGINS: Final = 3
 LABEL: Final = "pgbus"
-
-# List the table privileges that every worker needs and that the current role lacks. pgbus_doctor checks all other
-# privileges. Row-level security without a policy for the role counts too, because it hides every row without an error.
-MISSING_PRIVILEGES = Statement(
-    sql="""
-    SELECT name, string_agg(privilege, ', ') AS privileges, row_security_active(to_regclass(name)) AS is_secured
-    FROM unnest(ARRAY['pgbus_messages', 'pgbus_workers']) AS name,
-         unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE'], ARRAY['r', 'a', 'w', 'd']) AS wanted (privilege, command)
-    WHERE has_table_privilege(to_regclass(name), privilege) IS NOT TRUE
-       OR row_security_active(to_regclass(name)) AND NOT EXISTS (
-           SELECT FROM pg_policy, unnest(polroles) AS role
-           WHERE polrelid = to_regclass(name) AND polpermissive AND polcmd::text IN ('*', command)
-             AND CASE WHEN role = 0 THEN true ELSE pg_has_role(role, 'USAGE') END
-       )
-    GROUP BY name
-    ORDER BY name
-    """
-)
-HAS_COLUMNS = Statement(
-    sql="""
-    SELECT count(attname) = count(*) AS has_all
-    FROM unnest(%(tables)s::text[], %(columns)s::text[]) AS wanted (table_name, column_name)
-    LEFT JOIN pg_attribute ON attrelid = to_regclass(table_name) AND attname = column_name::name
-    """
-)
 
 
 def has_current_schema() -> bool:

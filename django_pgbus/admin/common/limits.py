@@ -18,8 +18,8 @@ from django.utils.translation import gettext
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.conf import database
-from django_pgbus.postgres import Statement
 from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.postgres.sql import ESTIMATE
 from django_pgbus.postgres.timeouts import CANCELED, time_limited
 from django_pgbus.queues.stats import MAX_COUNT
 
@@ -29,14 +29,6 @@ else:
     AnyPaginator = Paginator
 
 STATEMENT_TIMEOUT_MS: Final = 5_000
-
-ESTIMATE = Statement(
-    sql="""
-    SELECT reltuples::float8 AS number
-    FROM pg_class
-    WHERE oid = to_regclass(%(table)s::text)
-    """
-)
 
 
 class PageTimeoutError(Exception):

@@ -28,7 +28,7 @@ from django_pgbus.conf import database
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.tool import Tool
 from django_pgbus.observability.mcp.tools import TOOLS
-from django_pgbus.postgres import Statement
+from django_pgbus.observability.sql import READ_ONLY_SESSION
 from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.postgres.retrying import is_connection_loss, sqlstate
 from django_pgbus.postgres.timeouts import CANCELED
@@ -145,14 +145,6 @@ def _listing(tool: Tool) -> ToolListing:
 
 STATEMENT_TIMEOUT_MS: Final = 5_000  # used as both statement_timeout and lock_timeout
 CONNECT_TIMEOUT_SECONDS: Final = 5
-
-READ_ONLY_SESSION = Statement(
-    sql="""
-    SELECT set_config('transaction_read_only', 'on', true),
-           set_config('statement_timeout', %(milliseconds)s::text, true),
-           set_config('lock_timeout', %(milliseconds)s::text, true)
-    """
-)
 
 
 @contextmanager

@@ -26,7 +26,7 @@ from django_pgbus.isolation.event_loop import EventLoopThread
 from django_pgbus.isolation.thread_health import ThreadHealth
 from django_pgbus.plugins.loops import BLOCKED_AFTER_SECONDS, FIRST_BACKOFF_SECONDS, ConnectedLoop, LoopPlan, backoff
 from django_pgbus.postgres import lock_waits
-from django_pgbus.postgres.own_connection import PIN_PLANS, SessionSettings
+from django_pgbus.postgres.own_connection import ASYNC_COMMIT, PIN_PLANS
 from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.streams import groups, logs, resuming, resuming_sql, sql
 from django_pgbus.streams.consumers import Consumer
@@ -53,10 +53,6 @@ MAX_GROUP_BACKOFF_SECONDS: Final = 15.0  # the longest wait for a consumer group
 MAX_LOCKED_BACKOFF_SECONDS: Final = 1.0  # the longest wait for a consumer group whose rows are locked
 # The time between the retries of groups that timed out, so that they leave time for the others.
 LOCK_RETRY_GAP_SECONDS: Final = 0.3
-
-# Commit without waiting for the WAL flush. A PostgreSQL crash can then lose the latest claims and completions, and those
-# entries are handled again, as after a worker crash.
-ASYNC_COMMIT = SessionSettings(sql="SELECT set_config('synchronous_commit', 'off', false)")
 
 
 class StreamLoop(ConnectedLoop):
