@@ -23,6 +23,7 @@ RELEASES = {
     "0.6.0": "2aa5f895",
     "0.7.0": "6f0ab0ee",
     "0.8.0": "1698d035",
+    "0.9.0": "52f8789e",
 }
 LATEST = list(RELEASES)[-1]
 
@@ -40,6 +41,13 @@ ADOPT_CURSORS = """
         pending_xid = CASE WHEN pending_xid IS NOT NULL THEN pg_current_xact_id() END
     FROM pgbus_stream_groups AS groups
     WHERE groups.id = group_id
+"""
+# A job's stack is valid only for the claim whose time it stores, so that time must move with the column.
+SHIFT_STACKS = """
+    UPDATE pgbus_messages
+    SET stack = stack || jsonb_build_object(
+        'claimed_at', (stack ->> 'claimed_at')::numeric + extract(epoch FROM make_interval(secs => %(seconds)s)),
+        'since', (stack ->> 'since')::timestamptz + make_interval(secs => %(seconds)s))
 """
 
 
@@ -88,6 +96,8 @@ def released_database(server, release):
                 connection.execute(
                     "UPDATE pgbus_blocked_executions SET deadline = deadline + %s", [shift.total_seconds()]
                 )
+            if tuple(map(int, release.split("."))) >= (0, 9):
+                connection.execute(SHIFT_STACKS, {"seconds": shift.total_seconds()})
             connection.execute(ADOPT_CURSORS)
         yield database
 

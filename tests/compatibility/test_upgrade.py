@@ -233,6 +233,52 @@ SCENARIOS_0_7_0 = {
     "resumed_groups": ["plain"],
     "lag_of_transfers": [0, 0],
 }
+# What the dumps of 0.8.0 and later add, together with the above.
+CALLS_0_8_0 = [
+    *CALLS_0_7_0,
+    *("payout a1, attempt 7", "payout b2, attempt 7", "payout b3, attempt 1"),
+    *("payout c4, attempt 2", "payout d5, attempt 1"),
+]
+SCENARIOS_0_8_0 = {
+    **SCENARIOS_0_7_0,
+    "payout_retries": [
+        [1, "ready", 6, VALUE_ERROR],
+        [2, "ready", 6, VALUE_ERROR],
+        [3, "ready", 0, ""],
+        [4, "ready", 1, VALUE_ERROR],  # The snooze used no attempt, and kept the earlier error.
+        [5, "dead", 2, VALUE_ERROR],
+    ],
+    "dead_payout": '"d5"',  # The field holds JSON text.
+    "failing_payout": {"position": 2, "failures": 6},  # Entry 1 is as old, but its first failure is recent.
+    "lag_of_payouts": 0,
+}
+# What the dumps of 0.9.0 and later add, together with the above.
+JOBS_0_9_0 = {
+    **JOBS_0_7_0,
+    "cancelled by force": job("FAILED", errors=["django_pgbus.exceptions.JobCancelled"]),
+    "quote 1": job("FAILED", errors=["django_pgbus.exceptions.JobExpired"]),  # lost its key before the upgrade
+    "quote 2": job("FAILED", errors=["django_pgbus.exceptions.JobExpired"]),  # lost its key after the upgrade
+    "quote 3": job("SUCCESSFUL"),
+}
+CALLS_0_9_0 = [
+    *CALLS_0_8_0,
+    *("mailed notices.interrupted", "mailed notices.ready", "quote 3"),
+    *("refund a1", "refund b2", "refund a3", "refund a4"),
+]
+EVENTS_0_9_0 = [
+    *EVENTS_0_6_0,
+    # Both handlers completed each event and skipped its duplicate. One of them also ran it again.
+    *([f"notices.{name}", end] for name in ("interrupted", "ready") for end in 2 * ["skipped"] + 3 * ["succeeded"]),
+]
+SCENARIOS_0_9_0 = {
+    **SCENARIOS_0_8_0,
+    "place": [["upgrade_app/tasks.py", "interrupted"], ["upgrade_app/calls.py", "hang_before_upgrade"]],
+    "cancellation_keeps_the_place": True,
+    "under_the_shared_key": [1, 2, 3],
+    "key_failures_before": [["refunds/cashier", 3, VALUE_ERROR]],
+    "key_failures_after": [],
+    "lag_of_refunds": 0,
+}
 
 
 def drained(release):
@@ -371,11 +417,7 @@ def test_data_written_by_0_8_0_is_migrated_and_drained():
     assert_outcomes(
         outcomes,
         jobs=JOBS_0_7_0,
-        calls=[
-            *CALLS_0_7_0,
-            *("payout a1, attempt 7", "payout b2, attempt 7", "payout b3, attempt 1"),
-            *("payout c4, attempt 2", "payout d5, attempt 1"),
-        ],
+        calls=CALLS_0_8_0,
         rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 123, "Compensation": 0},
         events=EVENTS_0_6_0,
         claims=8,
@@ -386,16 +428,25 @@ def test_data_written_by_0_8_0_is_migrated_and_drained():
     assert order("atomic a1") < order("atomic a3")
     assert order("plain a1") < order("plain a3")
     assert order("payout b2, attempt 7") < order("payout b3, attempt 1")
-    assert outcomes["scenarios"] == {
-        **SCENARIOS_0_7_0,
-        "payout_retries": [
-            [1, "ready", 6, VALUE_ERROR],
-            [2, "ready", 6, VALUE_ERROR],
-            [3, "ready", 0, ""],
-            [4, "ready", 1, VALUE_ERROR],  # The snooze used no attempt, and kept the earlier error.
-            [5, "dead", 2, VALUE_ERROR],
-        ],
-        "dead_payout": '"d5"',  # The field holds JSON text.
-        "failing_payout": {"position": 2, "failures": 6},  # Entry 1 is as old, but its first failure is recent.
-        "lag_of_payouts": 0,
-    }
+    assert outcomes["scenarios"] == SCENARIOS_0_8_0
+
+
+def test_data_written_by_0_9_0_is_migrated_and_drained():
+    outcomes = drained("0.9.0")
+
+    assert_outcomes(
+        outcomes,
+        jobs=JOBS_0_9_0,
+        calls=CALLS_0_9_0,
+        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 137, "Compensation": 0},
+        events=EVENTS_0_9_0,
+        claims=12,
+    )
+    assert outcomes["exit_code"] == 1
+    order = outcomes["calls"].index
+    assert order("has the reservation") < order("behind the reservation")
+    assert order("atomic a1") < order("atomic a3")
+    assert order("plain a1") < order("plain a3")
+    assert order("payout b2, attempt 7") < order("payout b3, attempt 1")
+    assert order("refund a1") < order("refund a3") < order("refund a4")
+    assert outcomes["scenarios"] == SCENARIOS_0_9_0

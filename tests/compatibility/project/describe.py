@@ -121,8 +121,9 @@ def command_output():
         [jobs] = cursor.fetchone()
     for subcommand, *arguments in (
         *([name] for name in ("status", "jobs", "errors", "locks", "workers", "schedules")),
-        *(["show", jobs[name]] for name in ("dead", "receiving", "gathering", "chain")),
+        *(["show", jobs[name]] for name in ("dead", "receiving", "gathering", "chain", "running")),
         *([name, jobs["archived"]] for name in ("retry", "cancel")),
+        ["rerun", jobs["archived"]],
         *([name, "mail"] for name in ("pause", "resume")),
         ["purge", "mail", "--yes"],
         ["enqueue", "app_0_2_0.tasks.leap_day"],

@@ -34,7 +34,7 @@ def is_ready_for_kill(calls, scenarios):
 
 def kill_worker_during(calls, scenarios):
     """Start a worker, and kill it once these calls have started, so that its leases stay in the tables."""
-    supervisor = subprocess.Popen([*WORKER, "--threads=8"], stdout=sys.stderr)
+    supervisor = subprocess.Popen([*WORKER, "--threads=10"], stdout=sys.stderr)
     try:
         deadline = time.monotonic() + 60
         while not is_ready_for_kill(calls, scenarios):

@@ -40,3 +40,5 @@ if release >= (0, 7):
     INSTALLED_APPS += ["app_0_7_0"]
 if release >= (0, 8):
     INSTALLED_APPS += ["app_0_8_0"]
+if release >= (0, 9):
+    INSTALLED_APPS += ["app_0_9_0"]
