@@ -13,6 +13,11 @@ The job keeps its list even if code that lacks a feature moves it to another tab
 invalid, and invalid constraints are copied unchanged.
 
 Jobs that wait for newer code of the project are parked in the same way. See `jobs/missing_code.py`.
+
+The first link of a chain must require the features of the later links.
+
+A job that the trigger has parked can lose its concurrency slot to a sweep, and then waits for a new one. A feature that
+depends on keeping the slot must ensure that itself, as ordered jobs do.
 """
 
 from __future__ import annotations

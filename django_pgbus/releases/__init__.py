@@ -8,4 +8,15 @@ that other releases have for it (`renames.py`).
 
 A feature takes part through its `declarations` module, which lists `Kind` objects as `KINDS`. Whoever stores a
 release passes in those and the kinds of tasks, from `tasks.declarations.all_kinds()`.
+
+These modules act on the releases:
+
+- `needs.py` decides how long a job waits for missing code, and `jobs/missing_code.py` parks it.
+- `worker/broken_modules.py` decides whether a failed import keeps the worker from being ready.
+- `events/reconciling.py` rewrites the subscriptions.
+- `as_declared_now()` in `tasks/rules.py` applies the strictest terms that a running release has for a rule.
+  `tasks/late_binding.py` gives a claimed job the rules that it lacks.
+- `first_names.py` finds the name from before a rename, which default keys, idempotency claims and schedules keep.
+
+A plain job whose code the process has causes no read of the releases.
 """

@@ -10,6 +10,8 @@ like a lease, and each row lists the versions that declare it as it is stored. T
 - No worker deletes a row that its own code lacks. A sweep marks rows that no live version lists (see sweeps.py).
 
 The schedule of a renamed task keeps its row, so the rename is a change like any other (see declarations.py).
+
+Versions decide who fires a schedule, rather than releases, because older workers read only the versions.
 """
 
 from __future__ import annotations

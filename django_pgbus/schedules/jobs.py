@@ -3,6 +3,8 @@ The jobs of schedules: enqueue one for each slot (a scheduled run time), and tra
 
 The jobs of a schedule with overlap="skip" are listed in `pgbus_schedule_jobs`. A row stays while one of its jobs is
 unfinished, or is a dead letter and could be redriven. The callers have locked the schedules.
+
+The slot is stored in the job's payload, so that other jobs need no column for it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Tell the result backend, chords and errbacks about a job that has ended outside Celery's tracer."""
+"""
+Tell the result backend, chords and errbacks about a job that has ended outside Celery's tracer.
+
+The tracer never sees a job that is cancelled while it waits, expires or loses its worker. The transaction that ends
+such a job enqueues `report_ends` with a copy of the job, because retention may delete the original first.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,11 @@
 Run a Celery job through Celery's own `Request` and tracer.
 
 `ending.py` stores each end that the tracer sees. For any other end, `hooks.on_end()` enqueues `report_ends`.
+
+The tracer is internal to Celery, so CI tests the oldest and the newest supported version.
+
+The message that `retry()` publishes becomes the job's next attempt. A task without `acks_late` that has lost its lease
+goes on and takes its job back, because no other run would start it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,10 @@
-"""Describe the job for a Celery task message, and have it stored."""
+"""
+Describe the job for a Celery task message, and have it stored.
+
+The job's `task` is the Celery name. Its payload has the real arguments, and a member "celery" with the headers,
+properties and canvas. A body that is not JSON stays opaque until a worker decodes it. The job requires the feature
+"celery", so a worker without this app parks it.
+"""
 
 from __future__ import annotations
 

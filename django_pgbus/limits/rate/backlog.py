@@ -1,4 +1,9 @@
-"""What one worker process knows about the jobs that wait for rate limits, and which of them it should claim next."""
+"""
+What one worker process knows about the jobs that wait for rate limits, and which of them it should claim next.
+
+The process computes when a job is due from the limit in its own code. It claims a due job if that precedes the next
+ready job by queue order, priority and its queue's turn. Age counts only within one queue and priority.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Start claimed, rate-limited jobs on time: hold them until their tokens are due, and spend a token at each start."""
+"""
+Start claimed, rate-limited jobs on time: hold them until their tokens are due, and spend a token at each start.
+
+The jobs of one key in a process share their tokens. The last job to leave gives the unspent ones back.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""The state of a rate limit key, and its tokens. A *token* is the right to start one attempt in a short period."""
+"""
+The state of a rate limit key, and its tokens. A *token* is the right to start one attempt in a short period.
+
+The key's row stores the limit under which `next_at` was computed, so a worker with another limit can derive the last
+start.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,10 @@ Decide how often a worker claims after a notification.
 A producer marks its notification as *calm* if it will announce its next job too. One claim is then enough. After any other
 (*busy*) notification, the producer skips its next ones. The worker therefore keeps claiming for a short period, the
 *fast-poll window*. `queues/wake.py` has the producer's side.
+
+There are two exceptions after a calm notification. If the claim fills the worker's capacity, the worker treats the
+notification as busy. If the claim misses the job, the worker claims once more later, because the row may only have been
+locked.
 """
 
 from __future__ import annotations

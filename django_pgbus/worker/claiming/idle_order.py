@@ -4,6 +4,10 @@ Track the order in which idle worker processes get the chance to claim a notifie
 Each process *announces* which of its queue groups are idle, in a `turn` notification, and so becomes the first in the order.
 A process whose last job has failed becomes the last instead. PostgreSQL delivers the announcements to everyone in the same
 sequence, so all processes agree. `turns.py` sends them, and decides how long to wait for the processes ahead.
+
+Rare jobs thus stay in one process, so that the others can close their job threads' sessions. The order applies to
+calm notifications, due jobs and new rate-limited jobs. After a busy notification, processes further back claim less
+often. Workers with `--burst` or without notifications ignore the order.
 """
 
 from __future__ import annotations

@@ -1,4 +1,10 @@
-"""The thread that stores job outcomes. It collects them briefly and writes them together."""
+"""
+The thread that stores job outcomes. It collects them briefly and writes them together.
+
+It stores each kind of outcome with one statement. While jobs keep ending, it collects the successes of short jobs for
+longer, so that a steady trickle shares statements and commits. `_can_wait()` says which outcomes may wait, and
+`Handover.max_delay()` how long those may wait that hold a concurrency slot.
+"""
 
 from __future__ import annotations
 

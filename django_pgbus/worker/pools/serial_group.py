@@ -1,4 +1,9 @@
-"""The queue group with a count of 1 in a process that has a process pool. It has no sibling."""
+"""
+The queue group with a count of 1 in a process that has a process pool. It has no sibling.
+
+Its one thread takes the jobs of both pools in order. When it claims ahead, the claim ends before the first job that
+needs a free child, so the group neither overtakes that job nor has to requeue it.
+"""
 
 from __future__ import annotations
 
