@@ -19,19 +19,18 @@ import re
 import sys
 import tomllib
 from argparse import SUPPRESS, Action, ArgumentParser, _SubParsersAction
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import fields
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import api_reference
 
 DOCS = Path(__file__).resolve().parent
 ROOT = DOCS.parent
 PACKAGE = ROOT / "django_pgbus"
-LOCKS = re.compile(r"Locks: ([^.]*)\.")
-JOB_TABLES = re.compile(r"\b(messages|delayed|dead_letters|blocked_executions|batches|rate_limits)\b")
 
 
 # --- settings -----------------------------------------------------------------------------------------
@@ -148,30 +147,52 @@ def _log_line(receiver: Callable[..., Any]) -> str:
 # --- commands -----------------------------------------------------------------------------------------
 
 
+SHARED_BY = 4  # An option that this many commands describe in the same words is described once.
+
+
+class Section(NamedTuple):
+    """The heading and description of a command, and the name and meaning of each of its options."""
+
+    text: str
+    options: list[tuple[str, str]]
+
+
 def commands() -> str:
     """Return the options of each command, from its parser."""
+    sections = list(_command_sections())
+    uses = Counter(option for section in sections for option in section.options)
+    shared = sorted(option for option, count in uses.items() if count >= SHARED_BY and option[0].startswith("`-"))
+    assert len(dict(shared)) == len(shared), "Two shared options have the same name."
+    parts = ["## Shared options", "Each command lists those that it accepts.", _table(("Option", "Meaning"), shared)]
+    for text, options in sections:
+        parts.append(text)
+        if own := [option for option in options if option not in shared]:
+            parts.append(_table(("Option", "Meaning"), own))
+        if names := [name.partition(" *")[0] for name, meaning in options if (name, meaning) in shared]:
+            parts.append(f"[Shared options](#shared-options): {', '.join(names)}.")
+    return "\n\n".join(parts)
+
+
+def _command_sections() -> Iterator[Section]:
     from django.core.management import load_command_class
     from django.core.management.base import BaseCommand
 
     common = {action.dest for action in BaseCommand().create_parser("manage.py", "any")._actions}
-    parts = []
     for name in sorted(_commands()):
         command = load_command_class("django_pgbus", name)
         home = type(command).__module__.rpartition(".")[2]
-        if home != name:
-            parts.append(f"## {name}\n\nAn alias of [{home}](#{home}), for projects where another app uses that name.")
-            continue
-        parser = command.create_parser("manage.py", name)
-        parts += _command(f"## {name}", parser, common)
-    return "\n\n".join(parts)
+        if home == name:
+            yield from _command(f"## {name}", command.create_parser("manage.py", name), common)
+        else:
+            text = f"## {name}\n\nAn alias of [{home}](#{home}), for projects where another app uses that name."
+            yield Section(text, [])
 
 
-def _command(heading: str, parser: ArgumentParser, common: set[str]) -> Iterator[str]:
+def _command(heading: str, parser: ArgumentParser, common: set[str]) -> Iterator[Section]:
     """Yield the section of a command, followed by a subsection for each of its subcommands."""
-    yield f"{heading}\n\n{parser.description}"
     groups = [action for action in parser._actions if isinstance(action, _SubParsersAction)]
-    if rows := [_option(action) for action in parser._actions if action.dest not in common and action not in groups]:
-        yield _table(("Option", "Meaning"), rows)
+    options = [_option(action) for action in parser._actions if action.dest not in common and action not in groups]
+    yield Section(f"{heading}\n\n{parser.description}", options)
     for group in groups:
         for name, subparser in group.choices.items():
             yield from _command(f"#{heading} {name}", subparser, common)
@@ -254,7 +275,7 @@ def mcp() -> str:
     """Return the description, arguments and result of every MCP tool, from the schemas that clients receive."""
     from django_pgbus.observability.mcp.tools import TOOLS
 
-    parts, kinds = [], {}
+    parts = []
     for tool in TOOLS.values():
         takes = tool.input_schema
         required = takes.get("required", [])
@@ -262,16 +283,12 @@ def mcp() -> str:
             (f"`{name}`", _json_type(given), _json_default(name, given, required), given["description"])
             for name, given in takes["properties"].items()
         ]
-        returns = tool.output_schema
-        for name, kind in returns.get("$defs", {}).items():
-            assert kinds.setdefault(name, kind) == kind, f"Two different schemas are named {name}."
         parts.append(
             f"## {tool.name}\n\n{tool.description}\n\n"
             + (_table(("Argument", "Type", "Default", "Meaning"), rows) if rows else "It takes no arguments.")
-            + f"\n\nReturns: {_fields(returns)}"
+            + f"\n\nReturns: {_fields(tool.output_schema)}"
         )
-    listed = [f"### {name}\n\n{_fields(kinds[name])}" for name in sorted(kinds)]
-    return "\n\n".join([*parts, "## Result types\n\nThe tools' results contain these types.", *listed])
+    return "\n\n".join(parts)
 
 
 def _json_default(name: str, given: dict[str, Any], required: list[str]) -> str:
@@ -280,8 +297,7 @@ def _json_default(name: str, given: dict[str, Any], required: list[str]) -> str:
 
 def _json_type(schema: dict[str, Any]) -> str:
     if found := schema.get("$ref"):
-        name = found.rpartition("/")[2]
-        return f"[{name}](#{name.lower()})"
+        return str(found.rpartition("/")[2])
     if options := schema.get("anyOf"):
         return " or ".join(_json_type(option) for option in options)
     if options := schema.get("enum"):
@@ -295,8 +311,6 @@ def _json_type(schema: dict[str, Any]) -> str:
 def _fields(schema: dict[str, Any]) -> str:
     """Return a schema's description and its fields."""
     meaning = " ".join(schema.get("description", "").split())
-    if "properties" not in schema:
-        return f"{meaning} {_json_type(schema)}.".strip()
     listed = ", ".join(f"`{name}` ({_json_type(inner)})" for name, inner in schema["properties"].items())
     return f"{meaning}\n\n{listed}.".strip()
 
@@ -578,6 +592,68 @@ def tables() -> str:
     return "\n\n".join(parts)
 
 
+# The name, table, event and purpose of each trigger. tests/docs/test_generated.py compares the first three with pg_trigger.
+TRIGGERS = [
+    (
+        "pgbus_take_transaction_id",
+        "pgbus_stream_<id>",
+        "BEFORE INSERT",
+        "Gives the transaction its id before an entry gets its position, so that "
+        "[no entry is skipped](../architecture/streams.md#five-facts). Each partition has it too.",
+    ),
+    (
+        "pgbus_check_features",
+        "pgbus_messages",
+        "BEFORE UPDATE OF worker",
+        "Parks a job if the worker that claims it lacks a [required feature](../architecture/index.md#required-features).",
+    ),
+    (
+        "pgbus_check_pauses",
+        "pgbus_messages",
+        "BEFORE UPDATE OF worker",
+        "Parks the job of a paused key if the worker that claims it cannot read overrides.",
+    ),
+    (
+        "pgbus_keep_ordered_slot",
+        "pgbus_semaphore_slots",
+        "BEFORE DELETE",
+        "Keeps an ordered job's slot until the job has ended or waits for a slot again, and while it halts its key.",
+    ),
+    (
+        "pgbus_check_order",
+        "pgbus_blocked_executions",
+        "AFTER DELETE",
+        "Marks a promoted ordered job's slot as `ordered` if the promotion has not, or raises an error if that "
+        "promotion has passed an earlier job.",
+    ),
+    (
+        "pgbus_keep_halting_letter",
+        "pgbus_dead_letters",
+        "BEFORE DELETE",
+        "Keeps retention from deleting a dead letter that halts its key.",
+    ),
+    (
+        "pgbus_end_concurrent_waits",
+        "pgbus_workflow_waits",
+        "AFTER DELETE OR UPDATE OF delivery",
+        "Deletes the job's rows in `pgbus_concurrent_waits`.",
+    ),
+    (
+        "pgbus_redirect_wait",
+        "pgbus_workflow_messages",
+        "BEFORE UPDATE OF checked",
+        "Leaves a message unchecked if a concurrent wait has its key, and makes the next sweep wake that job. It skips "
+        "expired messages and those with a tenant.",
+    ),
+]
+
+
+def triggers() -> str:
+    """Return the table of the triggers."""
+    rows = [(f"`{name}`", f"`{table}`", f"`{event}`", purpose) for name, table, event, purpose in TRIGGERS]
+    return f"## Triggers\n\n{_table(('Trigger', 'Table', 'When', 'What it does'), rows)}"
+
+
 def _index(index: Any) -> str:
     return f"`{index.name}`" + (f" ({', '.join(index.fields)})" if index.fields else "")
 
@@ -654,50 +730,12 @@ def _metric_table(declared: Iterable[Any]) -> str:
 # --- architecture -------------------------------------------------------------------------------------
 
 
-def lock_order() -> str:
-    """Return the lock order, from `postgres/locks.py`."""
-    from django_pgbus.postgres import LOCK_ORDER
-
-    rows = [(str(n), f"`{table}`", reason) for n, (table, reason) in enumerate(LOCK_ORDER.items(), 1)]
-    return _table(("#", "Table", "Reason for this position"), rows)
-
-
 def layers() -> str:
     """Return the layers, from the contract of import-linter in `pyproject.toml`."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
     contract = next(c for c in project["tool"]["importlinter"]["contracts"] if c["id"] == "layers")
     rows = [(", ".join(f"`{name.strip(' ()')}`" for name in re.split("[|:]", layer)),) for layer in contract["layers"]]
     return _table(("Layer (imports only from the rows below it)",), rows)
-
-
-def find_transitions() -> Iterator[tuple[str, str, str]]:
-    """
-    Yield the module, name and docstring of each function that changes the state of a job, a batch or a queue.
-
-    These are the public functions with a `Locks:` line in the modules that begin transactions, or call an operation that
-    does. Outside `jobs/`, they must lock one of JOB_TABLES. Sweeps have a table of their own.
-    """
-    for file in sorted(PACKAGE.rglob("*.py"), key=lambda file: (file.parent.name != "jobs", file)):
-        source = file.read_text(encoding="utf-8")
-        begins = re.search(r"\b(retrying|atomically|all_or_each|transition_for|operations\.\w+)\(", source)
-        creates = file == PACKAGE / "tasks" / "create.py"  # It leaves the transaction to jobs/inserting.py.
-        if file.name == "sweeps.py" or not (begins or creates):
-            continue
-        for node in ast.parse(source).body:
-            if isinstance(node, ast.FunctionDef) and not node.name.startswith("_"):
-                text = " ".join((ast.get_docstring(node) or "").split())
-                locks = LOCKS.search(text)
-                if locks and (file.parent == PACKAGE / "jobs" or JOB_TABLES.search(locks[1])):
-                    yield ".".join(file.relative_to(PACKAGE).with_suffix("").parts), node.name, text
-
-
-def transitions() -> str:
-    """Return the transitions, with the locks that they take."""
-    rows = [
-        (f"`{module}.{name}`", _first_sentence(text), LOCKS.findall(text)[0])
-        for module, name, text in find_transitions()
-    ]
-    return _table(("Function", "What it does", "Locks"), rows)
 
 
 # --- helpers ------------------------------------------------------------------------------------------
@@ -731,10 +769,6 @@ def _docstring(file: Path) -> str:
 
 def _first_paragraph(text: str | None) -> str:
     return " ".join((text or "").strip().split("\n\n")[0].split())
-
-
-def _first_sentence(text: str) -> str:
-    return text.split(" Locks:")[0].split(". ")[0].rstrip(".") + "."
 
 
 def _table(head: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:
@@ -776,7 +810,10 @@ MCP_INTRO = """# MCP tools
 
 [The guide](../guides/mcp.md) explains how to connect to the MCP server and which data it exposes. Every tool is read-only
 and safe to repeat. Timestamps are in UTC, and fields that end in `_seconds` are in seconds. A tool returns an error message
-if an argument is invalid, an id is unknown or the database is unavailable."""
+if an argument is invalid, an id is unknown or the database is unavailable.
+
+Types with capitalised names are described in the tool's `outputSchema`, which clients receive from `tools/list`. The most
+common is Count, whose `number` is only a lower bound if its `more` is true."""
 
 TABLES_INTRO = """# Tables
 
@@ -908,11 +945,9 @@ PAGES: dict[str, tuple[str, Callable[[], str]]] = {
     "reference/metrics.md": ("django_pgbus/observability", lambda: f"{METRICS_INTRO}\n\n{metrics()}"),
     "reference/checks.md": ("django_pgbus/checks.py", lambda: f"{CHECKS_INTRO}\n\n{checks()}"),
     "reference/mcp.md": ("django_pgbus/observability/mcp/tools", lambda: f"{MCP_INTRO}\n\n{mcp()}"),
-    "reference/tables.md": ("the models", lambda: f"{TABLES_INTRO}\n\n{tables()}"),
+    "reference/tables.md": ("the models", lambda: f"{TABLES_INTRO}\n\n{tables()}\n\n{triggers()}"),
     "reference/patches.md": ("django_pgbus/patches.py", lambda: f"{PATCHES_INTRO}\n\n{patches()}"),
-    "architecture/_lock_order.md": ("django_pgbus/postgres/locks.py", lock_order),
     "architecture/_layers.md": ("pyproject.toml", layers),
-    "architecture/_transitions.md": ("django_pgbus/", transitions),
 }
 
 

@@ -66,6 +66,11 @@ def test_every_tool_is_listed_and_answers(places: Places, tmp_path: Path, mode: 
             async with Client(stdio_client(server(), errlog=errors), mode=mode) as client:
                 listed = (await client.list_tools()).tools
                 assert [tool.name for tool in listed] == list(TOOLS)
+                # The reference leaves it to these schemas to describe the types in a result.
+                assert [tool.output_schema for tool in listed] == [tool.output_schema for tool in TOOLS.values()]
+                kinds = [kind for tool in listed for kind in (tool.output_schema or {}).get("$defs", {}).values()]
+                assert kinds
+                assert [kind["title"] for kind in kinds if not kind.get("description")] == []
                 assert all(tool.annotations and tool.annotations.read_only_hint for tool in listed)
                 return {name: await client.call_tool(name, given) for name, given in questions(places).items()}
 
