@@ -162,6 +162,27 @@ def test_the_compiled_catalog_matches_its_source(language: str) -> None:
             assert compiled.gettext(entry.msgid) == entry.msgstr, entry.msgid
 
 
+def test_each_text_that_makemessages_skips_has_a_counted_entry() -> None:
+    sources = "".join(path.read_text(encoding="utf-8") for path in PACKAGE.rglob("*.py"))
+    skipped = set(re.findall(r'\bsingular(?:_lazy)?\(\s*"([^"]+)"', sources))
+    assert skipped
+    assert skipped <= {entry.msgid for entry in catalog("de") if entry.msgid_plural and not entry.msgctxt}
+
+
+@pytest.mark.django_db
+def test_a_project_rewords_a_counted_label_with_one_entry(tmp_path: Path, admin_client: Client, settings: Any) -> None:
+    own = polib.POFile()
+    own.metadata = catalog("de").metadata
+    own.append(polib.POEntry(msgid="dead letter", msgid_plural="dead letters", msgstr_plural={0: "Panne", 1: "Pannen"}))
+    folder = tmp_path / "de" / "LC_MESSAGES"
+    folder.mkdir(parents=True)
+    own.save_as_mofile(str(folder / "django.mo"))
+    settings.LOCALE_PATHS = [tmp_path]
+    with translation.override("de"):
+        page = admin_client.get(reverse("admin:app_list", args=["pgbus"]), follow=True)
+    assert "Pannen" in page.content.decode()
+
+
 def test_django_finds_the_catalogs() -> None:
     names = {}
     for language in ("en", "de", "fr", "fr-ca"):

@@ -17,7 +17,8 @@ from uuid import UUID
 from django.contrib.admin.utils import quote
 from django.db.models import Model
 from django.http import HttpRequest
-from django.utils.translation import gettext, ngettext, npgettext
+from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext as singular
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
@@ -235,16 +236,11 @@ class EventsAdmin(ObjectActionAdmin, EventsEntry):
         card = partial(self.card, request, kind="events")
         total = sum((one.number for one in counters.skipped), Count(0))
         return [
-            card(npgettext("count", "ready", "ready", counts.ready.number), counts.ready, Message, state="ready"),
-            card(
-                npgettext("count", "running", "running", counts.running.number),
-                counts.running,
-                Message,
-                state="running",
-            ),
-            card(npgettext("count", "delayed", "delayed", counts.delayed.number), counts.delayed, Delayed),
+            card(ngettext("ready", "ready", counts.ready.number), counts.ready, Message, state="ready"),
+            card(ngettext("running", "running", counts.running.number), counts.running, Message, state="running"),
+            card(ngettext("delayed", "delayed", counts.delayed.number), counts.delayed, Delayed),
             {
-                **card(npgettext("count", "dead letter", "dead letters", counts.dead.number), counts.dead, DeadLetter),
+                **card(ngettext("dead letter", "dead letters", counts.dead.number), counts.dead, DeadLetter),
                 "alarm": bool(counts.dead),
             },
             {
@@ -260,7 +256,7 @@ class EventsAdmin(ObjectActionAdmin, EventsEntry):
                 outcome="succeeded",
             ),
             {
-                "label": npgettext("count", "skipped", "skipped", total.number),
+                "label": ngettext("skipped", "skipped", total.number),
                 "number": formatting.count(total),
                 "url": "#skipped" if total else "",
             },
@@ -279,7 +275,7 @@ class EventsAdmin(ObjectActionAdmin, EventsEntry):
         if claim.completed_at is not None:
             kind, state = "ready", gettext("completed %(time)s")
         elif claim.silent:
-            kind, state = "lost", gettext("unresponsive since %(time)s")
+            kind, state = "lost", singular("unresponsive since %(time)s")
         elif claim.leased_until is None or claim.leased_until < now.pauses.now:
             # The worker has not renewed its lease on the event in time, but it is not yet reported as unresponsive: after
             # PostgreSQL restarts, workers get one lease period to renew their leases.

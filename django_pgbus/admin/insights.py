@@ -13,8 +13,9 @@ from urllib.parse import urlencode
 from django.http import HttpRequest
 from django.utils.formats import date_format
 from django.utils.timezone import is_aware, localtime
-from django.utils.translation import gettext, ngettext, npgettext
+from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
+from django.utils.translation import gettext_lazy as singular_lazy
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import SinglePageAdmin
@@ -124,7 +125,7 @@ def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
         "note": gettext("%(number)s per minute") % per_minute,
     }
     yield {
-        "label": _("failed"),
+        "label": singular_lazy("failed"),
         "number": formatting.percent(runs.failure_rate) if runs.number else formatting.EMPTY_VALUE,
         "note": gettext("%(failed)s to be retried, %(dead)s permanently")
         % {"failed": formatting.number(runs.failed), "dead": formatting.number(runs.dead)},
@@ -138,9 +139,9 @@ def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
             "note": quantiles % params if runs.number else "",
         }
     other_outcomes = (
-        (npgettext("count", "snoozed", "snoozed", runs.snoozed), runs.snoozed),
-        (npgettext("count", "superseded", "superseded", runs.superseded), runs.superseded),
-        (npgettext("count", "handed back", "handed back", runs.handed_back), runs.handed_back),
+        (ngettext("snoozed", "snoozed", runs.snoozed), runs.snoozed),
+        (ngettext("superseded", "superseded", runs.superseded), runs.superseded),
+        (ngettext("handed back", "handed back", runs.handed_back), runs.handed_back),
     )
     for ended, number in other_outcomes:
         if number:
@@ -176,7 +177,7 @@ def _row(runs: Runs, filters: InsightFilters, by: str, errors_url: str) -> dict[
 def _charts(points: Sequence[Point], window: Window) -> list[dict[str, Any]]:
     times = [point.at for point in points]
     ran = [
-        Series(kind="good", label=_("succeeded"), values=[point.succeeded for point in points]),
+        Series(kind="good", label=singular_lazy("succeeded"), values=[point.succeeded for point in points]),
         Series(kind="wait", label=_("failed, with a retry"), values=[point.failed for point in points]),
         Series(kind="bad", label=_("dead letters"), values=[point.dead for point in points]),
     ]

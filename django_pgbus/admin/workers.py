@@ -7,6 +7,7 @@ from typing import Any, Final
 from django.http import HttpRequest
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
+from django.utils.translation import gettext_lazy as singular_lazy
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import SinglePageAdmin
@@ -23,7 +24,7 @@ HEALTH_LABELS: Final[dict[Health, tuple[str, Text, Text]]] = {
     Health.BEATING: ("ready", _("healthy"), ""),
     Health.DRAINING: ("waiting", _("stopping"), _("finishing its running jobs and taking no new ones")),
     Health.DEAF: ("waiting", _("polling only"), _("not receiving notifications, so new jobs may start later")),
-    Health.SILENT: ("lost", _("unresponsive"), ""),
+    Health.SILENT: ("lost", singular_lazy("unresponsive"), ""),
 }
 RECOVERY_TEXTS: Final[dict[Recovery, Text]] = {
     "no_jobs": _("since %(time)s; it holds no jobs"),

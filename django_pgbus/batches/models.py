@@ -5,6 +5,7 @@ from __future__ import annotations
 from django.db import models
 from django.db.models import Q
 from django.utils.translation import gettext_lazy as _
+from django.utils.translation import gettext_lazy as singular_lazy
 
 from django_pgbus.queues.models import ClockTimestamp, JsonDocument, NextId
 
@@ -22,8 +23,8 @@ class Batch(models.Model):
     # `total`, `succeeded` and `failed` count the batch's jobs, but lag behind: changes are first inserted as `BatchCount`
     # rows and merged into this row later. Add the batch's `BatchCount` rows to get the current counts.
     total = models.BigIntegerField(_("members"), db_default=0)
-    succeeded = models.BigIntegerField(_("succeeded"), db_default=0)
-    failed = models.BigIntegerField(_("failed"), db_default=0)
+    succeeded = models.BigIntegerField(singular_lazy("succeeded"), db_default=0)
+    failed = models.BigIntegerField(singular_lazy("failed"), db_default=0)
     created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
     finished_at = models.DateTimeField(_("finished at"), null=True)
 

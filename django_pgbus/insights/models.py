@@ -8,6 +8,7 @@ from django.contrib.postgres.fields import ArrayField
 from django.core.checks import CheckMessage
 from django.db import models
 from django.utils.translation import gettext_lazy as _
+from django.utils.translation import gettext_lazy as singular_lazy
 
 
 class HistogramField(ArrayField):  # type: ignore[type-arg, unused-ignore]  # generic only in some django-stubs versions
@@ -46,12 +47,12 @@ class RunCount(models.Model):
     queue = models.CharField(_("queue"), max_length=200)
     task = models.TextField(_("task"))
     event = models.BooleanField(_("is an event handler"), db_default=False)
-    succeeded = models.BigIntegerField(_("succeeded"), db_default=0)
-    failed = models.BigIntegerField(_("failed"), db_default=0)
+    succeeded = models.BigIntegerField(singular_lazy("succeeded"), db_default=0)
+    failed = models.BigIntegerField(singular_lazy("failed"), db_default=0)
     dead = models.BigIntegerField(_("dead-lettered"), db_default=0)
-    snoozed = models.BigIntegerField(_("snoozed"), db_default=0)
-    superseded = models.BigIntegerField(_("superseded"), db_default=0)
-    handed_back = models.BigIntegerField(_("handed back"), db_default=0)
+    snoozed = models.BigIntegerField(singular_lazy("snoozed"), db_default=0)
+    superseded = models.BigIntegerField(singular_lazy("superseded"), db_default=0)
+    handed_back = models.BigIntegerField(singular_lazy("handed back"), db_default=0)
     run_seconds = models.FloatField(_("total run time in seconds"), db_default=0.0)
     wait_seconds = models.FloatField(_("total wait time in seconds"), db_default=0.0)
     longest = models.FloatField(_("longest run time in seconds"), db_default=0.0)

@@ -9,6 +9,7 @@ from django.db.models import F, Func, Q, Value
 from django.db.models.functions import Cast, Collate, Length, StrIndex
 from django.db.models.lookups import GreaterThan
 from django.utils.translation import gettext_lazy as _
+from django.utils.translation import gettext_lazy as singular_lazy
 
 
 class JsonDocument(models.TextField[Any, Any] if TYPE_CHECKING else models.TextField):  # type: ignore[misc]
@@ -138,7 +139,7 @@ class Message(Work):
     # wait.
     ready_at = models.DateTimeField(_("ready since"), db_default=ClockTimestamp())
     claimed_at = models.DateTimeField(_("claimed at"), null=True)
-    worker = models.UUIDField(_("worker"), null=True)
+    worker = models.UUIDField(singular_lazy("worker"), null=True)
     # Where a long job is. It may be left from an earlier claim, so read it through `queues/stacks.py`.
     stack = models.JSONField(null=True, editable=False)
 
@@ -172,7 +173,7 @@ class Delayed(Work):
     class Reason(models.TextChoices):
         SCHEDULED = "scheduled", _("scheduled")
         RETRY = "retry", _("waiting for its next attempt")
-        SNOOZED = "snoozed", _("snoozed")
+        SNOOZED = "snoozed", singular_lazy("snoozed")
         OWNED = "owned", _("an earlier delivery may still be running")
         DEBOUNCED = "debounced", _("debounced")
 
@@ -204,9 +205,9 @@ class Archived(Work):
     """A finished job: it succeeded, was discarded, or was skipped because another job handles the same event."""
 
     class Outcome(models.TextChoices):
-        SUCCEEDED = "succeeded", _("succeeded")
+        SUCCEEDED = "succeeded", singular_lazy("succeeded")
         DISCARDED = "discarded", _("discarded")
-        SKIPPED = "skipped", _("skipped")
+        SKIPPED = "skipped", singular_lazy("skipped")
 
     outcome = models.CharField(_("outcome"), max_length=20, choices=Outcome)
     result = JsonDocument(_("result"), null=True)
@@ -214,7 +215,7 @@ class Archived(Work):
     # bare JSON value, with no room for metadata.
     result_types = JsonDocument(_("result types"), null=True)
     note = models.TextField(_("note"), db_default="")
-    worker = models.UUIDField(_("worker"), null=True)
+    worker = models.UUIDField(singular_lazy("worker"), null=True)
     started_at = models.DateTimeField(_("started at"), null=True)
     finished_at = models.DateTimeField(_("finished at"), db_default=ClockTimestamp())
 
@@ -263,7 +264,7 @@ class BlockedExecution(Work):
 
     class Meta:
         db_table = "pgbus_blocked_executions"
-        verbose_name = _("parked job")
+        verbose_name = singular_lazy("parked job")
         verbose_name_plural = _("parked jobs")
         default_permissions = ("view",)
         indexes = [
@@ -338,13 +339,13 @@ class DeadLetter(Work):
         GAVE_UP = "gave_up", _("failed without further retries")
 
     reason = models.CharField(_("reason"), max_length=20, choices=Reason)
-    worker = models.UUIDField(_("worker"), null=True)
+    worker = models.UUIDField(singular_lazy("worker"), null=True)
     started_at = models.DateTimeField(_("started at"), null=True)
     died_at = models.DateTimeField(_("failed at"), db_default=ClockTimestamp())
 
     class Meta:
         db_table = "pgbus_dead_letters"
-        verbose_name = _("dead letter")
+        verbose_name = singular_lazy("dead letter")
         verbose_name_plural = _("dead letters")
         default_permissions = ("view",)
         permissions = [

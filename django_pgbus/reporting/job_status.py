@@ -17,6 +17,7 @@ from uuid import UUID
 
 from django.utils.functional import Promise
 from django.utils.translation import gettext_lazy as _
+from django.utils.translation import gettext_lazy as singular_lazy
 
 from django_pgbus.conf import get_settings
 from django_pgbus.jobs.constraints import kinds, readable, texts_for
@@ -175,8 +176,8 @@ TASK_NOT_FOUND: Final = _(
 # These tables map what a job waits for to the label and the reason of its status.
 DELAYS: Final[dict[str, tuple[Text, Text]]] = {
     "scheduled": (_("scheduled"), _("The job is scheduled for a later time.")),
-    "retry": (_("retrying"), _("The last attempt failed. The job will be retried when it is due.")),
-    "snoozed": (_("snoozed"), _("The job asked to run later. Snoozing does not count as an attempt.")),
+    "retry": (singular_lazy("retrying"), _("The last attempt failed. The job will be retried when it is due.")),
+    "snoozed": (singular_lazy("snoozed"), _("The job asked to run later. Snoozing does not count as an attempt.")),
     "owned": (
         _("waiting for an earlier delivery"),
         _(
@@ -202,10 +203,10 @@ WORKFLOW_WAITS: Final[dict[str, tuple[Text, Text]]] = {
 }
 
 FINISHED_LABELS: Final[dict[str, tuple[StatusKind, Text]]] = {
-    "succeeded": (StatusKind.READY, _("succeeded")),
+    "succeeded": (StatusKind.READY, singular_lazy("succeeded")),
     # A job skipped as a duplicate is shown like a success: the event that it delivers was handled by another job or an
     # earlier run.
-    "skipped": (StatusKind.READY, _("skipped")),
+    "skipped": (StatusKind.READY, singular_lazy("skipped")),
     "discarded": (StatusKind.WAITING, _("discarded")),
     "dead": (StatusKind.LOST, _("dead")),
 }
@@ -273,7 +274,9 @@ def describe_queued(job: Any, now: SystemSnapshot) -> DisplayStatus:
             kind=StatusKind.WAITING, state=_("no worker"), reason=unserved, command=runworker_command(job.queue, now)
         )
     return DisplayStatus(
-        kind=StatusKind.READY, state=_("ready"), reason=RERUN_IN_ISOLATION if job.suspect else WAITING_FOR_WORKER
+        kind=StatusKind.READY,
+        state=singular_lazy("ready"),
+        reason=RERUN_IN_ISOLATION if job.suspect else WAITING_FOR_WORKER,
     )
 
 
@@ -284,7 +287,9 @@ def describe_running(job: Any, now: SystemSnapshot) -> DisplayStatus:
         if job.discard_requested:
             return DisplayStatus(kind=StatusKind.RUNNING, state=_("discarding"), reason=DISCARD_REQUESTED % names)
         return DisplayStatus(
-            kind=StatusKind.RUNNING, state=_("running"), reason=_("The job is running on worker %(worker)s.") % names
+            kind=StatusKind.RUNNING,
+            state=singular_lazy("running"),
+            reason=_("The job is running on worker %(worker)s.") % names,
         )
     reason, command = LEASE_EXPIRED, ""
     if job.discard_requested:

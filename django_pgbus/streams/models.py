@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from django.db import models
 from django.utils.translation import gettext_lazy as _
+from django.utils.translation import gettext_lazy as singular_lazy
 
 from django_pgbus.queues.models import ClockTimestamp, JsonDocument
 
@@ -137,7 +138,7 @@ class RangeLease(models.Model):
     group = models.ForeignKey(ConsumerGroup, models.CASCADE, related_name="leases")
     low = models.BigIntegerField(_("after position"))
     high = models.BigIntegerField(_("up to position"))
-    worker = models.UUIDField(_("worker"))
+    worker = models.UUIDField(singular_lazy("worker"))
     until = models.DateTimeField(_("leased until"))
     reclaims = models.IntegerField(_("times reclaimed"), db_default=0)
     claimed_at = models.DateTimeField(_("claimed at"), db_default=ClockTimestamp())
@@ -175,9 +176,9 @@ class EntryException(models.Model):
     """A stream entry that is retried separately, because it failed or must wait for an earlier entry with the same key."""
 
     class Status(models.TextChoices):
-        READY = "ready", _("waiting")
-        RUNNING = "running", _("running")
-        DEAD = "dead", _("dead letter")
+        READY = "ready", singular_lazy("waiting")
+        RUNNING = "running", singular_lazy("running")
+        DEAD = "dead", singular_lazy("dead letter")
 
     id = models.BigAutoField(primary_key=True)
     group = models.ForeignKey(ConsumerGroup, models.CASCADE, db_index=False, related_name="exceptions")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from django.db import models
 from django.utils.translation import gettext_lazy as _
+from django.utils.translation import gettext_lazy as singular_lazy
 
 from django_pgbus.queues.models import ClockTimestamp
 
@@ -32,7 +33,7 @@ class Worker(models.Model):
 
     class Meta:
         db_table = "pgbus_workers"
-        verbose_name = _("worker")
+        verbose_name = singular_lazy("worker")
         verbose_name_plural = _("workers")
         default_permissions = ("view",)
 

@@ -20,6 +20,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
+from django.utils.translation import gettext_lazy as singular_lazy
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import timestamp_field
@@ -180,7 +181,7 @@ class BaseJobAdmin(EventCopiesAdmin, ByHandAdmin):
             text = formatting.printable("\n".join(lines), formatting.MAX_CHARACTERS)
         return format_html("<pre>{}</pre>", text or self.get_empty_value_display())
 
-    @admin.display(description=_("worker"))
+    @admin.display(description=singular_lazy("worker"))
     def worker_name(self, obj: Any) -> str:
         """Return a link to the worker, or its id if the worker's row has been deleted."""
         return _worker_link(obj, obj.worker) if obj.worker else self.get_empty_value_display()

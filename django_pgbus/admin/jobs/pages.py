@@ -12,6 +12,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.translation import gettext, ngettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
+from django.utils.translation import gettext_lazy as singular_lazy
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import timestamp_field
@@ -87,7 +88,7 @@ class MessageAdmin(AllJobsAdmin, MessageEntry):
         """Return when the job became ready."""
         return job_labels.since(obj.ready_at, obj.situation.pauses.now)
 
-    @admin.display(description=_("worker"))
+    @admin.display(description=singular_lazy("worker"))
     def worker_now(self, obj: Any) -> str:
         """Return the worker that currently holds the job."""
         return self.worker_name(obj) if obj.leased_until else self.get_empty_value_display()

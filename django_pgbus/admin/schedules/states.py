@@ -14,7 +14,9 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.text import capfirst
 from django.utils.translation import gettext, pgettext_lazy
+from django.utils.translation import gettext as singular
 from django.utils.translation import gettext_lazy as _
+from django.utils.translation import gettext_lazy as singular_lazy
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
@@ -87,14 +89,14 @@ SKIP_REASONS: Final = {
 }
 # The label of each state of a job, and the CSS class that colours it.
 JOB_STATES: Final = {
-    "ready": (_("ready"), "running"),
-    "running": (_("running"), "running"),
-    "delayed": (_("delayed"), "planned"),
-    "parked": (_("parked"), "waiting"),
-    "succeeded": (_("succeeded"), "ready"),
-    "skipped": (_("skipped"), "stopped"),
+    "ready": (singular_lazy("ready"), "running"),
+    "running": (singular_lazy("running"), "running"),
+    "delayed": (singular_lazy("delayed"), "planned"),
+    "parked": (singular_lazy("parked"), "waiting"),
+    "succeeded": (singular_lazy("succeeded"), "ready"),
+    "skipped": (singular_lazy("skipped"), "stopped"),
     "discarded": (_("discarded"), "stopped"),
-    "dead": (_("dead letter"), "lost"),
+    "dead": (singular_lazy("dead letter"), "lost"),
 }
 
 
@@ -131,5 +133,5 @@ def last_outcome(schedule: Schedule, jobs: JobLinks) -> SafeString | str:
         return format_html(template, "lost", gettext("error"), formatting.error_summary("", schedule.error))
     skips = read_skips(schedule.skips)
     if skips and skips[0].after_job_id == schedule.last_job_id:
-        return format_html(template, "waiting", gettext("skipped"), skip_reason(skips[0]))
+        return format_html(template, "waiting", singular("skipped"), skip_reason(skips[0]))
     return jobs.shown(schedule.last_job_id)

@@ -13,8 +13,9 @@ from urllib.parse import urlencode
 from django.contrib.admin.utils import unquote
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
-from django.utils.translation import gettext, ngettext, npgettext, pgettext
+from django.utils.translation import gettext, ngettext, pgettext
 from django.utils.translation import gettext_lazy as _
+from django.utils.translation import gettext_lazy as singular_lazy
 
 from django_pgbus.actions.base import Action
 from django_pgbus.admin.common import formatting
@@ -58,9 +59,9 @@ FAILED_PER_PAGE: Final = 20
 MAX_ERRORS_NAMED: Final = 10  # besides those of the entries on the page
 WAITING_PREVIEWED: Final = 3  # The waiting entries that follow the failed ones. The rest begin a new page.
 ENTRY_LABELS: Final[dict[str, tuple[StatusKind, Text]]] = {
-    "dead": (StatusKind.LOST, _("dead letter")),
-    "running": (StatusKind.RUNNING, _("running")),
-    "ready": (StatusKind.WAITING, _("retrying")),
+    "dead": (StatusKind.LOST, singular_lazy("dead letter")),
+    "running": (StatusKind.RUNNING, singular_lazy("running")),
+    "ready": (StatusKind.WAITING, singular_lazy("retrying")),
 }
 
 
@@ -461,13 +462,13 @@ def _cards(stream: StreamState, retrying: Mapping[int, Count]) -> list[dict[str,
             "note": "" if waited is None else gettext("oldest has waited %(age)s") % {"age": formatting.age(waited)},
         },
         {
-            "label": _("retrying"),
+            "label": singular_lazy("retrying"),
             "number": formatting.count(failed),
             "note": _waiting_note(waiting),
             "url": _failed_url(None, Section.RETRYING) if failed or waiting else "",
         },
         {
-            "label": npgettext("count", "dead letter", "dead letters", stream.dead.number),
+            "label": ngettext("dead letter", "dead letters", stream.dead.number),
             "number": formatting.count(stream.dead),
             "url": _failed_url(None) if stream.dead else "",
             "alarm": bool(stream.dead),
@@ -492,7 +493,7 @@ def _summary(entry: FailedEntrySummary, behind: Count | None) -> dict[str, Any]:
     if entry.snoozed:
         state = pgettext("stream entry", "snoozed")
     elif entry.status == "ready" and not entry.attempts and not entry.failed_at:
-        state = _("waiting") if entry.key is None else _("waiting for an earlier entry with the same key")
+        state = singular_lazy("waiting") if entry.key is None else _("waiting for an earlier entry with the same key")
     return {
         "kind": kind.value,
         "state": state,
