@@ -623,8 +623,8 @@ TRIGGERS = [
         "pgbus_check_order",
         "pgbus_blocked_executions",
         "AFTER DELETE",
-        "Marks a promoted ordered job's slot as `ordered` if the promotion has not, or raises an error if that "
-        "promotion has passed an earlier job.",
+        "Checks a promotion that has ignored a key's order. It raises an error if the job has overtaken an earlier "
+        "one, and otherwise marks its slot as `ordered`.",
     ),
     (
         "pgbus_keep_halting_letter",
