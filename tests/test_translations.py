@@ -9,7 +9,6 @@ import subprocess
 import sys
 from collections import Counter
 from datetime import datetime
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -152,9 +151,9 @@ def test_the_compiled_catalog_matches_its_source(language: str) -> None:
         compiled = gettext.GNUTranslations(file)
     written = catalog(language)
     for entry in written:
+        assert not (entry.msgctxt and entry.msgid_plural), "npgettext is not looked up here yet"
         if entry.msgid_plural:
-            translate = partial(compiled.npgettext, entry.msgctxt) if entry.msgctxt else compiled.ngettext
-            numbers = [translate(entry.msgid, entry.msgid_plural, number) for number in (1, 2)]
+            numbers = [compiled.ngettext(entry.msgid, entry.msgid_plural, number) for number in (1, 2)]
             assert numbers == [entry.msgstr_plural[0], entry.msgstr_plural[1]], entry.msgid
         elif entry.msgctxt:
             assert compiled.pgettext(entry.msgctxt, entry.msgid) == entry.msgstr

@@ -17,7 +17,7 @@ def find_transitions() -> Iterator[tuple[str, str, str]]:
     These are the public functions with a `Locks:` line in the modules that begin transactions, or call an operation that
     does. Outside `jobs/`, they must lock one of JOB_TABLES. Sweeps have a test of their own.
     """
-    for file in sorted(PACKAGE.rglob("*.py"), key=lambda file: (file.parent.name != "jobs", file)):
+    for file in sorted(PACKAGE.rglob("*.py")):
         source = file.read_text(encoding="utf-8")
         begins = re.search(r"\b(retrying|atomically|all_or_each|transition_for|operations\.\w+)\(", source)
         creates = file == PACKAGE / "tasks" / "create.py"  # It leaves the transaction to jobs/inserting.py.
