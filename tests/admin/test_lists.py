@@ -14,6 +14,7 @@ from django.urls import reverse
 from django.utils.html import strip_tags
 
 from django_pgbus.admin.common import limits
+from django_pgbus.postgres.sql import ESTIMATE
 from django_pgbus.reporting import job_status
 from tests.admin.conftest import Login, Places
 from tests.admin.job_lists import found, listed, states
@@ -244,7 +245,7 @@ def test_beyond_the_limit_counts_are_estimated_and_paging_stops(
     # What the planner believes, if autovacuum has just counted what another test left for a moment.
     assert listing.shown == "120+" or listing.shown.startswith("about ")
     assert listing.paginator.num_pages == 3
-    monkeypatch.setattr(limits.ESTIMATE.__class__, "row", lambda self, **_: type("Row", (), {"number": 1_234_567.0}))
+    monkeypatch.setattr(ESTIMATE.__class__, "row", lambda self, **_: type("Row", (), {"number": 1_234_567.0}))
     paginator = limits.BoundedPaginator(listing.root_queryset, 50)
     assert paginator.shown == "about 1,230,000"
 

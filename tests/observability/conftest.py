@@ -11,7 +11,8 @@ from django.db import transaction
 from django.test import Client
 from django.utils import translation
 
-from django_pgbus.observability.mcp.server import READ_ONLY_SESSION, STATEMENT_TIMEOUT_MS
+from django_pgbus.observability.mcp.server import STATEMENT_TIMEOUT_MS
+from django_pgbus.observability.sql import READ_ONLY_SESSION
 from tests.admin.conftest import login as login
 from tests.observability.reading import TOKEN
 

@@ -13,12 +13,17 @@ from typing import Any
 from django.db import connection, connections, transaction
 from django.db.models import Sum
 
-from django_pgbus.postgres.own_connection import BASE_SETTINGS, PIN_PLANS, own_connection, prepare_statements
+from django_pgbus.postgres.own_connection import (
+    ASYNC_COMMIT,
+    BASE_SETTINGS,
+    PIN_PLANS,
+    own_connection,
+    prepare_statements,
+)
 from django_pgbus.streams import groups, partitions, range_sql
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.fence import Fence, check_session
-from django_pgbus.streams.consuming.loop import ASYNC_COMMIT
 from tools.benchmarks.payload import ARGUMENTS
 from tools.benchmarks.project import driver
 from tools.benchmarks.project.followed.models import Account
