@@ -126,7 +126,7 @@ def cause_each_situation() -> None:
     override("rate_even", 0)
     _send(Variant("sync", "", "", "rate_even"), "succeed")
     _take_down("service-0")
-    _send(GUARDED, "rejected", *["succeed"] * 6)
+    rejected, *_ = _send(GUARDED, "rejected", *["succeed"] * 6)
 
     until(lambda: execute(REFUSED_WHILE_OPEN))
     until(lambda: execute("SELECT 1 FROM pgbus_dead_letters WHERE id = %s", dying))
@@ -135,6 +135,8 @@ def cause_each_situation() -> None:
     override("limit-overridden-0-0", HIGHEST_OVERRIDE)
     until(lambda: execute("SELECT 1 FROM chaos_grants WHERE held = %s", HIGHEST_OVERRIDE))
     restore()
+    # Otherwise a producer could cancel this job before its last attempt.
+    until(lambda: execute("SELECT 1 FROM pgbus_dead_letters WHERE id = %s", rejected))
 
 
 def _take_down(service: str) -> None:
