@@ -29,6 +29,7 @@ OVERRIDDEN: Final = """
     WHERE value IS NOT NULL
     ORDER BY key
 """
+DEAD_LETTER: Final = "SELECT 1 FROM pgbus_dead_letters WHERE id = %s"
 REFUSED_WHILE_OPEN: Final = """
     SELECT 1
     FROM chaos_runs
@@ -129,14 +130,14 @@ def cause_each_situation() -> None:
     rejected, *_ = _send(GUARDED, "rejected", *["succeed"] * 6)
 
     until(lambda: execute(REFUSED_WHILE_OPEN))
-    until(lambda: execute("SELECT 1 FROM pgbus_dead_letters WHERE id = %s", dying))
+    until(lambda: execute(DEAD_LETTER, dying))
     time.sleep(1.0)  # A job that ignored the halt or a pause would start now.
     act_on_dead_letter(dying, "retry")
     override("limit-overridden-0-0", HIGHEST_OVERRIDE)
     until(lambda: execute("SELECT 1 FROM chaos_grants WHERE held = %s", HIGHEST_OVERRIDE))
     restore()
     # Otherwise a producer could cancel this job before its last attempt.
-    until(lambda: execute("SELECT 1 FROM pgbus_dead_letters WHERE id = %s", rejected))
+    until(lambda: execute(DEAD_LETTER, rejected))
 
 
 def _take_down(service: str) -> None:
