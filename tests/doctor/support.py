@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from django.db import connection
 
 from django_pgbus.doctor import checklist as doctor
 from django_pgbus.doctor import project
@@ -15,17 +14,11 @@ from tests.schedules.rows import no_schedules_in_code
 from tests.support.factories import ElectionFactory, IdleWorkerFactory
 from tests.support.following import empty_registries
 from tests.support.sessions import execute
+from tests.support.table_statistics import flush_statistics
 from tests.tiers import by_depth
 
 # The test server turns these durability settings off. Separate tests cover the findings about them.
 OF_THE_TESTS = {"fsync", "full_page_writes", "synchronous_commit"}
-
-
-def flush_statistics() -> None:
-    """Publish this session's row counts. PostgreSQL delays them, and would add them to what a later VACUUM has found."""
-    if connection.pg_version >= 150000:
-        execute("SELECT pg_stat_force_next_flush()")
-        execute("SELECT 1")
 
 
 @pytest.fixture

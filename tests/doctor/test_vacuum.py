@@ -7,9 +7,10 @@ from django.db import connection
 
 from django_pgbus.doctor import vacuum
 from django_pgbus.plugins.findings import Grade
-from tests.doctor.support import complaint, complaints, flush_statistics
+from tests.doctor.support import complaint, complaints
 from tests.doctor.support import healthy as healthy
 from tests.support.sessions import execute, sessions
+from tests.support.table_statistics import flush_statistics
 
 pytestmark = [
     pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions"),
