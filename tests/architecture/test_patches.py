@@ -151,8 +151,10 @@ def test_datadogs_plugin_is_not_loaded():
     assert "ddtrace" not in sys.modules
 
 
-def test_a_thread_that_no_patch_tracks_counts_only_if_it_started_during_the_job(settings):
+def test_a_thread_that_no_patch_tracks_counts_only_if_it_started_during_the_job(settings, monkeypatch):
     """A workflow's replay must wait for a step in such a thread, but not for a monitoring agent's thread."""
+    # Free-threaded Python sets this flag by default, and the package then refuses the setting.
+    monkeypatch.setattr("django_pgbus.conf.sys", mock.Mock(**{"flags.thread_inherit_context": False}))
     settings.PGBUS = {"DISABLED_PATCHES": "threads, logging"}
     job, finish = mock.Mock(), threading.Event()
     agent, own = (threading.Thread(target=finish.wait) for _ in range(2))
