@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.streams import groups, logs
-from django_pgbus.streams.consuming import claiming, leases
+from django_pgbus.streams.consuming import claiming, leases, loop
 from tests.streams.producing import append, cursor, followed
 from tests.support.following import Claimer, a_group, a_stream, empty_registries
 from tests.support.queueing import long_server_uptime  # noqa: F401
@@ -34,6 +34,7 @@ def stream():
 def worker(stream, monkeypatch):
     """A stream loop that has handled the first entry and has no timer due."""
     monkeypatch.setattr(claiming, "PROGRESS_WRITE_SECONDS", 3600.0)
+    monkeypatch.setattr(loop, "CHECKPOINT_SECONDS", 3600.0)  # A round that finds the handler busy starts this timer.
     with followed(a_group(takes)) as worker:
         worker.until_handled(1)
         worker.steps()
