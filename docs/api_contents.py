@@ -181,7 +181,7 @@ PAGES = {
         [
             Name("Stream", "append append_many read head lag ensure id"),
             Name("consume"),
-            Name("Entry", "appended_at", hide="at"),
+            Name("Entry", hide="at"),
             result("streams.stream.Lag"),
             *names("pause resume rewind repair", "streams.groups"),
             *names("redrive discard", "streams.exceptions"),

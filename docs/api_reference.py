@@ -83,8 +83,6 @@ def _class(name: Name, cls: type) -> Iterator[str]:
     text = _docstring(cls)
     if attributes := [member for member in name.members.split() if member not in _methods(name, cls)]:
         ends_with_list = ITEM.match(text.split("\n\n")[-1])
-        if ends_with_list:  # The attributes continue that list, so each replaces the item of its name.
-            text = "\n".join(line for line in text.splitlines() if line.partition(": ")[0] not in attributes)
         text += "\n" if ends_with_list else "\n\n"
         text += "\n".join(f"{member}: {_attribute(cls, member)}" for member in attributes)
     yield _prose(name, text)
