@@ -7,13 +7,14 @@ Only the file, line and function of a frame are read. A job's thread goes on mea
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import gc
 import os
 import sys
 import sysconfig
 import threading
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import dropwhile
 from types import CodeType, CoroutineType, FrameType
 from typing import Any, Final, NamedTuple
@@ -95,17 +96,29 @@ def _find(jobs: list[Delivery]) -> dict[Delivery, list[Frame]]:
     return found
 
 
-def _calls_by_thread(wanted: set[int]) -> dict[int, list[_Call]]:
-    """Return the calls of these threads, outermost first. Each frame is dropped as soon as it has been copied."""
-    # Early versions of Python 3.11 deadlock if they collect garbage during this call.
-    pauses_collector = sys.version_info < (3, 12) and gc.isenabled()
-    if pauses_collector:
+@contextlib.contextmanager
+def _collector_paused() -> Iterator[None]:
+    """
+    Keep Python 3.11 from collecting garbage. Use this wherever another thread's frame is fetched.
+
+    That version can collect while it creates a frame's object. If a finalizer then lets the other thread run, the process
+    can deadlock or read freed memory. Drop no frame inside the block, because the finalizers of its variables can block.
+    """
+    must_pause = sys.version_info < (3, 12) and gc.isenabled()
+    if must_pause:
         gc.disable()
     try:
-        innermost = {ident: frame for ident, frame in sys._current_frames().items() if ident in wanted}
+        yield
     finally:
-        if pauses_collector:
+        if must_pause:
             gc.enable()
+
+
+def _calls_by_thread(wanted: set[int]) -> dict[int, list[_Call]]:
+    """Return the calls of these threads, outermost first. A thread's frames are dropped once they have been copied."""
+    with _collector_paused():
+        innermost = sys._current_frames()
+    innermost = {ident: frame for ident, frame in innermost.items() if ident in wanted}
     return {ident: _callers(innermost.pop(ident)) for ident in list(innermost)}
 
 
@@ -138,21 +151,25 @@ def _of_runner(runner: Runner, by_thread: Mapping[int, list[_Call]]) -> list[_Ca
 
 
 def _callers(frame: FrameType | None) -> list[_Call]:
-    calls = []
-    while frame is not None:
-        calls.append(_Call.of(frame))
-        frame = frame.f_back
-    return [call for call in reversed(calls) if call.module != _WRAPPERS]
+    frames = []
+    with _collector_paused():
+        while frame is not None:
+            frames.append(frame)
+            frame = frame.f_back
+
+    calls = [_Call.of(frame) for frame in reversed(frames)]
+    return [call for call in calls if call.module != _WRAPPERS]
 
 
 def _awaits(task: asyncio.Task[Any]) -> list[_Call]:
     """Return the calls of a task's coroutine and of those that it awaits."""
-    calls = []
+    frames = []
     coroutine: Any = task.get_coro()
-    while isinstance(coroutine, CoroutineType) and (frame := coroutine.cr_frame) is not None:
-        calls.append(_Call.of(frame))
-        coroutine = coroutine.cr_await
-    return calls
+    with _collector_paused():
+        while isinstance(coroutine, CoroutineType) and (frame := coroutine.cr_frame) is not None:
+            frames.append(frame)
+            coroutine = coroutine.cr_await
+    return [_Call.of(frame) for frame in frames]
 
 
 def _within(task: asyncio.Task[Any], of_thread: list[_Call]) -> list[_Call]:

@@ -266,6 +266,53 @@ def test_python_3_11_collects_no_garbage_while_it_lists_the_frames(monkeypatch):
     assert (collecting, gc.isenabled()) == ([False], True)
 
 
+@pytest.mark.parametrize("in_coroutine", [False, True])
+def test_python_3_11_collects_no_garbage_while_it_fetches_a_frame(monkeypatch, in_coroutine):
+    """The collector must be running again before a frame is dropped, because a finalizer can block."""
+    collecting = []
+
+    class Fetched:
+        """Stands for a frame, or for a coroutine."""
+
+        f_globals, f_code, f_lineno, cr_await = globals(), hang.__code__, 1, None
+
+        @property
+        def f_back(self):
+            collecting.append(("fetched", gc.isenabled()))
+
+        @property
+        def cr_frame(self):
+            collecting.append(("fetched", gc.isenabled()))
+            return Fetched()
+
+        def __del__(self):
+            collecting.append(("dropped", gc.isenabled()))
+
+    coroutine = Fetched()
+    old_python = SimpleNamespace(version_info=(3, 11, 2), _current_frames=lambda: {1: Fetched(), 2: Fetched()})
+    monkeypatch.setattr(sampling, "sys", old_python)
+    monkeypatch.setattr(sampling, "CoroutineType", Fetched)
+    if in_coroutine:
+        calls = sampling._awaits(SimpleNamespace(get_coro=lambda: coroutine))
+    else:
+        calls = sampling._calls_by_thread({1})[1]
+    assert [call.code for call in calls] == [hang.__code__]
+    assert set(collecting) == {("fetched", False), ("dropped", True)}
+
+
+@reads_frames
+def test_a_sample_that_fails_is_reported_and_the_next_one_is_taken(monkeypatch):
+    reported = []
+    monkeypatch.setattr(signals, "report_error", lambda part, error: reported.append(error))
+    monkeypatch.setattr(sampling, "_find", lambda jobs: dict.fromkeys(jobs, FRAMES) if reported else 1 / 0)
+    put()
+    job = claim_one()
+    job.started, job.started_at = True, 0.0
+    sampler = sampling.Sampler(lease=0.01)
+    until(lambda: sampler.sample([job]) == {job: FRAMES})
+    assert [type(error) for error in reported] == [ZeroDivisionError]
+
+
 @reads_frames
 @pytest.mark.parametrize("force", [True, False])
 def test_a_forced_cancellation_keeps_the_frames(force):
