@@ -2,6 +2,9 @@
 Send the COMMIT of an `atomic()` block together with its last statement, which saves a round trip.
 
 psycopg sends nothing when the block then ends, because no transaction is open.
+
+Only do this with a statement that reports its outcome by raising an error. Its rows and row count cannot be read,
+because an execute wrapper, such as django-pghistory's, may move the cursor to the result of the COMMIT.
 """
 
 from __future__ import annotations

@@ -24,7 +24,7 @@ from psycopg.pq import TransactionStatus
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres.cleanup import depth
-from django_pgbus.postgres.pooler import PREFIXED_COMMANDS
+from django_pgbus.postgres.local_settings import PREFIXED_COMMANDS, LocalSettings
 from django_pgbus.postgres.retrying import retrying
 from django_pgbus.postgres.sql_text import command_of
 
@@ -161,15 +161,14 @@ class _LimitCarrier:
 
     def __call__(self, execute: Any, sql: Any, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001
         # Other commands stay as they are, because django-tenants' `SET search_path` is recognised by its text.
-        if self._is_sent or (command := command_of(sql)) not in {*PREFIXED_COMMANDS, "SAVEPOINT"}:
+        if self._is_sent or command_of(sql) not in {*PREFIXED_COMMANDS, "SAVEPOINT"}:
             return execute(sql, params, many, context)
         self._is_sent = True
-        limit = f"SET LOCAL idle_in_transaction_session_timeout = {milliseconds()}"
-        if many or not isinstance(context["cursor"].cursor, psycopg.ClientCursor):
-            with context["connection"].cursor() as cursor:  # Server-side binding allows only one statement at a time.
-                cursor.execute(limit)
-        elif command == "SAVEPOINT":  # A rollback to the savepoint would undo a later SET.
-            sql = f"{limit}; {sql}"
-        else:  # The caller reads the first result.
-            sql = f"{sql}\n; {limit}"
+
+        limit = LocalSettings({"idle_in_transaction_session_timeout": milliseconds()})
+        if not many and isinstance(context["cursor"].cursor, psycopg.ClientCursor):
+            return limit.send_before(execute, sql, params, context)
+
+        with context["connection"].cursor() as cursor:  # Server-side binding allows only one statement at a time.
+            cursor.execute(limit.sql)
         return execute(sql, params, many, context)

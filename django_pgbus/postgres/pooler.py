@@ -5,7 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from django.db.backends.postgresql.base import Cursor
+from psycopg import ServerCursor
 
+from django_pgbus.postgres.local_settings import PREFIXED_COMMANDS, LocalSettings
 from django_pgbus.postgres.sql_text import command_of
 from django_pgbus.postgres.statement import Statement
 
@@ -14,7 +16,6 @@ BACKEND_PID = Statement(sql="SELECT pg_backend_pid() AS backend")
 # transactions would have no effect.
 SKIPPED_SETTINGS = frozenset({"idle_session_timeout", "plan_cache_mode"})
 TRANSACTION_EQUIVALENTS = {"default_transaction_isolation": "transaction_isolation"}
-PREFIXED_COMMANDS = ("SELECT", "WITH", "INSERT", "UPDATE", "DELETE")
 
 
 def is_pooled(connection: Any) -> bool:
@@ -33,7 +34,7 @@ class LocalSettingsWrapper:
 
     def __init__(self, connection: Any) -> None:
         self._settings: dict[str, str] = {}
-        self._text = ""
+        self._prefix = LocalSettings({})
         connection.connection.cursor_factory = Cursor
         connection.execute_wrappers.append(self)
 
@@ -44,22 +45,15 @@ class LocalSettingsWrapper:
             for name, value in settings.items()
             if name not in SKIPPED_SETTINGS
         }
-        # The text is kept short, because psycopg caches only statements of a limited length.
-        self._text = "".join(f"SET LOCAL {name}={_literal(value)};" for name, value in self._settings.items())
+        self._prefix = LocalSettings(self._settings)
 
     def __call__(self, execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001
         """Execute the settings and the statement, and advance the cursor to the statement's result."""
-        if many or command_of(sql) not in PREFIXED_COMMANDS:
+        # For a receiver's `iterator()`, psycopg puts the text inside DECLARE, which accepts only a query.
+        declares_cursor = isinstance(context["cursor"].cursor, ServerCursor)
+        if many or declares_cursor or command_of(sql) not in PREFIXED_COMMANDS:
             return execute(sql, params, many, context)
-        result = execute(self._text + sql, params, many, context)
-        cursor = context["cursor"].cursor
-        while cursor.nextset():
-            pass
-        return result
-
-
-def _literal(value: str) -> str:
-    return value if value.isalpha() or value.isdigit() else f"'{value}'"
+        return self._prefix.send_before(execute, sql, params, context)
 
 
 def pooler_wrapper(connection: Any) -> LocalSettingsWrapper | None:

@@ -1,4 +1,4 @@
-"""Read a statement that has passed through the project's execute wrappers, which may add comments anywhere."""
+"""Read a statement that has passed through the project's execute wrappers, which may add comments or settings."""
 
 from __future__ import annotations
 
@@ -10,12 +10,19 @@ LITERAL_OR_COMMENT: Final = re.compile(
 )
 SAVEPOINT_COMMANDS: Final = frozenset({"SAVEPOINT", "RELEASE", "ROLLBACK"})
 
-_FIRST_WORD: Final = re.compile(r"(?:\s++|--[^\n]*+|/\*.*?\*/)*+(\w+)", re.DOTALL)
+_GAP: Final = r"(?:\s++|--[^\n]*+|/\*.*?\*/)*+"  # whitespace and comments
+_UP_TO_SEMICOLON: Final = rf"(?:{LITERAL_OR_COMMENT.pattern}|[^;])*+;"
+_SETTING: Final = rf"(?:SET\b{_GAP}LOCAL|SELECT\b{_GAP}set_config)\b{_UP_TO_SEMICOLON}"
+_COMMAND: Final = re.compile(rf"(?:{_GAP}{_SETTING})*{_GAP}(\w+)", re.IGNORECASE | re.DOTALL)
 
 
 def command_of(sql: object) -> str:
-    """Return the first keyword of a statement in upper case, or "" if it starts with none."""
-    found = _FIRST_WORD.match(str(sql))
+    """
+    Return the first keyword of a statement in upper case, or "" if it starts with none.
+
+    A wrapper may have put settings in front of the statement, as django-pghistory's does. These are skipped.
+    """
+    found = _COMMAND.match(str(sql))
     return found[1].upper() if found else ""
 
 

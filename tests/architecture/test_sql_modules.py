@@ -17,8 +17,8 @@ COMMAND = re.compile(
 EXCEPTIONS = {
     # They set up, watch or inspect a session.
     "postgres/cancelling.py",
-    "postgres/idle_transactions.py",
     "postgres/listen.py",
+    "postgres/local_settings.py",
     "postgres/optional_settings.py",
     "postgres/own_connection.py",
     "postgres/pooler.py",
