@@ -23,7 +23,10 @@ from tests.support.previous_release import released as released
 pytestmark = pytest.mark.processes
 
 SETTINGS_OF = "0.2.0"  # Every old worker can load this release's apps and settings.
-OLDER = [pytest.param(release, marks=pytest.mark.release) for release in ("0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0")]
+OLDER = [
+    pytest.param(release, marks=pytest.mark.release)
+    for release in ("0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0")
+]
 KINDS = ("slot", "key", "rate")
 AT_ONCE = {"slot": 2, "key": 1}
 STARTS_PER_SECOND = 10
@@ -102,7 +105,9 @@ def test_a_worker_of_the_previous_release_runs_through_the_upgrade_and_shares_wo
 
 @pytest.mark.release
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("released", ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", PREVIOUS], indirect=True)
+@pytest.mark.parametrize(
+    "released", ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", PREVIOUS], indirect=True
+)
 def test_parked_jobs_run_and_limits_hold_while_old_and_new_workers_run_together(database, released):
     def enqueue(source, queues):
         return run_program("enqueue_constrained", database, SETTINGS_OF, *queues, source=source)

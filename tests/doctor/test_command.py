@@ -279,6 +279,15 @@ def test_workers_of_two_versions_are_named(healthy):
     )
 
 
+def test_versions_are_ordered_by_their_numbers(healthy):
+    Worker.objects.update(version="0.0.10")
+    IdleWorkerFactory(name="old", version="0.0.9")
+
+    found = complaint("workers", "0.0.9")
+    assert found.where == "0.0.9"
+    assert found.text.index("0.0.9") < found.text.index("0.0.10")
+
+
 def test_workers_of_another_version_than_this_code_are_named(healthy):
     Worker.objects.update(version="0.0.9")
     assert complaint("workers", "0.0.9").text == f"run pgbus 0.0.9 (w); this code has {django_pgbus.__version__}"
