@@ -28,7 +28,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import logging
 import sys
 import threading
 import traceback
@@ -45,7 +44,7 @@ RECEIVER: Final = "receiver of a signal"  # the `part` argument of `loop_failed`
 
 Responses = list[tuple[Any, Any]]
 
-# Called with the name and the exception of each receiver that fails, after the error is logged to `django.dispatch`.
+# Called with the name and the exception of each receiver that fails. `log/` adds the function that logs it.
 on_receiver_error: Final[list[Callable[[str, BaseException], None]]] = []
 # Called with a receiver's exception and the signal's arguments. Each returns the exception to log in its place.
 receiver_error_masks: Final[list[Callable[[BaseException, dict[str, Any]], BaseException]]] = []
@@ -177,8 +176,6 @@ def _failed(receiver: Any, named: dict[str, Any], error: BaseException, handled:
         if isinstance(error, SystemExit) and named["signal"] is not loop_failed:
             loop_failed.send_robust(sender=None, part=RECEIVER, exception=shown)
         else:
-            log = logging.getLogger("django.dispatch")
-            log.error("Error calling %s in Signal.send_robust() (%s)", name, shown, exc_info=shown)
             for report in on_receiver_error:
                 report(name, shown)
     except (Exception, SystemExit) as second_error:
@@ -209,6 +206,10 @@ task_superseded = Signal()  # delivery
 
 # A job exceeded its timeout. `hard` is True if the job did not stop when it was interrupted.
 task_timed_out = Signal()  # delivery, hard
+
+# A run has stopped waiting for a call in a thread, which an asyncio task still awaited one lease after the run's coroutine
+# had ended. `call` names the function and the task. `delivery` is None for a stream handler.
+call_outlived_job = Signal()  # delivery, call
 
 # A job expired and will not run, or not run again. `exc_info` is None unless a failed attempt has just ended the job.
 # The process of an enqueue that replaces the job also sends this signal.

@@ -1,4 +1,4 @@
-"""A failure is written once, with its class, message and traceback, and a plain sentry_sdk.init() reports it once."""
+"""A failure is written once, with its class, message and traceback. ADMINS and a plain sentry_sdk.init() get it once."""
 
 from __future__ import annotations
 
@@ -7,12 +7,13 @@ import json
 import logging
 import sys
 
+import django
 import pytest
 from django.db import connection
-from django.utils.log import RequireDebugTrue
+from django.utils.log import AdminEmailHandler, RequireDebugFalse, RequireDebugTrue
 from sentry_sdk.integrations.logging import LoggingIntegration
 
-from django_pgbus import Batch, Stream, __version__, publish
+from django_pgbus import Batch, Stream, __version__, publish, run_command, signals
 from django_pgbus.compat import task_signals
 from django_pgbus.testing import deliver_published, run_enqueued
 from django_pgbus.worker.config import make_plan
@@ -69,15 +70,33 @@ FAILURES = {
 KINDS = [pytest.param(fail, marks=[COMMITTED] if fail is a_stream_handler else []) for fail in FAILURES]
 
 
+def mail_handler(handler_class=AdminEmailHandler):
+    handler = handler_class()
+    handler.setLevel(logging.ERROR)
+    return handler
+
+
+@pytest.fixture
+def admin_mails(settings, mailoutbox):
+    settings.ADMINS = ["ops@example.com"] if django.VERSION >= (6, 0) else [("Ops", "ops@example.com")]
+    if django.VERSION >= (6, 1):
+        settings.MAILERS = {"default": {"BACKEND": "django.core.mail.backends.locmem.EmailBackend"}}
+    return mailoutbox
+
+
 def set_up_logging(monkeypatch, how):
     """Return the standard error of a worker. Call it inside the test: pytest adds root handlers for each phase."""
     stderr = io.StringIO()
     monkeypatch.setattr(sys, "stderr", stderr)
     console = logging.StreamHandler(stderr)
     console.addFilter(RequireDebugTrue())
-    handlers = {"": [], "django": [console], task_signals.logger.name: [], "django_pgbus": []}
+    mail_admins = mail_handler()
+    mail_admins.addFilter(RequireDebugFalse())
+    handlers = {"": [], "django": [console, mail_admins], task_signals.logger.name: [], "django_pgbus": []}
     if how in {"root", "ours"}:
         handlers["" if how == "root" else "django_pgbus"] = [logging.StreamHandler(stderr)]
+    if how == "guide":  # the LOGGING of the monitoring guide
+        handlers["django_pgbus"] = [logging.StreamHandler(stderr), mail_handler()]
     for name, own in handlers.items():
         monkeypatch.setattr(logging.getLogger(name), "handlers", own)
     level = logging.getLogger("django_pgbus").level
@@ -97,6 +116,84 @@ def test_each_failed_attempt_is_written_once(fail, how, monkeypatch, settings):
     assert sum(line.startswith("ValueError: ") for line in stderr.getvalue().splitlines()) == attempts
     assert f", in {function}\n" in stderr.getvalue()
     assert CORE not in stderr.getvalue()
+
+
+@pytest.mark.parametrize("how", ["default", "debug", "guide"])
+@pytest.mark.parametrize("fail", KINDS)
+def test_a_call_of_logging_info_repeats_no_line(fail, how, monkeypatch, settings):
+    settings.DEBUG = how == "debug"
+    with monkeypatch.context() as patch:
+        stderr = set_up_logging(patch, how)
+        logging.info("This gives the root logger a handler.")  # noqa: LOG015
+        fail()
+    lines = stderr.getvalue().splitlines()
+    assert sum("dead-lettered" in line for line in lines) == 1
+    assert not any(":django_pgbus:" in line for line in lines)  # The root handler's format has no time.
+
+    # The backport's line about a task is not mailed, so the line of pgbus needs the traceback too.
+    only_pgbus_mails = how == "guide" and django.VERSION < (6, 0)
+    if not only_pgbus_mails:
+        assert sum(line.startswith("ValueError: ") for line in lines) == FAILURES[fail][1]
+
+
+def test_a_call_of_logging_info_repeats_no_line_of_a_command(monkeypatch, caplog):
+    caplog.set_level(logging.INFO, "django_pgbus.commands")
+    with monkeypatch.context() as patch:
+        stderr = set_up_logging(patch, "default")
+        logging.info("This gives the root logger a handler.")  # noqa: LOG015
+        run_command("check")
+    assert stderr.getvalue().count("System check identified") == 1
+
+
+def test_a_root_handler_from_the_settings_gets_every_line(monkeypatch):
+    with monkeypatch.context() as patch:
+        stderr = set_up_logging(patch, "ours")
+        as_json = logging.StreamHandler(stderr)
+        as_json.name = "json"
+        logging.root.addHandler(as_json)
+        a_sensitive_task()
+    assert stderr.getvalue().count("dead-lettered") == 2
+
+
+@pytest.mark.parametrize("debug", [False, True])
+@pytest.mark.parametrize("fail", KINDS)
+def test_admins_get_one_mail_for_each_final_failure(fail, debug, monkeypatch, settings, admin_mails):
+    settings.DEBUG = debug
+    with monkeypatch.context() as patch:
+        set_up_logging(patch, "guide")
+        fail()
+    (mail,) = admin_mails
+    assert f"in {FAILURES[fail][0]}" in mail.body
+    assert CORE not in mail.body
+
+
+def test_a_receivers_error_during_a_final_failure_gets_its_own_mail(monkeypatch, admin_mails):
+    def broken(**kwargs):
+        raise LookupError
+
+    signals.task_dead_lettered.connect(broken)
+    try:
+        with monkeypatch.context() as patch:
+            set_up_logging(patch, "guide")
+            a_task()
+    finally:
+        signals.task_dead_lettered.disconnect(broken)
+    assert ["LookupError" in mail.body for mail in admin_mails] == [False, True]
+
+
+def test_a_mail_handler_of_another_class_gets_the_failure_too(monkeypatch, admin_mails):
+    posts = []
+
+    class Chat(AdminEmailHandler):
+        def send_mail(self, subject, message, *args, **kwargs):
+            posts.append(message)
+
+    with monkeypatch.context() as patch:
+        set_up_logging(patch, "guide")
+        logging.getLogger("django_pgbus").addHandler(mail_handler(Chat))
+        a_task()
+    assert (len(admin_mails), len(posts)) == (1, 1)
+    assert "in raises" in posts[0]
 
 
 @pytest.mark.parametrize("log_events", [False, True])

@@ -50,7 +50,7 @@ def timed_out(sender: type | None, delivery: Delivery, *, hard: bool) -> None:
 def failed(
     sender: type | None, call: Call, error: BaseException, failure: FailureDescription, delay: float | None, reason: str
 ) -> None:
-    """Report a failed attempt. The final one, without a `delay`, is logged once and reaches Sentry once."""
+    """Report a failed attempt. The final one, without a `delay`, is logged, mailed and sent to Sentry once."""
     # Django logs sys.exc_info(), both for a failed task and for a receiver that raises.
     while_handling(failure.exc_info, partial(_send_failed, sender, call, error, failure, delay, reason))
 

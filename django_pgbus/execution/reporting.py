@@ -1,4 +1,4 @@
-"""Mask the errors that go to the log, and pass a failure to Sentry once. `endings.py` says what is reported."""
+"""Mask the errors that go to the log, and pass a failure to ADMINS and Sentry once. `endings.py` says what is reported."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from asgiref.sync import sync_to_async
 from django_pgbus import signals
 from django_pgbus.execution.failures import describe, path_of, rewritten_copy
 from django_pgbus.execution.runnable import Call, load
+from django_pgbus.log_repeats import mailed_once
 from django_pgbus.queues.message import Delivery, current_job
 from django_pgbus.signals import call_safely, report_error
 from django_pgbus.tasks.masking import MASK, Masked
@@ -62,6 +63,13 @@ async def asend_safely(sending: Awaitable[None]) -> None:
         await sync_to_async(report_error)(signals.RECEIVER, await sync_to_async(masked)(error, current_job.get()))
 
 
+@contextlib.contextmanager
+def reported_once(error: BaseException | None, about: Mapping[str, Any]) -> Iterator[None]:
+    """Make sure that a final failure causes one mail and one Sentry event, however many lines the block logs about it."""
+    with mailed_once(error), _sent_to_sentry_once(error, about):
+        yield
+
+
 # --- Report a final failure to Sentry exactly once, if the project has initialised it -----------------------
 # Whether log records become Sentry events depends on the version and options of its SDK: version 2 sends every ERROR,
 # version 3 none by default. This module never imports the SDK.
@@ -70,7 +78,7 @@ LOGGERS: Final = frozenset({"django_pgbus", "django.tasks", "django_tasks"})
 
 
 @contextlib.contextmanager
-def reported_once(error: BaseException | None, about: Mapping[str, Any]) -> Iterator[None]:
+def _sent_to_sentry_once(error: BaseException | None, about: Mapping[str, Any]) -> Iterator[None]:
     """Make sure that Sentry gets exactly one event for `error`, whether or not the block logs it."""
     sdk: Any = sys.modules.get("sentry_sdk")
     if error is None or not hasattr(sdk, "new_scope") or not sdk.get_client().is_active():

@@ -14,6 +14,7 @@ from django.core.management import BaseCommand, CommandError, call_command
 from django_pgbus.execution import threads
 from django_pgbus.execution.runnable import without_secrets
 from django_pgbus.locking import InterruptSafeLock
+from django_pgbus.log.isolation import isolate
 from django_pgbus.reprs import for_log
 
 MAX_LINE_LENGTH: Final = 20_000  # `dumpdata` writes a whole database as one line.
@@ -59,6 +60,8 @@ class _LoggedOutput(io.TextIOBase):
         self.buffer = _DecodedOutput(self)
         self._descriptor = descriptor
         self._level = level
+        self._logger = logging.getLogger("django_pgbus.commands")
+        isolate(self._logger)
         self._job = threads.running_task_or_handler()
         self._unfinished = ""
         self._lock = InterruptSafeLock()  # A command may write from its threads or from a signal handler.
@@ -81,7 +84,7 @@ class _LoggedOutput(io.TextIOBase):
         token = _is_logging.set(True)
         try:
             for line in filter(str.strip, lines):
-                logging.getLogger("django_pgbus.commands").log(self._level, "%s", for_log(line[:MAX_LINE_LENGTH]))
+                self._logger.log(self._level, "%s", for_log(line[:MAX_LINE_LENGTH]))
         finally:
             _is_logging.reset(token)
         return len(text)

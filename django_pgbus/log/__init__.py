@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import logging
 import re
-import sys
 from collections.abc import Callable, MutableMapping
 from contextlib import suppress
 from contextvars import ContextVar
@@ -22,10 +21,12 @@ from uuid import UUID
 
 from django.conf import settings
 from django.dispatch import Signal
+from django.utils.log import RequireDebugFalse
 
 from django_pgbus import signals
 from django_pgbus.compat import task_signals
 from django_pgbus.log.isolation import handlers_of, isolate
+from django_pgbus.log_repeats import destination_of, mailed_once
 from django_pgbus.reprs import for_log
 from django_pgbus.tasks.listeners import asks_for_debug
 
@@ -170,19 +171,21 @@ def django_reaches_our_handlers(
     return bool(ours) and ours <= _destinations(django_logger, level)
 
 
-def _destinations(logger: logging.Logger, level: int) -> set[int]:
-    """Return the id() of each stream that gets the logger's lines at `level`, or of the handler if it has no stream."""
+def _destinations(logger: logging.Logger, level: int) -> set[object]:
+    """Return where the logger's lines at `level` go, as values of `destination_of()`."""
     if not logger.isEnabledFor(level):
         return set()
-    if not (handlers := handlers_of(logger)):
-        return {id(sys.stderr)} if logging.lastResort and logging.lastResort.level <= level else set()
-    return {
-        id(getattr(handler, "stream", None) or handler)
-        for handler in handlers
-        if handler.level <= level
-        and not isinstance(handler, logging.NullHandler)
-        and (settings.DEBUG or not asks_for_debug(handler))
-    }
+    handlers = handlers_of(logger) or filter(None, [logging.lastResort])
+    return {destination_of(handler) for handler in handlers if _writes_at(handler, level)}
+
+
+def _writes_at(handler: logging.Handler, level: int) -> bool:
+    """Return whether the handler writes a line at `level`, as far as its level and Django's filters for DEBUG tell."""
+    if handler.level > level or isinstance(handler, logging.NullHandler):
+        return False
+    if settings.DEBUG:
+        return not any(type(log_filter) is RequireDebugFalse for log_filter in handler.filters)
+    return not asks_for_debug(handler)
 
 
 def _use_stored_traceback(record: logging.LogRecord) -> bool:
@@ -214,9 +217,13 @@ def _masked_receiver_error(error: BaseException, named: dict[str, Any]) -> BaseE
 
 
 def _receiver_failed(name: str, error: BaseException) -> None:
-    """Repeat a receiver's error in the pgbus log. Without DEBUG, Django's default logging only mails it to ADMINS."""
-    if not django_reaches_our_handlers(logging.getLogger("django.dispatch")):
-        logging.getLogger("django_pgbus").error("The signal receiver %s failed; continuing.", name, exc_info=error)
+    """Log a receiver's error as Django does. Without DEBUG, Django only mails it, so repeat it in the pgbus log."""
+    django_logger = logging.getLogger("django.dispatch")
+    with mailed_once(error):
+        django_logger.error("Error calling %s in Signal.send_robust() (%s)", name, error, exc_info=error)
+        if not django_reaches_our_handlers(django_logger):
+            own_logger = logging.getLogger("django_pgbus")
+            own_logger.error("The signal receiver %s failed; continuing.", name, exc_info=error)
 
 
 logging.getLogger("django_pgbus").addFilter(_use_stored_traceback)

@@ -15,12 +15,15 @@ from types import SimpleNamespace
 from typing import Any
 
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
+from django_pgbus.log_repeats import Repeats
 from django_pgbus.signals import write_to_stderr
 
 
 def isolate(logger: logging.Logger, *last_filters: Any) -> None:
     """
     Make `logger` write the errors of its filters and handlers to standard error, and carry on with the others.
+
+    The logger also skips the handlers that would only repeat a record; see `log_repeats.py`.
 
     `last_filters` run after the logger's own. They stay out of `logger.filters`, where `tasks/listeners.py` would take
     them for readers and send Django's signals for every job.
@@ -47,16 +50,25 @@ def _filter(logger: logging.Logger, last_filters: tuple[Any, ...], record: loggi
 
 
 def _call_handlers(logger: logging.Logger, record: logging.LogRecord) -> None:
+    repeats = Repeats(record)
+    guarded = [
+        SimpleNamespace(level=handler.level, handle=partial(_handle, handler, repeats))
+        for handler in handlers_of(logger)
+    ]
+
     # Error trackers patch Logger.callHandlers(), so it must still be called. It gets a copy of the logger.
-    guarded = [SimpleNamespace(level=each.level, handle=partial(_handle, each)) for each in handlers_of(logger)]
     stand_in = object.__new__(type(logger))
     vars(stand_in).update(vars(logger), handlers=guarded, propagate=False)
     type(logger).callHandlers(stand_in, record)
 
 
-def _handle(handler: logging.Handler, record: logging.LogRecord) -> None:
+def _handle(handler: logging.Handler, repeats: Repeats, record: logging.LogRecord) -> None:
     try:
-        handler.handle(record)
+        if repeats.would_repeat(handler):
+            return
+        has_passed_filters = handler.handle(record)
+        if has_passed_filters:
+            repeats.add(handler)
     except (Exception, SystemExit) as error:
         _report("handler", handler, record, error)
 
