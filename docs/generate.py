@@ -866,6 +866,9 @@ without that patch.
 
 A child of the process pool runs one job at a time, and installs only the patches that say so.
 
+While rate-limited jobs are about to start, a worker process also lowers `sys.setswitchinterval()` to 0.5 ms, and then
+restores it. Otherwise, threads that compute would delay those jobs past their tokens. This affects all threads of the process.
+
 ## Disabling patches
 
 If a patch collides with another library, disable its group in your settings. `pgbus_doctor` lists the disabled groups.
