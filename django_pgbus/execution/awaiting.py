@@ -5,17 +5,21 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
-import sys
 import threading
 import time
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from concurrent.futures import CancelledError, Executor, Future, ThreadPoolExecutor
-from contextvars import ContextVar
+from contextvars import Context, ContextVar
 from dataclasses import dataclass, field
+from functools import partial
 from types import CoroutineType
 from typing import Any, Final, TypeVar
 
+from asgiref.current_thread_executor import CurrentThreadExecutor
+from asgiref.sync import SyncToAsync
+
+from django_pgbus import signals
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
 from django_pgbus.execution import aborting, scope, timeouts
 from django_pgbus.queues.message import Delivery, Stop
@@ -153,20 +157,34 @@ async def await_with_timeout(seconds: float | None, call: Awaitable[T], *, decla
 # --- Track the calls that a coroutine makes in threads ------------------------------------------------------
 # Cancelling a coroutine does not stop these threads. The run keeps its lease and its keys until the calls end, so that they
 # cannot overlap with a retry or with the next holder of a key.
+#
+# A shared client may start an asyncio task in the context of the first job that uses it. Such a task outlives the job and is
+# not the job's. Its calls are never refused, and the run waits for them for one lease at most.
 
 
 @dataclass(slots=True)
 class _Calls:
     """The unfinished calls of one run."""
 
+    held: aborting.LeasedWork
     holds_key: bool
-    in_given_executors: set[Future[Any]] = field(default_factory=set)  # includes the thread of `sync_to_async()`
-    in_default_executor: set[Future[Any]] = field(default_factory=set)  # recorded only if the run holds a key
-    is_closed: bool = False  # the run was stopped, and is giving up its key
+    is_async_job: bool
+    own_task: asyncio.Task[Any] | None = field(default_factory=asyncio.current_task)
+    # This includes the thread of `sync_to_async()`.
+    in_given_executors: dict[Future[Any], scope.ThreadCall] = field(default_factory=dict)
+    # These are recorded only if the run holds a key.
+    in_default_executor: dict[Future[Any], scope.ThreadCall] = field(default_factory=dict)
+    ended_at: float | None = None  # the monotonic time at which the run's coroutine ended
 
-    def unfinished(self) -> list[Future[Any]]:
+    def unfinished(self) -> dict[Future[Any], scope.ThreadCall]:
         """Return the calls that exist now. An asyncio task that outlives the run may add more for ever."""
-        return [*self.in_given_executors.copy(), *self.in_default_executor.copy()]
+        return self.in_given_executors.copy() | self.in_default_executor.copy()
+
+    def release_at(self) -> float:
+        """Return the monotonic time until which the run waits for the calls that outlive it."""
+        assert self.ended_at is not None
+        lease = self.held.lease if isinstance(self.held, Delivery) else self.held.lasts
+        return self.ended_at + lease
 
 
 _calls: Final[ContextVar[_Calls | None]] = ContextVar("pgbus_sync_calls", default=None)
@@ -182,29 +200,48 @@ def track(loop: asyncio.AbstractEventLoop) -> None:
     def run_in_executor(executor: Executor | None, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
         if (calls := _calls.get()) is None:
             return untracked(executor, func, *args)
-        if calls.is_closed and sys.exception() is None and not _is_lookup(loop, func):  # Cleanup code may go on.
-            refused = loop.create_future()
-            loop.call_soon(refused.cancel, "The job that submitted this call was stopped.")
-            return refused
-        if executor is not None:
-            return asyncio.wrap_future(_record(calls.in_given_executors, executor.submit(func, *args)), loop=loop)
+
+        task = asyncio.current_task(loop)
+        call = scope.ThreadCall(func, None if task is calls.own_task else task, outlives_job=calls.ended_at is not None)
+        if executor is None:
+            call.awaited = call.run(in_default_executor, calls, call, *args)
+        else:
+            call.awaited = call.run(in_given_executor, calls, call, executor, *args)
+        return call.awaited
+
+    def in_given_executor(calls: _Calls, call: scope.ThreadCall, executor: Executor, *args: Any) -> asyncio.Future[Any]:
+        future = _submit(executor, call, *args)
+        if calls.holds_key or calls.is_async_job:
+            _record(calls.in_given_executors, future, call)
+        return asyncio.wrap_future(future, loop=loop)
+
+    def in_default_executor(calls: _Calls, call: scope.ThreadCall, *args: Any) -> asyncio.Future[Any]:
         # Waiting for a hanging call can push the run past its hard time limit, which ends the process. Only a key is
         # worth that, and a DNS lookup cannot harm the key's next holder.
-        if not calls.holds_key or _is_lookup(loop, func):
-            return untracked(None, func, *args)
-        call: Future[None] = Future()  # The loop does not reveal the future of its default executor.
-        awaited = untracked(None, _run_as, call, func, *args)
-        awaited.add_done_callback(lambda _: call.cancel())  # This affects only a call that has not started.
-        _record(calls.in_default_executor, call)
+        if not calls.holds_key or _is_lookup(loop, call.function):
+            return untracked(None, call.function, *args)
+        future: Future[None] = Future()  # The loop does not reveal the future of its default executor.
+        awaited = untracked(None, _run_as, future, call.function, *args)
+        awaited.add_done_callback(lambda _: future.cancel())  # This affects only a call that has not started.
+        _record(calls.in_default_executor, future, call)
         return awaited
 
     loop.run_in_executor = run_in_executor  # type: ignore[method-assign, assignment]
 
 
-def _record(calls: set[Future[Any]], call: Future[T]) -> Future[T]:
-    calls.add(call)
-    call.add_done_callback(calls.discard)
-    return call
+def _submit(executor: Executor, call: scope.ThreadCall, *args: Any) -> Future[Any]:
+    if not (call.outlives_job and isinstance(executor, CurrentThreadExecutor)):
+        return executor.submit(call.function, *args)
+    # A task that a stream handler has started still sends its `sync_to_async()` calls to the handler's thread.
+    try:
+        return executor.submit(call.run, call.function, *args)
+    except RuntimeError:  # That thread has stopped taking calls.
+        return SyncToAsync.single_thread_executor.submit(call.function, *args)
+
+
+def _record(calls: dict[Future[Any], scope.ThreadCall], future: Future[Any], call: scope.ThreadCall) -> None:
+    calls[future] = call
+    future.add_done_callback(lambda _: calls.pop(future, None))
 
 
 def _is_lookup(loop: asyncio.AbstractEventLoop, func: Callable[..., Any]) -> bool:
@@ -234,34 +271,38 @@ async def with_its_calls(
 
     Once the coroutine of a run with a key has returned, the timeout no longer stops its calls. If something has stopped
     them, the block raises, so that the run does not succeed without their work.
+
+    However the coroutine ends, the run waits at most one lease for a call that another asyncio task still awaits.
     """
     within = scope.current()
-    calls = _Calls(holds_key=aborting.excludes_others(held))
-    token = _calls.set(calls if calls.holds_key or is_async_job else None)
+    calls = _Calls(held, holds_key=aborting.excludes_others(held), is_async_job=is_async_job)
+    token = _calls.set(calls)
     if calls.holds_key:
         track(asyncio.get_running_loop())  # A coroutine that a sync function has returned has a loop of its own.
     async with scope.stoppable(seconds) as timer:
         try:
             yield
         except BaseException:
+            calls.ended_at = time.monotonic()
             await _end_calls(calls, within)
             raise
         else:
+            calls.ended_at = time.monotonic()
             if calls.holds_key:
                 if timer is not None:
                     timer.cancel()  # The calls are part of a success now.
-                await _complete_calls(held, calls, within)
+                await _complete_calls(calls, within)
             else:
                 await _end_calls(calls, within, has_succeeded=not _is_stopped(within))
         finally:
             with contextlib.suppress(ValueError):  # The garbage collector closes a coroutine in another context.
-                _calls.reset(token)  # The worker's own calls, which report the outcome, must never be refused.
+                _calls.reset(token)
 
 
-async def _complete_calls(held: aborting.LeasedWork, calls: _Calls, within: scope.Scope | None) -> None:
+async def _complete_calls(calls: _Calls, within: scope.Scope | None) -> None:
     """Wait for the calls of a run that holds a key and has returned. Raise if they are stopped instead."""
     if unfinished := calls.unfinished():
-        await await_uncancelled(_wait_after_return(held, unfinished, within))
+        await await_uncancelled(_wait_after_return(calls, unfinished, within))
     if within is None or not within.stopped:
         return
     await _end_calls(calls, within)
@@ -275,18 +316,76 @@ def _is_stopped(within: scope.Scope | None) -> bool:
     return within is not None and within.stopped
 
 
-async def _wait_after_return(held: aborting.LeasedWork, calls: list[Future[Any]], within: scope.Scope | None) -> None:
-    """Wait until `calls` have ended, the run is stopped, or the worker is about to exit."""
-    is_exiting = _returned[held] = threading.Event()
+async def _wait_after_return(
+    calls: _Calls, unfinished: dict[Future[Any], scope.ThreadCall], within: scope.Scope | None
+) -> None:
+    """Wait until the calls in `unfinished` have ended, the run is stopped, or the worker is about to exit."""
+    is_exiting = _returned[calls.held] = threading.Event()
     try:
-        while not (all(call.done() for call in calls) or _is_stopped(within)):
+        await _mark_outliving(unfinished.values())
+        while not _is_stopped(within) and _keep_waiting(calls, unfinished):
             if is_exiting.is_set():
-                # A loop that async_to_sync() has created would wait for its default executor before it closes.
-                asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor())
+                _leave_default_executor()
                 return
             await asyncio.sleep(LEASE_POLL_SECONDS)
     finally:
-        del _returned[held]
+        del _returned[calls.held]
+
+
+async def _mark_outliving(calls: Iterable[scope.ThreadCall]) -> None:
+    """Mark the calls that other asyncio tasks still await, now that the run's coroutine has ended."""
+    if candidates := [call for call in calls if call.is_awaited_by_other_task()]:
+        # The coroutine may have cancelled a task on its way out, and that task needs a few turns to give up its call.
+        await await_uncancelled(asyncio.sleep(LEASE_POLL_SECONDS))
+    for call in candidates:
+        call.outlives_job = call.outlives_job or call.is_awaited_by_other_task()
+
+
+def _keep_waiting(calls: _Calls, waited_for: dict[Future[Any], scope.ThreadCall]) -> bool:
+    """Return whether the run must go on waiting. Once the lease is up, report and forget the calls that outlive the run."""
+    unfinished = {future: call for future, call in waited_for.items() if not future.done()}
+    if not unfinished:
+        return False
+    if not all(call.outlives_job for call in unfinished.values()):
+        return True
+
+    if time.monotonic() < calls.release_at():
+        timeouts.allow_until(calls.held, calls.release_at())  # These calls are no reason to replace the process.
+        return True
+
+    delivery = calls.held if isinstance(calls.held, Delivery) else None
+    for future, call in unfinished.items():
+        calls.in_given_executors.pop(future, None)
+        calls.in_default_executor.pop(future, None)
+        signals.call_outlived_job.send_robust(sender=None, delivery=delivery, call=_describe(call))
+    if scope.of_async_job.get() is None:  # The loop is the run's own, not the worker's.
+        _leave_default_executor()
+    return False
+
+
+def _leave_default_executor() -> None:
+    """Let a loop that async_to_sync() has created close without waiting for the calls in its default executor."""
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor())
+
+
+def _describe(call: scope.ThreadCall) -> str:
+    """Name the call's function and the coroutine of its task. Leave out the arguments, which may be secret."""
+    function = call.function
+    while isinstance(function, partial):
+        owner = getattr(function.func, "__self__", None)
+        if isinstance(owner, Context):  # asyncio.to_thread()
+            function = function.args[0]
+        elif isinstance(owner, SyncToAsync):
+            function = getattr(owner, "__wrapped__", owner)
+        else:
+            function = function.func
+    if call.task is None:
+        return f"{_name_of(function)}()"
+    return f"{_name_of(function)}() from {_name_of(call.task.get_coro())}()"
+
+
+def _name_of(code: object) -> str:
+    return getattr(code, "__qualname__", type(code).__qualname__)
 
 
 def returned_runs() -> list[aborting.LeasedWork]:
@@ -305,36 +404,45 @@ async def _end_calls(calls: _Calls, within: scope.Scope | None, *, has_succeeded
     if within is not None and not has_succeeded:
         within.note_failure()
     unfinished = calls.unfinished()
-    if calls.in_given_executors:
-        await await_uncancelled(wait_for_running(calls.in_given_executors))
-    if calls.holds_key and unfinished:
-        await await_uncancelled(_wait_for_all(unfinished, within))
+    await _mark_outliving(unfinished.values())
+
+    if own := [future for future, call in calls.in_given_executors.copy().items() if not call.outlives_job]:
+        await await_uncancelled(wait_for_running(own))
+    if not calls.holds_key:
+        unfinished = {future: call for future, call in unfinished.items() if future.running()}
+    if unfinished and has_succeeded:
+        await await_uncancelled(_wait_after_return(calls, unfinished, within))
+    elif unfinished:
+        await await_uncancelled(_wait_for_all(calls, unfinished, within))
     if calls.holds_key and _is_stopped(within):
         await await_uncancelled(_wait_for_later_calls(calls))
 
 
-async def _wait_for_all(calls: list[Future[Any]], within: scope.Scope | None) -> None:
-    """Wait until `calls` have ended. Once the run is stopped, drop those that have not started and stop the others."""
-    while not all(call.done() for call in calls):
+async def _wait_for_all(
+    calls: _Calls, unfinished: dict[Future[Any], scope.ThreadCall], within: scope.Scope | None
+) -> None:
+    """Wait for the calls in `unfinished`. Once the run is stopped, drop or stop those that are its own."""
+    while _keep_waiting(calls, unfinished):
         if within is not None and within.stopped and not within.finished:
-            for call in calls:
-                call.cancel()
+            for future, call in unfinished.items():
+                if not call.outlives_job:
+                    future.cancel()
             await within.afinish()
         else:
             await asyncio.sleep(LEASE_POLL_SECONDS)
 
 
 async def _wait_for_later_calls(calls: _Calls) -> None:
-    """Let a stopped run's asyncio tasks, such as a shielded one, make their next calls. Refuse those that come later."""
-    # Some tasks add calls for ever, and must not push the run past its hard time limit.
-    refuse_at = time.monotonic() + timeouts.HARD_MARGIN_SECONDS / 2
-    while True:
+    """Wait for the next calls of a stopped run's asyncio tasks, such as a shielded one."""
+    # Some tasks add calls for ever.
+    give_up_at = min(time.monotonic() + timeouts.HARD_MARGIN_SECONDS / 2, calls.release_at())
+    while time.monotonic() < give_up_at:
         awaited = calls.unfinished()
         await asyncio.sleep(LEASE_POLL_SECONDS)  # A task whose call has just ended needs a turn to make the next.
-        if not (awaited or calls.unfinished()) or time.monotonic() >= refuse_at:
+        if not (awaited or calls.unfinished()):
             break
-    calls.is_closed = True
-    await _wait_for_all(calls.unfinished(), None)
+        timeouts.allow_until(calls.held, give_up_at)
+    await _wait_for_all(calls, calls.unfinished(), None)
 
 
 async def wait_for_running(calls: Iterable[Future[Any]]) -> None:

@@ -39,6 +39,7 @@ EXIT_SECONDS: Final = 10.0  # how long a process gets to exit by itself after it
 INTERRUPTS: Final = (TaskTimeout, TaskSuperseded, JobCancelled)  # the exceptions that are raised in a job's thread
 PAUSE_SECONDS: Final = 1e7  # how far `paused()` moves a job's limits
 _watch: Final[ContextVar[TimeoutWatch | None]] = ContextVar("pgbus_timeout_watch", default=None)
+_watches_of_coroutines: Final[dict[LeasedWork, TimeoutWatch]] = {}
 
 
 class Aborted(BaseException):
@@ -222,13 +223,23 @@ class TimeoutWatch:
                 self._limits.publish(held, held, deadline + HARD_MARGIN_SECONDS)
             self._awaited[held] = _Timed(held, deadline, deadline + HARD_MARGIN_SECONDS)
         try:
+            _watches_of_coroutines[held] = self
             armed()
             yield
         finally:
+            _watches_of_coroutines.pop(held, None)
             with self._lock:
                 if self._limits is not None:
                     self._limits.withdraw(held)
                 self._awaited.pop(held, None)
+
+    def extend(self, held: LeasedWork, hard_limit: float) -> None:
+        """Move the hard limit of an `awaiting` block to the monotonic time `hard_limit`, if that is later."""
+        with self._lock:
+            run = self._awaited.get(held)
+            if run is not None and not run.stuck and run.hard_limit < hard_limit:
+                run.hard_limit = hard_limit
+                self._postpone(held, hard_limit)
 
     def reprieve(self, now: float) -> None:
         """
@@ -239,7 +250,7 @@ class TimeoutWatch:
         with self._lock:
             for key, run in self._timed():
                 if run.deadline <= now and not (run.reprieved or run.stuck):
-                    run.reprieved, run.hard_limit = True, now + HARD_MARGIN_SECONDS
+                    run.reprieved, run.hard_limit = True, max(run.hard_limit, now + HARD_MARGIN_SECONDS)
                     self._postpone(key, run.hard_limit)
 
     def interrupt(self, now: float) -> list[LeasedWork]:
@@ -383,7 +394,7 @@ class QueryGuard:
 
     def _check(self) -> None:
         held = self._started.held
-        if held is None or not held.superseded:
+        if held is None or not held.superseded or scope.has_left(self._started):
             return
         now = time.monotonic()
         self._noticed_at = self._noticed_at or self._started.stopped_at or now
@@ -392,6 +403,12 @@ class QueryGuard:
         elif now >= max(self._margin_began, self._noticed_at) + HARD_MARGIN_SECONDS:
             self._margin_began = now
             raise Aborted
+
+
+def allow_until(held: LeasedWork, moment: float) -> None:
+    """Let a run whose coroutine has ended wait until the monotonic time `moment` without reaching its hard limit."""
+    if (watch := _watches_of_coroutines.get(held)) is not None:
+        watch.extend(held, moment + HARD_MARGIN_SECONDS)
 
 
 def aborting_queries(held: LeasedWork) -> contextlib.AbstractContextManager[None]:

@@ -200,11 +200,9 @@ def test_a_stopped_run_with_a_key_waits_for_its_shielded_steps(pool, outcomes): 
 @task
 async def shields_endless_steps(number):
     async def steps():
-        try:
-            while True:
-                await asyncio.to_thread(waits)
-        finally:
-            await asyncio.to_thread(made.append, "cleanup")
+        while not submitted.is_set():
+            await asyncio.to_thread(waits)
+        await asyncio.to_thread(made.append, "last step")
 
     try:
         await asyncio.shield(steps())
@@ -212,10 +210,12 @@ async def shields_endless_steps(number):
         gate.set()
 
 
-def test_endless_steps_of_a_stopped_run_are_refused_but_can_clean_up(pool, outcomes, monkeypatch):  # noqa: F811
+def test_endless_steps_of_a_stopped_run_go_on_without_it(pool, outcomes, monkeypatch):  # noqa: F811
     monkeypatch.setattr(timeouts, "HARD_MARGIN_SECONDS", SHORT_SECONDS)
     job = started(pool, shields_endless_steps, holds_key=True)
     assert inside.wait(TIMEOUT_SECONDS)
     hand_back(pool, job)
-    until(lambda: outcomes and made)
-    assert (type(outcomes[0]), made) == (Requeued, ["cleanup"])
+    until(lambda: outcomes)
+    submitted.set()
+    until(lambda: made)
+    assert (type(outcomes[0]), made) == (Requeued, ["last step"])

@@ -1,0 +1,274 @@
+"""An asyncio task that outlives a job, such as the reader of a shared client, is not the job's."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import queue
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from asgiref.sync import async_to_sync, sync_to_async
+from django.db import connection
+
+from django_pgbus import signals, task
+from django_pgbus.execution import awaiting, timeouts
+from django_pgbus.execution.executor import Requeued
+from django_pgbus.jobs.constraints import Constraints
+from django_pgbus.jobs.outcomes import Success
+from tests.support.queueing import COMMITTED
+from tests.support.waiting import TIMEOUT_SECONDS, until
+from tests.worker.coroutines import CoroutineDeliveryFactory, outcomes, pool  # noqa: F401
+
+SHORT_SECONDS = 0.1
+LONG_SECONDS = 1000.0
+
+
+class Client:
+    """Reads messages in a task that its first user starts, and makes a query for each."""
+
+    def __init__(self):
+        self.messages = queue.SimpleQueue()
+        self.is_reading = threading.Event()
+        self.executor = ThreadPoolExecutor(1)
+        self.received = []
+        self.reader = None
+        self.way = "to_thread"
+
+    def receive(self):
+        self.is_reading.set()
+        if (message := self.messages.get(timeout=TIMEOUT_SECONDS)) is None:
+            return None
+        with contextlib.closing(connection), connection.cursor() as cursor:
+            cursor.execute("SELECT %s::int", [message])
+            return cursor.fetchone()[0]
+
+    def call(self):
+        if self.way == "to_thread":
+            return asyncio.to_thread(self.receive)
+        if self.way == "executor":
+            return asyncio.get_running_loop().run_in_executor(self.executor, self.receive)
+        return sync_to_async(self.receive, thread_sensitive=False, executor=self.executor)()
+
+    async def read(self):
+        while (message := await self.call()) is not None:
+            self.received.append(message)
+
+    async def connect(self):
+        self.reader = asyncio.create_task(self.read())
+        await self.reading()
+
+    async def reading(self):
+        """Block the loop until the call has begun, so that no timeout comes earlier."""
+        asyncio.get_running_loop().call_soon(self.is_reading.wait, TIMEOUT_SECONDS)
+        await asyncio.sleep(0)
+
+
+client = Client()
+
+
+@pytest.fixture(autouse=True)
+def _client(pool):  # noqa: F811
+    client.__init__()
+    yield
+    client.messages.put(None)
+    client.executor.shutdown()
+
+
+@pytest.fixture
+def reported():
+    calls = []
+
+    def receiver(call, **kwargs):
+        calls.append(call)
+
+    signals.call_outlived_job.connect(receiver)
+    yield calls
+    signals.call_outlived_job.disconnect(receiver)
+
+
+def a_job(*, holds_key=True):
+    job = CoroutineDeliveryFactory()
+    job.constraints = Constraints(idempotent=holds_key).text()
+    job.lease = SHORT_SECONDS
+    return job
+
+
+def started(pool, function, *, holds_key=True, lease=SHORT_SECONDS):  # noqa: F811
+    job = CoroutineDeliveryFactory()
+    job.task = function.module_path
+    prepared = pool.executor.prepare(job)
+    job.constraints = Constraints(idempotent=holds_key).text()
+    job.lease = lease
+    job.confirmed_at = time.monotonic() + LONG_SECONDS  # No heartbeat renews the lease.
+    pool.put(job, prepared)
+    return job
+
+
+def let_pass(pool, seconds):  # noqa: F811
+    asyncio.run_coroutine_threadsafe(asyncio.sleep(seconds), pool.event_loop.start()).result(TIMEOUT_SECONDS)
+
+
+@task
+async def returns(number):
+    await client.connect()
+
+
+@task
+async def raises(number):
+    await client.connect()
+    raise ValueError
+
+
+@task(timeout=SHORT_SECONDS)
+async def times_out(number):
+    await client.connect()
+    await asyncio.Event().wait()
+
+
+@task
+async def is_cancelled(number):
+    await client.connect()
+    await asyncio.Event().wait()
+
+
+@COMMITTED
+@pytest.mark.parametrize(
+    ("way", "holds_key"), [("to_thread", True), ("executor", True), ("sync_to_async", True), ("executor", False)]
+)
+@pytest.mark.parametrize("function", [returns, raises, times_out, is_cancelled], ids=lambda function: function.name)
+def test_a_run_ends_beside_a_reader_which_goes_on(pool, outcomes, reported, function, way, holds_key):  # noqa: F811
+    client.way = way
+    job = started(pool, function, holds_key=holds_key)
+    assert client.is_reading.wait(TIMEOUT_SECONDS)
+    if function is is_cancelled:
+        job.hand_back = True
+        pool.cancel(job)
+    until(lambda: outcomes, seconds=TIMEOUT_SECONDS / 2)
+    assert (type(outcomes[0]) is Success) == (function is returns)
+    assert reported == ["Client.receive() from Client.read()"]
+
+    client.messages.put(1)  # for the call that began before the run ended
+    client.messages.put(2)
+    until(lambda: len(client.received) == 2 or client.reader.done())
+    assert client.received == [1, 2]
+
+
+@task(timeout=SHORT_SECONDS)
+async def returns_in_time(number):
+    await client.connect()
+
+
+@pytest.mark.parametrize("function", [returns_in_time, times_out], ids=lambda function: function.name)
+def test_a_reader_holds_the_key_during_the_lease_but_does_not_get_the_process_replaced(
+    pool,  # noqa: F811
+    outcomes,  # noqa: F811
+    reported,
+    function,
+):
+    started(pool, function, lease=LONG_SECONDS)
+    assert client.is_reading.wait(TIMEOUT_SECONDS)
+    watch = pool.executor._watch
+    until(lambda: watch.next_deadline() > time.monotonic() + timeouts.HARD_MARGIN_SECONDS * 2)
+    assert outcomes == []
+    client.messages.put(None)
+    until(lambda: outcomes)
+    assert reported == []
+
+
+@task
+async def connects_without_waiting(number):
+    client.reader = asyncio.create_task(client.read())
+    await asyncio.sleep(0)
+    client.is_reading.set()
+    await asyncio.Event().wait()
+
+
+@COMMITTED
+def test_the_queued_call_of_a_reader_is_not_dropped_with_the_run(pool, outcomes):  # noqa: F811
+    client.way, gate = "executor", threading.Event()
+    client.executor.submit(gate.wait, TIMEOUT_SECONDS)
+    job = started(pool, connects_without_waiting)
+    assert client.is_reading.wait(TIMEOUT_SECONDS)
+    job.hand_back = True
+    pool.cancel(job)
+    until(lambda: outcomes, seconds=TIMEOUT_SECONDS / 2)
+    gate.set()
+    client.messages.put(1)
+    until(lambda: client.received or client.reader.done())
+    assert (type(outcomes[0]), client.received) == (Requeued, [1])
+
+
+@task
+async def gives_up(number):
+    with contextlib.suppress(TimeoutError):
+        # Block the loop until the call has begun, so that the timeout cannot cancel it earlier.
+        asyncio.get_running_loop().call_later(SHORT_SECONDS / 2, client.is_reading.wait, TIMEOUT_SECONDS)
+        await asyncio.wait_for(client.call(), SHORT_SECONDS)
+
+
+@task
+async def cancels_its_task(number):
+    await client.connect()
+    client.reader.cancel()
+
+
+@pytest.mark.parametrize("way", ["to_thread", "sync_to_async"])
+@pytest.mark.parametrize("function", [gives_up, cancels_its_task], ids=lambda function: function.name)
+def test_a_call_that_was_given_up_on_holds_the_key_until_it_ends(pool, outcomes, reported, function, way):  # noqa: F811
+    client.way = way
+    started(pool, function)
+    until(awaiting.returned_runs)
+    let_pass(pool, SHORT_SECONDS * 3)
+    assert outcomes == []
+    client.messages.put(None)
+    until(lambda: outcomes)
+    assert (type(outcomes[0]), reported) == (Success, [])
+
+
+@task
+async def gives_up_on_a_shielded_call(number):
+    shielded = asyncio.shield(client.call())
+    await client.reading()
+    shielded.cancel()
+
+
+def test_a_shielded_call_holds_the_key_for_one_lease(pool, outcomes, reported):  # noqa: F811
+    started(pool, gives_up_on_a_shielded_call)
+    until(lambda: outcomes, seconds=TIMEOUT_SECONDS / 2)
+    assert reported == ["Client.receive() from to_thread()"]
+
+
+def test_a_loop_of_the_runs_own_closes_without_the_readers_call(pool, reported):  # noqa: F811
+    pool.event_loop.start()
+
+    async def run():
+        async with awaiting.with_its_calls(a_job(), None):
+            await client.connect()
+
+    with ThreadPoolExecutor(1) as job_thread:
+        job_thread.submit(async_to_sync(run)).result(TIMEOUT_SECONDS / 2)
+    assert len(reported) == 1
+
+
+@pytest.mark.parametrize("holds_key", [True, False])
+def test_a_task_that_outlives_a_stream_handler_can_still_call_sync_to_async(pool, holds_key):  # noqa: F811
+    has_ended = asyncio.Event()
+
+    async def write():
+        await has_ended.wait()
+        return await sync_to_async(lambda: "written")()
+
+    async def handler():
+        async with awaiting.with_its_calls(a_job(holds_key=holds_key), None):
+            client.reader = asyncio.create_task(write())
+
+    async def result():
+        has_ended.set()
+        return await client.reader
+
+    with ThreadPoolExecutor(1) as group_thread:
+        group_thread.submit(pool.event_loop.call_attached, async_to_sync(handler)).result(TIMEOUT_SECONDS)
+    assert asyncio.run_coroutine_threadsafe(result(), pool.event_loop.start()).result(TIMEOUT_SECONDS) == "written"
