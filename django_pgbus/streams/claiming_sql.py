@@ -3,7 +3,7 @@
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
 from django_pgbus.streams.size_sql import last_to_load
-from django_pgbus.streams.sql import IS_SAME_SERVER, SERVER
+from django_pgbus.streams.sql import IS_SAME_GROUP, IS_SAME_SERVER, SERVER
 
 # Defines `appender`: for each sequence of this database, the other transactions that may have taken a value from it.
 # Such a transaction locks the sequence and its own id until it ends. Every role may read these locks.
@@ -45,7 +45,8 @@ PROBE = Statement(
     sql="""
     SELECT groups.id, groups.stream_id, cursors.claimed, cursors.committed, cursors.settled_head, cursors.epoch,
            cursors.rewinds, cursors.pending_head, cursors.pending_xid::text::bigint AS pending_xid,
-           cursors.key_failed_at,
+           cursors.key_failed_at, groups.name,
+           (SELECT name FROM pgbus_streams WHERE id = groups.stream_id) AS stream_name,
            cursors.fence, cursors.epoch = %(system)s::text || '/' || pg_relation_filenode(log.sequence) AS same_epoch,
            -- Read the sequence only if permitted. Before PostgreSQL 17, the error would stop all groups.
            coalesce(CASE WHEN log.may_read_sequence THEN pg_sequence_last_value(log.sequence) END, 0) AS head,
@@ -123,7 +124,7 @@ IS_REPARTITIONED = LogStatement(
     """
 )
 # Claims the next range of entries for a group, and deletes the lease of the finished range `done`.
-# - It does neither unless the cursor and the server are as expected.
+# - It does neither unless the group, the cursor and the server are as expected.
 # - It must be the first statement of its transaction. Its transaction id is then newer than `head`, which an earlier
 #   statement read. consuming/fence.py needs that order to tell when a missing position can be skipped.
 # - `settled` is the position up to which the worker already knew that all appends have ended. Another worker may have
@@ -143,6 +144,7 @@ CLAIM = LogStatement(
         SELECT cursors.claimed, cursors.pending_head, cursors.pending_xid, cursors.ctid AS version
         FROM pgbus_stream_cursors AS cursors
         WHERE cursors.group_id = %(group)s::bigint
+          AND {IS_SAME_GROUP}
           AND cursors.fence = %(fence)s::smallint
           AND cursors.epoch = %(system)s::text || '/' || pg_relation_filenode('pgbus_stream_0_position')
           AND {IS_SAME_SERVER}

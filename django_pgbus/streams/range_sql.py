@@ -3,7 +3,7 @@
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
 from django_pgbus.streams.size_sql import last_to_load
-from django_pgbus.streams.sql import IS_SAME_SERVER
+from django_pgbus.streams.sql import IS_SAME_GROUP, IS_SAME_SERVER
 
 # Reads a range that was claimed earlier. The payload is NULL for the entries beyond the byte limit.
 READ_RANGE = LogStatement(
@@ -59,11 +59,12 @@ RESUME_RANGE = Statement(
 )
 # Takes over the earliest range of stream entries whose lease has expired, unless the group is backing off.
 RECLAIM = Statement(
-    sql="""
+    sql=f"""
     WITH expired AS MATERIALIZED (
         SELECT lease.id
         FROM pgbus_stream_leases AS lease
         WHERE lease.group_id = %(group)s::bigint
+          AND {IS_SAME_GROUP}
           AND lease.until < statement_timestamp()
           AND NOT EXISTS (
               SELECT FROM pgbus_stream_groups WHERE id = %(group)s::bigint AND backoff_until > statement_timestamp()

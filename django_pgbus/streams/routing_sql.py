@@ -3,13 +3,14 @@
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
 from django_pgbus.streams.size_sql import MAX_BYTES, last_to_load
-from django_pgbus.streams.sql import IS_SAME_SERVER
+from django_pgbus.streams.sql import IS_SAME_GROUP, IS_SAME_SERVER
 
 LOCK_TO_ROUTE = LogStatement(
     sql=f"""
     SELECT cursors.claimed, cursors.pending_head, cursors.pending_xid::text::bigint AS pending_xid
     FROM pgbus_stream_cursors AS cursors
     WHERE cursors.group_id = %(group)s::bigint
+      AND {IS_SAME_GROUP}
       AND cursors.fence = %(fence)s::smallint
       AND cursors.epoch = %(system)s::text || '/' || pg_relation_filenode('pgbus_stream_0_position')
       AND {IS_SAME_SERVER}

@@ -52,6 +52,16 @@ IS_SAME_SERVER = """(
               %(server)s::text <> extract(epoch FROM pg_postmaster_start_time()) || '/'
                   || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0)
           ) IS NOT TRUE"""
+# True if a worker's ids for a group and its stream still belong to their names. A database that is restored or created
+# again may give them to others, so every statement that claims by `group` checks this. `GroupId.params` has the values.
+IS_SAME_GROUP = """EXISTS (
+              SELECT FROM pgbus_stream_groups AS own_group
+              JOIN pgbus_streams AS own_stream ON own_stream.id = own_group.stream_id
+              WHERE own_group.id = %(group)s::bigint
+                AND own_group.name = %(group_name)s::text
+                AND own_stream.id = %(stream)s::bigint
+                AND own_stream.name = %(stream_name)s::text
+          )"""
 
 
 # The conditions under which the sweeps have work. The worker checks those of all features in one statement.

@@ -44,11 +44,22 @@ LeaseId = tuple[int | None, uuid.UUID]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GroupId:
-    """The database ids of a consumer group and its stream, and the stream's partition size."""
+    """The database ids of a consumer group and its stream, the names that they stand for, and the partition size."""
 
     id: int
+    name: str
     stream: int
+    stream_name: str
     partition_size: int
+
+    @property
+    def params(self) -> dict[str, Any]:
+        """Return the parameters that identify the group in a claim. See `sql.IS_SAME_GROUP`."""
+        return {"group": self.id, "group_name": self.name, "stream": self.stream, "stream_name": self.stream_name}
+
+    def matches(self, row: Any) -> bool:
+        """Return whether the row that a probe has read for this id is still this group's."""
+        return (row.name, row.stream_id, row.stream_name) == (self.name, self.stream, self.stream_name)
 
     def upper(self, low: int, limit: int) -> int:
         """
@@ -235,7 +246,7 @@ def claim(
         )
     head = max(fence.head, low)
     rows = claiming_sql.CLAIM.of(group.stream).tuples(
-        group=group.id,
+        **group.params,
         fence=FENCE_VERSION,
         system=system,
         server=fence.server,
@@ -269,7 +280,7 @@ def claim(
 
 def reclaim(group: GroupId, *, worker: uuid.UUID, lease: float, token: uuid.UUID) -> Range | None:
     """Take over and return the first range of entries whose lease expired, if any. Locks: stream_leases (skipping)."""
-    found = range_sql.RECLAIM.tuples(group=group.id, worker=worker, lease=f"{lease} seconds", token=token)
+    found = range_sql.RECLAIM.tuples(**group.params, worker=worker, lease=f"{lease} seconds", token=token)
     return _read(group, token, found)
 
 

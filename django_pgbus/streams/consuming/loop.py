@@ -447,12 +447,13 @@ class StreamLoop(ConnectedLoop):
             return True
         for row in rows:
             runner = runners[row.id]
-            if runner.group is not None and runner.group.stream == row.stream_id:
+            if runner.group is not None and runner.group.matches(row):
                 del runners[row.id]
                 if is_poll or previous < runner.fast_poll_until or runner.has_backlog or not runner.standby.is_active:
                     runner.standby.announce(row.head)
                 self._run_isolated(runner, partial(self._apply_probe, row=row, now=now))
-        # These consumer groups were deleted from the database. If one is recreated, it may read a different stream table.
+        # These consumer groups were deleted, or a restore has given their ids to others. When one is found again, it may
+        # read a different stream table.
         for runner in runners.values():
             runner.group, self._declare_at = None, 0.0
             runner.may_have_work = False

@@ -55,8 +55,8 @@ def route(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system:
 
     The cursor stops at a missing position that a running transaction may still commit.
 
-    Return None if the group is paused, if its cursor does not match the stream, or if the server has changed. Raises
-    ConsumeRefused inside a transaction. Locks: stream_cursors, stream_routed.
+    Return None if the group is paused, if its cursor does not match the stream, or if the server or the ids have
+    changed. Raises ConsumeRefused inside a transaction. Locks: stream_cursors, stream_routed.
     """
     if not in_autocommit():
         raise ConsumeRefused(
@@ -109,7 +109,7 @@ def route_in_transaction(
     # was assigned.
     head = fence.head
     cursor = routing_sql.LOCK_TO_ROUTE.of(group.stream).row(
-        group=group.id, fence=FENCE_VERSION, system=system, server=fence.server, epoch=fence.epoch
+        **group.params, fence=FENCE_VERSION, system=system, server=fence.server, epoch=fence.epoch
     )
     if cursor is None:
         return None

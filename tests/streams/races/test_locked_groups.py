@@ -208,14 +208,14 @@ def test_the_timeout_is_lifted_in_a_transaction_and_stays_so_after_a_nested_sign
     timeouts = []
 
     def receive(signal, **named):
-        if signal is signals.group_created:
+        if signal is signals.key_broken:
             signals.report_error("receiver", ValueError())
         timeouts.extend(execute(query))
 
     monkeypatch.setattr(pooler, "is_pooled", lambda connection: is_pooled or POOLED)
     a_stream(entries=1)
-    consume("ledger", group="totals")(takes)
-    signals.group_created.connect(receive)
+    consume("ledger", group="totals", key=lambda entry: 1 / 0)(takes)  # It fails in the claim's transaction.
+    signals.key_broken.connect(receive)
     signals.loop_failed.connect(receive)
     try:
         with followed(consumers["ledger", "totals"]) as worker:
@@ -223,7 +223,7 @@ def test_the_timeout_is_lifted_in_a_transaction_and_stays_so_after_a_nested_sign
             assert timeouts == [("0",), ("0",)]
             assert worker.session.do(execute, query) == [("100ms",)]
     finally:
-        signals.group_created.disconnect(receive)
+        signals.key_broken.disconnect(receive)
         signals.loop_failed.disconnect(receive)
 
 
