@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 import sys
 from contextlib import suppress
+from functools import cache
 from importlib.util import find_spec
 from typing import Any, Final
 
@@ -71,6 +72,7 @@ class PgbusConfig(AppConfig):
             ready()
         autoreload_started.connect(_watch_failed_imports, dispatch_uid="pgbus.autoreload")
         _configured_names.update({alias: str(entry.get("NAME", "")) for alias, entry in settings.DATABASES.items()})
+        connection_created.connect(_before_template_is_copied, dispatch_uid="pgbus.template")
         if KEPT_DATABASE in os.environ:
             connection_created.connect(_reset_kept_clone)
         pre_migrate.connect(_before_migrate, sender=self, dispatch_uid="pgbus.migrate")
@@ -94,6 +96,14 @@ def _watch_failed_imports(*, sender: Any, **kwargs: Any) -> None:
     from django_pgbus.tasks import failed_imports
 
     failed_imports.add_reloader(sender)
+
+
+def _before_template_is_copied(*, connection: Any, **kwargs: Any) -> None:
+    has_template = connection.vendor == "postgresql" and connection.settings_dict.get("TEST", {}).get("TEMPLATE")
+    if has_template and is_test_run() and _configured_names:
+        from django_pgbus.worker import under_test
+
+        under_test.note_existing_databases(connection)
 
 
 def _before_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
@@ -124,8 +134,11 @@ def _after_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
         if plan is not None:
             sequences.advance_all()  # This comes first, because the features insert rows.
         autodiscover()
-        if plan is not None:
+        if plan is None:
+            _import_task_modules_once(*apps.app_configs)
+        else:
             _reset_kept_test_database(using, plan)
+            _import_task_modules()
             _store_release()
         for after_migrate in features.attributes("apps", "after_migrate"):
             after_migrate(using, is_flush=plan is None)
@@ -199,10 +212,7 @@ def _store_release() -> None:
 
     from django_pgbus.releases import first_names, own
     from django_pgbus.tasks.declarations import all_kinds
-    from django_pgbus.tasks.lookup import autodiscover
 
-    if _may_have_tasks():
-        autodiscover(own.DISCOVERED, send_signal=False)  # A task module may need what only workers have.
     try:
         own.store_for_migrate(all_kinds())
     except ProgrammingError as error:
@@ -211,6 +221,21 @@ def _store_release() -> None:
             "or grant this role SELECT, INSERT and UPDATE on pgbus_releases and SELECT on pgbus_workers."
         ) from error
     first_names.load()
+
+
+def _import_task_modules() -> None:
+    """Import the modules that workers do, because a handler or a stream may stand beside the tasks."""
+    from django_pgbus.releases import own
+    from django_pgbus.tasks.lookup import autodiscover
+
+    if _may_have_tasks():
+        autodiscover(own.DISCOVERED, send_signal=False)  # A task module may need what only workers have.
+
+
+@cache
+def _import_task_modules_once(*app_labels: str) -> None:
+    """Import them once for these apps. Each `TransactionTestCase` flushes, and would run a failing module again."""
+    _import_task_modules()
 
 
 def _may_have_tasks() -> bool:

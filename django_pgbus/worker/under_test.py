@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from django.core.exceptions import ImproperlyConfigured
 from django.db import OperationalError, connections
+from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.base.creation import TEST_DATABASE_PREFIX
 from django.db.backends.signals import connection_created
 from django.db.migrations.recorder import MigrationRecorder
@@ -19,6 +20,10 @@ from django_pgbus.conf import is_test_run as is_test_run
 from django_pgbus.worker import sql
 
 VARIABLE: Final = "PGBUS_DATABASES_UNDER_TEST"  # JSON: {alias: name of its test database}
+
+
+class _BeforeTests:
+    database_oids: set[int] | None = None  # of the pgbus server, if `note_existing_databases()` has read them
 
 
 def real_aliases() -> list[str]:
@@ -50,13 +55,38 @@ def has_switched_database(alias: str, configured_names: Mapping[str, str]) -> bo
     return connected_to == expected and connected_to not in configured_names.values()
 
 
+def note_existing_databases(connection: BaseDatabaseWrapper) -> None:
+    """
+    At a test run's first connection to the pgbus server, note its databases. The runner cannot have created one yet.
+
+    A copy of TEST["TEMPLATE"] is not empty, so nothing in it tells it from a real database that `--keepdb` leaves in place.
+    """
+    # To create a database, the runner opens a connection whose settings differ from the alias's only in the name.
+    ours = connections[database_alias()].settings_dict
+    is_our_server = {**connection.settings_dict, "NAME": ours["NAME"]} == ours
+    if is_our_server and _BeforeTests.database_oids is None:
+        with connection.cursor() as cursor:
+            cursor.execute(sql.DATABASE_OIDS.sql)
+            _BeforeTests.database_oids = {oid for (oid,) in cursor.fetchall()}
+
+
 def mark_if_new(alias: str) -> None:
-    """Mark the pgbus database as a test runner's if it has neither the record of any migration nor the tables of pgbus."""
+    """Mark the pgbus database as a test runner's if this run has copied it from a template, or if it is empty."""
     connection = connections[alias]
-    recorder = MigrationRecorder(connection)
-    if not recorder.applied_migrations() and "pgbus_messages" not in connection.introspection.table_names():
-        recorder.ensure_schema()
+    if _is_created_by_this_run() or _is_empty(connection):
+        MigrationRecorder(connection).ensure_schema()
         sql.MARK_TEST_DATABASE.count()
+
+
+def _is_created_by_this_run() -> bool:
+    earlier_oids = _BeforeTests.database_oids
+    return earlier_oids is not None and sql.OWN_DATABASE_OID.row().oid not in earlier_oids
+
+
+def _is_empty(connection: BaseDatabaseWrapper) -> bool:
+    """Return whether a database has neither the record of any migration nor the tables of pgbus."""
+    has_migrations = bool(MigrationRecorder(connection).applied_migrations())
+    return not has_migrations and "pgbus_messages" not in connection.introspection.table_names()
 
 
 def check_test_can_start_worker() -> None:

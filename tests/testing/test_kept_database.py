@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 from datetime import timedelta
 from unittest import mock
 
@@ -135,4 +136,42 @@ def test_an_empty_database_is_marked_before_its_first_migration():
 def test_a_database_with_other_migrations_or_with_our_tables_is_not_new(change):
     remove_mark()
     execute(change)
+    assert not begin_to_migrate()
+
+
+@pytest.fixture
+def template(monkeypatch):
+    """Configure a template, and make this a test run that has not connected yet."""
+    remove_mark()
+    monkeypatch.setitem(connection.settings_dict["TEST"], "TEMPLATE", "migrated")
+    monkeypatch.setattr(under_test._BeforeTests, "database_oids", None)
+
+
+def connect_as_the_runner(**changed):
+    runner = connections["default"].copy()
+    runner.settings_dict.update(NAME=None, OPTIONS={**runner.settings_dict["OPTIONS"], **changed})
+    with mock.patch.object(runner, "cursor", connection.cursor):
+        apps._before_template_is_copied(connection=runner)
+
+
+def connect_before_the_database_exists(**changed):
+    others = replace(sql.DATABASE_OIDS, sql=f"{sql.DATABASE_OIDS.sql} WHERE datname <> current_database()")
+    with mock.patch.object(sql, "DATABASE_OIDS", others):
+        connect_as_the_runner(**changed)
+
+
+def test_a_copy_that_this_run_has_made_of_a_template_forgets_them(template):
+    connect_before_the_database_exists()
+    connect_to("")
+    assert survivors() == (0, 0, ["run time"])
+
+
+def test_an_existing_database_keeps_them_although_a_template_is_configured(template):
+    connect_to("")
+    assert survivors() == EVERYTHING
+    assert not sql.HAS_TEST_MARK.row().is_marked
+
+
+def test_a_database_is_not_new_because_another_server_lacks_it(template):
+    connect_before_the_database_exists(service="other")
     assert not begin_to_migrate()
