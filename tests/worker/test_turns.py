@@ -8,8 +8,10 @@ from types import SimpleNamespace
 import pytest
 from django.db import ProgrammingError
 
+from django_pgbus import limits_concurrency, task
 from django_pgbus.jobs import recover
 from django_pgbus.limits.rate.scanner import Scanner
+from django_pgbus.plugins import stepping_back
 from django_pgbus.postgres.listen import Calm, decode, encode
 from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer
@@ -348,6 +350,80 @@ def test_a_backlog_is_left_to_another_process_only_while_that_takes_jobs(site, p
         taken = len(finish(first))
         first.loop.on_capacity()
     assert taken == expected
+
+
+@limits_concurrency(to=100)
+@task
+def limited():
+    pass
+
+
+def release_parked_job(*, waited=60, attempts=0):
+    """Make one job ready, as a limit does with the next job of its backlog."""
+    id = int(limited.enqueue().id)
+    execute(
+        f"UPDATE pgbus_messages SET enqueued_at = now() - interval '{waited} s', attempts = {attempts} WHERE id = {id}"
+    )
+    return id
+
+
+def stop_listening(site):
+    for w in site.live:
+        w.loop._is_listening = lambda: False
+    site.run()
+
+
+def claims_next_job_at_once(site, w, **job):
+    """Let a failing process take a limited job after a head start, and return whether the next job needs none."""
+    site.live = [w]  # The others are in long jobs.
+    fail(site, w, times=20)
+    site.run(stepping_back.AWAIT_OTHERS_SECONDS)
+    first_id = release_parked_job(**job)
+    for seconds in (0, 0.1, stepping_back.MAX_HEAD_START_SECONDS):
+        site.run(seconds)
+    assert finish(w) == [first_id]
+
+    next_id = release_parked_job(**job)
+    site.run()
+    site.run(0.1)
+    return finish(w) == [next_id]
+
+
+@pytest.mark.parametrize("is_listening", [True, False], ids=["notifications", "polling"])
+@pytest.mark.parametrize(("peer", "attempts"), [("mail", 0), ("mail", 1), ("default,mail", 0)])
+def test_a_backlog_behind_a_limit_costs_one_head_start_if_no_other_process_takes_it(site, peer, attempts, is_listening):
+    w, _ = site.start("default,mail", peer)
+    if not is_listening:
+        stop_listening(site)
+    assert claims_next_job_at_once(site, w, attempts=attempts)
+
+
+@pytest.mark.parametrize("is_listening", [True, False], ids=["notifications", "polling"])
+def test_each_limited_retry_costs_a_head_start_only_if_another_process_may_work_unseen(site, is_listening):
+    w, _ = site.start("default", "default")
+    if not is_listening:
+        stop_listening(site)
+    assert claims_next_job_at_once(site, w, attempts=1) == is_listening
+
+
+def test_a_new_limited_job_is_no_backlog(site):
+    w, _ = site.start("default", "default")
+    assert not claims_next_job_at_once(site, w, waited=-600)
+
+
+@pytest.mark.parametrize("queues", ["default", "default,mail"])
+def test_a_backlog_behind_a_limit_is_left_to_a_process_that_takes_it(site, queues):
+    failing, healthy = site.start(queues, "default")
+    assert claims_next_job_at_once(site, failing)
+
+    site.live = [healthy, failing]
+    for notification in (["look"], ["turn", str(failing.loop._claims.worker), [], [], 0, False, True]):
+        healthy.loop.on_notifications([notification])
+    id = release_parked_job()
+    healthy.step()
+    assert finish(healthy) == [id]
+    site.run(turns.REPORT_SECONDS)
+    assert failing.loop._turns.claims_singly
 
 
 def test_if_jobs_fail_everywhere_one_process_claims_at_once_and_the_longest_rested_goes_first(site):

@@ -15,6 +15,7 @@ What the steps share:
 
 - `demand.py` tracks whether a claim is needed, and in which levels. It uses `turns.py`, `fast_poll.py` and `suspects.py`.
 - `idle_order.py` tells `turns.py` which idle processes act on a notification before this one.
+- `limited_backlog.py` tells `turns.py` whether jobs wait behind a concurrency or rate limit.
 - `levels.py` has the known levels and the paused queues.
 - `due_times.py` has the times at which delayed jobs are due.
 - `idleness.py` says whether any work is left.

@@ -102,8 +102,7 @@ class Demand:
     def end_claim(self, *, has_more: bool, has_suspects: bool) -> None:
         """Forget the notifications that the claim has handled, and request another claim if jobs may be left."""
         self.notified.end_claim(self.claimer.any_pool_has_claimed)
-        if not self.backlogged or self.turns.claims_singly:
-            self.turns.step_back.end_turn()
+        self.turns.end_claim(is_backlogged=bool(self.backlogged))
         if not has_suspects:
             self.suspect_gate.waiting = False
         if has_more or self.suspect_gate.waiting:

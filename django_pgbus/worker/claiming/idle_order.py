@@ -133,6 +133,10 @@ class IdleOrder:
         """Return whether another process serves every queue of this one."""
         return id in self.queue_peers and self._any_serves(list(self._peers[id].groups), None)
 
+    def peers_serving(self, queue: str) -> set[str]:
+        """Return the other processes that serve one of this process's queues."""
+        return {id for id in self.queue_peers if any(spec.serves(queue) for spec in self._peers[id].groups)}
+
     def _find_processes_ahead(self, queue: str | None) -> list[str]:
         """
         Return the processes that have an idle group for a queue, and act on its notifications before this one.

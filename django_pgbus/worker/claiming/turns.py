@@ -30,6 +30,7 @@ from django_pgbus.postgres.retrying import is_connection_loss
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.worker.claiming.idle_order import IdleOrder
+from django_pgbus.worker.claiming.limited_backlog import LimitedBacklog
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
 # The seconds for which a process defers a notification if 0, 1, 2 or 3+ idle processes are to act before it. The last
@@ -103,6 +104,7 @@ class Turns:
         self.order = IdleOrder(self._id, [group.spec for group in self._groups], find_peers)
         self._takes_turns = False  # if False, this process acts on every notification at once
         self.step_back = StepBack()
+        self._limited_backlog = LimitedBacklog()
 
         # The notified work:
         self._deferred: dict[Work, _Deferred] = {}  # waits for this process's turn
@@ -146,7 +148,7 @@ class Turns:
             self._on_reported_late()
         if id not in self.order.queue_peers:
             return  # The rest matters only if the sender is another process that shares a queue with this one.
-        if not steps_back and self.order.is_substitute(id):
+        if not steps_back and self._can_take_backlog(id):
             self.step_back.see_others_work(time.monotonic())
         if emptied_position:
             self._drop_deferred_job(emptied_position)
@@ -214,6 +216,37 @@ class Turns:
         """Return whether to claim only one job for each head start, because a backlog can wait for another process."""
         is_behind = self.steps_back and self.order.has_peer_to_go_first()
         return is_behind and self.step_back.are_others_working(time.monotonic())
+
+    def end_claim(self, *, is_backlogged: bool) -> None:
+        """Give the others a new head start before the next claim, unless they are leaving a backlog to this process."""
+        if self.claims_singly or not (is_backlogged or self._has_limited_backlog()):
+            self.step_back.end_turn()
+
+    def _has_limited_backlog(self) -> bool:
+        return self._limited_backlog.queue(time.monotonic()) is not None
+
+    def _can_take_backlog(self, id: str) -> bool:
+        """Return whether another process serves the queues in which this one may have a backlog."""
+        if self.order.is_substitute(id):
+            return True
+        queue = self._limited_backlog.queue(time.monotonic())
+        return queue is not None and id in self.order.peers_serving(queue)
+
+    def _note_limited_backlog(self, deliveries: list[Delivery]) -> None:
+        """
+        Record whether the claimed jobs come from a backlog behind a limit.
+
+        Without notifications, a healthy process may be working on that backlog unseen. Each retry then ends the turn, so
+        that a broken process cannot use up the jobs' attempts.
+        """
+        self._limited_backlog.on_claimed(deliveries, time.monotonic())
+        if not self.steps_back:
+            return
+
+        unseen_peers = self.order.unannounced_peers() if self._takes_turns else self.order.queue_peers
+        queues_of_retries = {job.queue for job in deliveries if job.attempts > 1}
+        if any(unseen_peers & self.order.peers_serving(queue) for queue in queues_of_retries):
+            self._limited_backlog.forget()
 
     # --- deferred work ----------------------------------------------------------------------------------
 
@@ -289,6 +322,8 @@ class Turns:
         The next announcement names them, so that no process waits for them again.
         """
         self._has_claimed = True
+        if self.order.queue_peers:
+            self._note_limited_backlog(deliveries)
         if not self._takes_turns or not self._acting_on:
             return
         for job in deliveries:
@@ -374,7 +409,8 @@ class Turns:
         """Return whether to report failures, a recovery, or work on a backlog that another process leaves to this one."""
         if self.step_back.failures != self._announced_failures:
             return True
-        return is_backlogged and self._has_claimed and self.order.has_peer_that_stepped_back()
+        has_backlog = is_backlogged or self._has_limited_backlog()
+        return has_backlog and self._has_claimed and self.order.has_peer_that_stepped_back()
 
     def before_claim(self) -> None:
         """Reset the busy time of idle groups, so that a series of short jobs does not count as one long one."""
