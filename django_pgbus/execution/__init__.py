@@ -17,6 +17,7 @@ They use:
     aborting.py                   whether a run whose lease is in doubt must end
     scope.py, threads.py, programs.py    the statements, threads and subprocesses that stop with a job
     waiting.py, shortages.py, stop_signal.py    failures that use no attempt: missing code, a full database, a shutdown
+    descriptors.py                whether the process has run out of file descriptors
     backoff.py                    the delay before a retry
     failures.py, reporting.py     masked tracebacks, and Sentry
 

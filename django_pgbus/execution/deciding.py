@@ -309,7 +309,7 @@ def _fail_by_policy(run: JobRun, error: BaseException, failure: FailureDescripti
     if call.is_expected:
         return outcome_of_failure(call, _error_entry(run, error, failure), None, EXPECTED, ended)
 
-    # The database lacked something, so the job keeps its attempt.
+    # The database or this process lacked something, so the job keeps its attempt.
     if not (run.returned or run.excuse) and (shortage := shortages.excuse(run.delivery, error)):
         return _postponed(run, shortage, _error_entry(run, error, failure))
 
@@ -406,7 +406,7 @@ def _excuse_for(delivery: Delivery, error: BaseException, *, may_retry: bool, is
 
 
 def _postponed(run: JobRun, shortage: shortages.Shortage | None, entry: dict[str, Any]) -> Outcome:
-    """Return the outcome of a run that is excused for a database problem. Its stored error counts the excuses."""
+    """Return the outcome of a run that is excused, as for a shortage. Its stored error counts the excuses."""
     count = shortages.excuses_used(run.delivery) + 1
     outcome = snoozed(run.sender, run.call, shortages.delay_after(count))
     if not isinstance(outcome, Rescheduled):  # The job would expire before then.

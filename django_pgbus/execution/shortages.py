@@ -6,6 +6,8 @@ one in place, which repeats none of its work. If that does not help, or for anot
 
 Errors are marked where they arise, on a connection of Django's `DATABASES`. An error of a connection that the task has
 opened by other means has no mark, whatever its text.
+
+A process without free file descriptors has a shortage too. It excuses the same way, until the process is replaced.
 """
 
 from __future__ import annotations
@@ -24,7 +26,7 @@ from django.db import DEFAULT_DB_ALIAS
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import GiveUp, TaskTimeout
-from django_pgbus.execution import aborting
+from django_pgbus.execution import aborting, descriptors
 from django_pgbus.execution.scope import Scope
 from django_pgbus.postgres import idle_transactions
 from django_pgbus.postgres.retrying import (
@@ -68,6 +70,7 @@ class Shortage(StrEnum):
     NO_CHILDREN = "no_children"  # not of the database, and only shown: the process pool backs off by itself
     NEW_RULES = "new_rules"  # only shown too, because other jobs can run; see `deciding.after_failed_binding()`
     NO_THREADS = "no_threads"  # only shown
+    NO_DESCRIPTORS = "no_descriptors"  # sets no limit: the process stops claiming, and a child exits
     DELAYED_WRITES = "delayed_writes"  # only shown: the write of finished work keeps failing, and is repeated
 
     @property
@@ -218,6 +221,8 @@ def connect_patiently(scope: Scope, connection: Any, connect: Callable[[], Any])
             return connect()
         except Exception as error:
             shortage = refusal_in(error)
+            if shortage is None and descriptors.are_scarce():  # libpq reports no errno.
+                vars(error)["pgbus_shortage"] = Shortage.NO_DESCRIPTORS
             # A pool gives the same error if its server is down.
             if shortage is None or (shortage is Shortage.POOL_LIMIT and not _is_main(connection.alias)):
                 raise
@@ -283,6 +288,8 @@ def behind(error: BaseException | None, depth: int = MAX_CAUSES) -> Shortage | N
     if isinstance(error, BaseExceptionGroup):
         found = [behind(member, depth - 1) for member in error.exceptions]
         return found[0] if all(found) else None
+    if descriptors.have_caused(error):  # The mark keeps the answer the same if a descriptor becomes free meanwhile.
+        vars(error)["pgbus_shortage"] = Shortage.NO_DESCRIPTORS
     return vars(error).get("pgbus_shortage") or behind(error.__cause__ or error.__context__, depth - 1)
 
 

@@ -4,6 +4,7 @@ A worker process: it starts the background threads (loops), connects them to eac
 The process exits when it is asked to, when `--burst` finds no more work, when it reaches its job, memory or age limit
 (recycling), or when a timed-out job or stream handler does not stop. In the last two cases its replacement starts at once.
 It also exits when a thread that it needs has died or cannot start, and is then replaced after a backoff.
+Without free file descriptors it stops claiming, and exits unless they become free again.
 
 At shutdown it stores the outcomes of finished jobs and requeues those that are not running. The supervisor requeues the
 rest after the process has exited.
@@ -60,6 +61,7 @@ from django_pgbus.worker import inventory, sql, stages
 from django_pgbus.worker.broken_modules import BrokenModules
 from django_pgbus.worker.config import ProcessPlan, QueueGroupSpec
 from django_pgbus.worker.console import FLUSH_SECONDS, exit_now
+from django_pgbus.worker.descriptor_health import DescriptorHealth, reserving_descriptors
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.loops.consumer import Consumer
 from django_pgbus.worker.loops.deadlines import DeadlineLoop
@@ -259,6 +261,7 @@ class WorkerProcess:
         for health in self._thread_health:
             health.on_trouble = shutdown.poke
         self._thread_troubles: list[str] = []
+        self._descriptors = DescriptorHealth()
 
     def run(self) -> int:
         """Start the loops, wait for a reason to exit, shut down and return the exit code."""
@@ -280,7 +283,11 @@ class WorkerProcess:
             self._dispatcher,
             self._deadlines,
         )
-        with kept_sessions.keeping(get_settings().IDLE_CONNECTION_TIMEOUT), self._throttle.listening():
+        with (
+            kept_sessions.keeping(get_settings().IDLE_CONNECTION_TIMEOUT),
+            self._throttle.listening(),
+            reserving_descriptors(),
+        ):
             stages.enter("running", self._name)
             if stages.is_first_process():
                 call_safely("list of tasks", inventory.announce_code)
@@ -328,7 +335,7 @@ class WorkerProcess:
             self._lost_runs.check(time.monotonic())
             if level > ShutdownStage.RUN:
                 return DONE
-            if cause := self._check_threads():
+            if cause := self._check_threads() or self._check_descriptors():
                 self._reporter.failing(cause[:MAX_CAUSE_CHARACTERS])
                 return THREAD_FAILED
             if self._plan.burst and not self._lacks_pool_for and self._nothing_left():
@@ -347,6 +354,20 @@ class WorkerProcess:
             self._beat_now()
         return next((reason for health in self._thread_health if (reason := health.reason_to_exit())), None)
 
+    def _check_descriptors(self) -> str | None:
+        """
+        Stop or resume the claims as descriptors run out or become free. Return why the process fails, or None.
+
+        If its work has used them up and a supervisor can replace it, `_problem()` has it recycled instead. A long job that
+        holds many files can then finish, whereas each replacement would interrupt it again.
+        """
+        if self._descriptors.check():
+            if self._descriptors.are_scarce:
+                self._consumer.may_claim = self._stream_loop.may_claim = False  # until a heartbeat finds enough
+            self._beat_now()
+        can_be_recycled = self._supervised and (self._worked_at or self._busy())
+        return None if can_be_recycled else self._descriptors.reason_to_exit()
+
     def _limit_reached(self) -> str | None:
         age = time.monotonic() - self._began
         # While every thread is busy, `--max-jobs` holds up no job. Waiting keeps the jobs of a single thread in sequence.
@@ -364,6 +385,8 @@ class WorkerProcess:
         """Return the problem that only a new process can solve, or None. A template cannot be forked once jobs have run."""
         if self._watch.stuck():
             return "a job or stream handler does not stop"
+        if reason := self._descriptors.reason_to_exit():
+            return reason
         if self._lacks_pool_for:
             return f"{self._lacks_pool_for} needs the process pool"
         return "the template of the process pool has ended" if self._starter and self._starter.is_lost else None
@@ -608,6 +631,8 @@ class WorkerProcess:
                 self._completer.note_unbound(outcome)
             elif outcome.shortage == Shortage.DELAYED_WRITES:
                 self._throttle.note_delayed_write(outcome.delay)
+            elif outcome.shortage == Shortage.NO_DESCRIPTORS:
+                self._shutdown.poke()  # The main thread stops the claims.
             elif outcome.shortage:
                 shortage = Shortage(outcome.shortage)
                 # A refused connection has already lowered the limit, when the job began to wait.
@@ -678,10 +703,11 @@ class WorkerProcess:
     def on_heartbeat(self, *, confirmed: bool) -> None:
         """Allow or stop claims, and report the process's state to the supervisor."""
         self._has_beaten.set()
-        if self._consumer.may_claim != confirmed:
-            self._consumer.may_claim = confirmed
+        may_claim = confirmed and not self._descriptors.are_scarce
+        if self._consumer.may_claim != may_claim:
+            self._consumer.may_claim = may_claim
             self._consumer.wake()
-        self._stream_loop.may_claim = confirmed
+        self._stream_loop.may_claim = may_claim
         self._reporter.state(
             **self._status(),
             done=self._completer.done,
@@ -690,6 +716,7 @@ class WorkerProcess:
             troubles=[trouble for loop in list(self._threads) if (trouble := loop.trouble())]
             + self._broken_modules.troubles()
             + self._thread_troubles
+            + self._descriptors.troubles()
             + self._pool_troubles(),
         )
 
@@ -704,6 +731,8 @@ class WorkerProcess:
         return any(group.cannot_start for group in self._child_groups)
 
     def _other_shortage(self) -> Shortage | None:
+        if self._descriptors.are_scarce:
+            return Shortage.NO_DESCRIPTORS
         if self._lacks_children():
             return Shortage.NO_CHILDREN
         if any(health.is_refused for health in self._thread_health):

@@ -34,7 +34,7 @@ from typing import Any, Final, NamedTuple, cast
 
 from django_pgbus import patches, signals
 from django_pgbus.conf import get_settings
-from django_pgbus.execution import reporting, scope, shortages
+from django_pgbus.execution import descriptors, reporting, scope, shortages
 from django_pgbus.execution.executor import Executor, JobRun, Outcome
 from django_pgbus.execution.stop_signal import StopSignal
 from django_pgbus.execution.timeouts import SignalWatch
@@ -234,8 +234,7 @@ class _Server:
             with reporting.separate_sentry_scopes(context.context):
                 outcome = self._run(job)
             is_stopped = self._watch.has_stopped_a_run
-            memory = resident_memory() if self._plan.max_memory else 0
-            reason = reason_to_recycle(self._plan, jobs=done, memory=memory, age=0.0)
+            reason = self._reason_to_recycle(done)
             is_last = bool(reason or is_stopped or StopSignal.received)
             with self._sending:
                 self._job = scope.OnlyJob.running = scope.OnlyJob.task_or_handler = None
@@ -252,6 +251,13 @@ class _Server:
                 signals.process_recycled.send_robust(sender=type(self), reason=reason)
             if is_last:
                 return
+
+    def _reason_to_recycle(self, done: int) -> str | None:
+        """Return why this child must take no further job, or None."""
+        if descriptors.are_scarce():
+            return descriptors.REASON
+        memory = resident_memory() if self._plan.max_memory else 0
+        return reason_to_recycle(self._plan, jobs=done, memory=memory, age=0.0)
 
     def _next_job(self, context: JobContext) -> Delivery | None:
         """Wait for a job. Meanwhile close the connections that have been idle for too long."""

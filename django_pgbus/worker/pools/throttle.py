@@ -84,6 +84,8 @@ class Throttle:
         if shortage is Shortage.DELAYED_WRITES:
             self.note_delayed_write()
             return
+        if shortage is Shortage.NO_DESCRIPTORS:  # Fewer jobs would not help. The process or child is replaced.
+            return
         with self._lock:
             before = self.shortage
             load = self._load(each_async=False)

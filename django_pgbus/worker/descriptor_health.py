@@ -1,0 +1,62 @@
+"""Record that a worker process has run out of file descriptors. `process.py` acts on the record, as it does for threads."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import time
+from collections.abc import Iterator
+from logging import WARNING
+from typing import Final
+
+from django_pgbus.execution import descriptors
+from django_pgbus.isolation import thread_health
+from django_pgbus.log import log_without_signal
+
+RESERVED: Final = 8
+
+
+@contextlib.contextmanager
+def reserving_descriptors() -> Iterator[None]:
+    """Hold some descriptors during the block, so that the shutdown after it can connect and store the last outcomes."""
+    with contextlib.ExitStack() as reserve:
+        with contextlib.suppress(OSError):
+            for _ in range(RESERVED):
+                reserve.callback(os.close, os.open(os.devnull, os.O_RDONLY))
+        yield
+
+
+class DescriptorHealth:
+    """Knows since when the descriptors have been scarce. Only the main thread calls `check()`."""
+
+    def __init__(self) -> None:
+        self._scarce_since: float | None = None
+
+    def check(self) -> bool:
+        """Count the free descriptors, and return whether `are_scarce` has changed."""
+        are_scarce = descriptors.are_scarce()
+        if are_scarce == self.are_scarce:
+            return False
+
+        self._scarce_since = time.monotonic() if are_scarce else None
+        if are_scarce:
+            message = (
+                "Stopped claiming because of %(reason)s. A job may leak files or sockets, or `ulimit -n` is too low."
+            )
+            log_without_signal("descriptors_scarce", WARNING, message, reason=descriptors.REASON)
+        return True
+
+    @property
+    def are_scarce(self) -> bool:
+        """Return whether the latest check has found too few free descriptors."""
+        return self._scarce_since is not None
+
+    def troubles(self) -> list[str]:
+        """Return why the worker is not ready."""
+        return [descriptors.REASON] if self.are_scarce else []
+
+    def reason_to_exit(self) -> str | None:
+        """Return why the process must be replaced, or None. A running job gets time to close its files."""
+        since = self._scarce_since
+        is_lasting = since is not None and time.monotonic() - since >= thread_health.START_PATIENCE_SECONDS
+        return descriptors.REASON if is_lasting else None
