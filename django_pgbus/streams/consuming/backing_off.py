@@ -60,6 +60,8 @@ def excuse(consumer: Consumer, position: int, error: BaseException) -> BackoffRe
     if time.monotonic() - _first_excused_at(consumer.name, position) >= MAX_EXCUSED_SECONDS:
         return None
     shortages.announce(shortage, is_first=False)
+    if shortage is shortages.Shortage.NO_DESCRIPTORS:
+        return BackoffRequest("The worker process has run out of file descriptors.", None)
     return BackoffRequest(f"The database refuses connections or writes ({shortage}).", None)
 
 
