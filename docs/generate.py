@@ -867,7 +867,8 @@ without that patch.
 A child of the process pool runs one job at a time, and installs only the patches that say so.
 
 While rate-limited jobs are about to start, a worker process also lowers `sys.setswitchinterval()` to 0.5 ms, and then
-restores it. Otherwise, threads that compute would delay those jobs past their tokens. This affects all threads of the process.
+restores it. Otherwise, threads that compute would delay those jobs past their tokens. The interval applies to all
+threads of the process.
 
 ## Disabling patches
 

@@ -130,7 +130,9 @@ def _task_timed_out(*, delivery: Any, hard: bool, **kwargs: Any) -> None:
 @logs_signal(signals.call_outlived_job)
 def _call_outlived_job(*, delivery: Any, call: str, **kwargs: Any) -> None:
     label = "A stream handler" if delivery is None else job_label(delivery)
-    logger.warning("%s stopped waiting for the call of %s after one lease. The call goes on in its thread.", label, call)
+    logger.warning(
+        "%s stopped waiting for the call of %s after one lease. The call goes on in its thread.", label, call
+    )
 
 
 @logs_signal(signals.queue_paused)
