@@ -152,7 +152,7 @@ CLAIM = LogStatement(
           AND cursors.claimed >= %(low)s::bigint
           AND cursors.claimed < %(upper)s::bigint
         ORDER BY cursors.group_id
-        FOR NO KEY UPDATE
+        FOR NO KEY UPDATE OF cursors
     ), freed AS (
         DELETE FROM pgbus_stream_leases
         WHERE token = %(done)s::uuid

@@ -67,7 +67,7 @@ def claimed_first(claimer: Claimer) -> Any:
 # --- two workers ------------------------------------------------------------------------------------------
 
 
-@fails_if(without("streams.CLAIM", ("FOR NO KEY UPDATE", "")))
+@fails_if(without("streams.CLAIM", ("FOR NO KEY UPDATE OF cursors", "")))
 def test_two_concurrent_claims_get_disjoint_ranges():
     stream = a_stream(entries=10)
     a_group()
