@@ -13,9 +13,9 @@ MAX_DESCRIPTOR: Final = 2**31 - 1
 REASON: Final = "too few free file descriptors"
 
 
-def are_scarce() -> bool:
+def are_scarce(min_free: int = MIN_FREE) -> bool:
     """
-    Return whether fewer than `MIN_FREE` descriptors are free. This opens none, because a job may need the last one.
+    Return whether fewer than `min_free` descriptors are free. This opens none, because a job may need the last one.
 
     The system hands out the lowest free number, so a search from the limit downwards normally ends at once.
     """
@@ -29,17 +29,13 @@ def are_scarce() -> bool:
             os.get_inheritable(descriptor)
         except OSError:
             free += 1
-            if free == MIN_FREE:
+            if free == min_free:
                 return False
     return True
 
 
-def have_caused(error: BaseException) -> bool:
-    """
-    Return whether `error` is due to a lack of descriptors that still lasts.
-
-    A job that has opened too many files and closed them again has only itself to blame.
-    """
+def can_explain(error: BaseException) -> bool:
+    """Return whether a lack of descriptors raises errors such as this one."""
     is_refusal = isinstance(error, OSError) and error.errno == errno.EMFILE
     # A resolver that cannot open its files or its socket may report an unknown host.
-    return (is_refusal or isinstance(error, socket.gaierror)) and are_scarce()
+    return is_refusal or isinstance(error, socket.gaierror)

@@ -7,7 +7,7 @@ one in place, which repeats none of its work. If that does not help, or for anot
 Errors are marked where they arise, on a connection of Django's `DATABASES`. An error of a connection that the task has
 opened by other means has no mark, whatever its text.
 
-A process without free file descriptors has a shortage too. It excuses the same way, until the process is replaced.
+A process without free file descriptors has a shortage too. It runs fewer jobs, and is replaced if that does not help.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ class Shortage(StrEnum):
     NO_CHILDREN = "no_children"  # not of the database, and only shown: the process pool backs off by itself
     NEW_RULES = "new_rules"  # only shown too, because other jobs can run; see `deciding.after_failed_binding()`
     NO_THREADS = "no_threads"  # only shown
-    NO_DESCRIPTORS = "no_descriptors"  # sets no limit: the process stops claiming, and a child exits
+    NO_DESCRIPTORS = "no_descriptors"  # of this process; see `worker/descriptor_health.py`
     DELAYED_WRITES = "delayed_writes"  # only shown: the write of finished work keeps failing, and is repeated
 
     @property
@@ -127,11 +127,21 @@ class Demand:
 
     anyone = 0.0
     worker = 0.0  # one of the worker's background threads
+    descriptors = 0.0  # someone who has lacked a file descriptor
 
 
 def is_awaited() -> bool:
     """Return whether a job or a background thread is waiting for a connection, so that none should be kept idle."""
     return time.monotonic() < Demand.anyone
+
+
+def _lacks_descriptors() -> bool:
+    """
+    Return whether file descriptors are scarce, or have just been announced to be.
+
+    When many jobs fail together, the first one makes the worker close idle connections. The others need their excuse too.
+    """
+    return time.monotonic() < Demand.descriptors or descriptors.are_scarce()
 
 
 def refusal_in(error: BaseException) -> Shortage | None:
@@ -170,6 +180,8 @@ def announce(shortage: Shortage, *, is_first: bool) -> None:
     """Tell the `listeners` of a refusal."""
     if shortage.is_limit:
         Demand.anyone = time.monotonic() + WAITING_SECONDS
+    elif shortage is Shortage.NO_DESCRIPTORS:  # An idle connection holds a descriptor.
+        Demand.anyone = Demand.descriptors = time.monotonic() + WAITING_SECONDS
     for listener in listeners.copy():
         listener(shortage, is_first)
 
@@ -221,7 +233,7 @@ def connect_patiently(scope: Scope, connection: Any, connect: Callable[[], Any])
             return connect()
         except Exception as error:
             shortage = refusal_in(error)
-            if shortage is None and descriptors.are_scarce():  # libpq reports no errno.
+            if shortage is None and _lacks_descriptors():  # libpq reports no errno.
                 vars(error)["pgbus_shortage"] = Shortage.NO_DESCRIPTORS
             # A pool gives the same error if its server is down.
             if shortage is None or (shortage is Shortage.POOL_LIMIT and not _is_main(connection.alias)):
@@ -288,7 +300,9 @@ def behind(error: BaseException | None, depth: int = MAX_CAUSES) -> Shortage | N
     if isinstance(error, BaseExceptionGroup):
         found = [behind(member, depth - 1) for member in error.exceptions]
         return found[0] if all(found) else None
-    if descriptors.have_caused(error):  # The mark keeps the answer the same if a descriptor becomes free meanwhile.
+    # A job that has opened too many files and closed them again has only itself to blame.
+    if descriptors.can_explain(error) and _lacks_descriptors():
+        # The mark keeps the answer the same if a descriptor becomes free meanwhile.
         vars(error)["pgbus_shortage"] = Shortage.NO_DESCRIPTORS
     return vars(error).get("pgbus_shortage") or behind(error.__cause__ or error.__context__, depth - 1)
 

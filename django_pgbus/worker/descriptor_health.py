@@ -1,4 +1,12 @@
-"""Record that a worker process has run out of file descriptors. `process.py` acts on the record, as it does for threads."""
+"""
+Record that a worker process has run out of file descriptors.
+
+The worker reacts in three steps:
+
+1. It closes its idle connections, and runs fewer jobs if one has failed (`pools/throttle.py`).
+2. While descriptors are still scarce, it claims nothing and is not ready (`WorkerProcess.on_heartbeat()`).
+3. If that lasts, it is replaced (`WorkerProcess._wait_for_exit_reason()`).
+"""
 
 from __future__ import annotations
 
@@ -9,11 +17,12 @@ from collections.abc import Iterator
 from logging import WARNING
 from typing import Final
 
-from django_pgbus.execution import descriptors
+from django_pgbus.execution import descriptors, shortages
 from django_pgbus.isolation import thread_health
 from django_pgbus.log import log_without_signal
 
 RESERVED: Final = 8
+LAST_FEW: Final = 3  # With fewer free descriptors, the process has run out even if no job has failed yet.
 
 
 @contextlib.contextmanager
@@ -34,7 +43,13 @@ class DescriptorHealth:
 
     def check(self) -> bool:
         """Count the free descriptors, and return whether `are_scarce` has changed."""
-        are_scarce = descriptors.are_scarce()
+        # A busy process under a low `ulimit -n` may stay close to it. That is no trouble while its jobs succeed.
+        has_trouble = self.are_scarce or time.monotonic() < shortages.Demand.descriptors
+        min_free = descriptors.MIN_FREE if has_trouble else LAST_FEW
+        if not self.are_scarce and descriptors.are_scarce(min_free):
+            shortages.announce(shortages.Shortage.NO_DESCRIPTORS, is_first=False)  # This closes idle connections.
+
+        are_scarce = descriptors.are_scarce(min_free)
         if are_scarce == self.are_scarce:
             return False
 

@@ -29,7 +29,7 @@ from django_pgbus.brokers.inbox.loop import InboxLoop
 from django_pgbus.conf import PROCESS, get_settings
 from django_pgbus.events import names as event_names
 from django_pgbus.events import subscriptions
-from django_pgbus.execution import awaiting
+from django_pgbus.execution import thread_calls
 from django_pgbus.execution.aborting import LeasedWork as Leased
 from django_pgbus.execution.executor import Executor, Outcome
 from django_pgbus.execution.outcomes import Committed, is_failure
@@ -335,14 +335,26 @@ class WorkerProcess:
             self._lost_runs.check(time.monotonic())
             if level > ShutdownStage.RUN:
                 return DONE
-            if cause := self._check_threads() or self._check_descriptors():
-                self._reporter.failing(cause[:MAX_CAUSE_CHARACTERS])
-                return THREAD_FAILED
+            if cause := self._check_threads():
+                return self._fail(cause)
+            if cause := self._check_descriptors():
+                # Recycling lets a long job that holds many files finish. Without any work, a new process fares no better.
+                has_had_work = self._worked_at or self._busy()
+                return self._recycle(cause) if self._supervised and has_had_work else self._fail(cause)
             if self._plan.burst and not self._lacks_pool_for and self._nothing_left():
                 return DONE
             if reason := self._problem() or self._limit_reached():
-                signals.process_recycled.send_robust(sender=type(self), reason=reason)
-                return RECYCLE
+                return self._recycle(reason)
+
+    def _fail(self, cause: str) -> int:
+        """Report why the process fails, and return the exit code that has it replaced after a backoff."""
+        self._reporter.failing(cause[:MAX_CAUSE_CHARACTERS])
+        return THREAD_FAILED
+
+    def _recycle(self, reason: str) -> int:
+        """Report why the process is recycled, and return the exit code that has it replaced at once."""
+        signals.process_recycled.send_robust(sender=type(self), reason=reason)
+        return RECYCLE
 
     def _check_threads(self) -> str | None:
         """Retry the threads that could not start, and update the readiness. Return why the process must exit, or None."""
@@ -355,18 +367,13 @@ class WorkerProcess:
         return next((reason for health in self._thread_health if (reason := health.reason_to_exit())), None)
 
     def _check_descriptors(self) -> str | None:
-        """
-        Stop or resume the claims as descriptors run out or become free. Return why the process fails, or None.
-
-        If its work has used them up and a supervisor can replace it, `_problem()` has it recycled instead. A long job that
-        holds many files can then finish, whereas each replacement would interrupt it again.
-        """
-        if self._descriptors.check():
-            if self._descriptors.are_scarce:
-                self._consumer.may_claim = self._stream_loop.may_claim = False  # until a heartbeat finds enough
+        """Stop or resume the claims as descriptors run out or become free. Return why the process must exit, or None."""
+        has_changed = self._descriptors.check()
+        if self._descriptors.are_scarce:
+            self._consumer.may_claim = self._stream_loop.may_claim = False  # until a heartbeat finds enough
+        if has_changed:
             self._beat_now()
-        can_be_recycled = self._supervised and (self._worked_at or self._busy())
-        return None if can_be_recycled else self._descriptors.reason_to_exit()
+        return self._descriptors.reason_to_exit()
 
     def _limit_reached(self) -> str | None:
         age = time.monotonic() - self._began
@@ -385,8 +392,6 @@ class WorkerProcess:
         """Return the problem that only a new process can solve, or None. A template cannot be forked once jobs have run."""
         if self._watch.stuck():
             return "a job or stream handler does not stop"
-        if reason := self._descriptors.reason_to_exit():
-            return reason
         if self._lacks_pool_for:
             return f"{self._lacks_pool_for} needs the process pool"
         return "the template of the process pool has ended" if self._starter and self._starter.is_lost else None
@@ -503,12 +508,12 @@ class WorkerProcess:
 
         That frees their keys, so it must come just before the exit, which ends the calls.
         """
-        if not (runs := awaiting.returned_runs()):
+        if not (runs := thread_calls.returned_runs()):
             return False
         jobs = {one for one in runs if isinstance(one, Delivery)}
         other_handlers = self._stream_loop.busy - (len(runs) - len(jobs))
         for run in runs:
-            awaiting.stop_waiting(run)
+            thread_calls.stop_waiting(run)
             message = (
                 "%(label)s has returned, but the worker process is exiting before its calls in threads have ended."
             )
@@ -556,7 +561,7 @@ class WorkerProcess:
 
     def _cancel_async(self) -> None:
         """Cancel the async jobs that have not returned, and wait for them. Those without an outcome are requeued."""
-        returned = awaiting.returned_runs()
+        returned = thread_calls.returned_runs()
         for delivery in self._held.all():
             delivery.hand_back = True
         for group in self._groups:

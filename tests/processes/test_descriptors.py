@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus import Stream
 from tests.processes.harness import archived, execute, finished, row, until
-from tests.processes.leaking.handlers import connects, leaks, peaks
+from tests.processes.leaking.handlers import connects, hoards, leaks, peaks
 from tests.processes.stream_state import _nothing_is_remembered as _nothing_is_remembered
 from tests.settings import WORKER_APPS
 
@@ -39,6 +39,12 @@ def test_a_process_or_child_that_has_leaked_its_descriptors_is_replaced(start, p
     leak, unrelated = leaks.enqueue(), connects.enqueue()
     start(f"--pool={pool}", "--threads=1")
     assert pid_of(unrelated) != pid_of(leak)
+
+
+def test_a_warning_names_the_job_that_is_excused(start):
+    hoards.enqueue()
+    worker = start()
+    until(lambda: any("hoards" in line and "OSError" in line for line in worker.log.splitlines()))
 
 
 def test_a_stream_handler_keeps_its_attempts(start, tmp_path):

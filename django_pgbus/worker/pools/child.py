@@ -220,7 +220,12 @@ class _Server:
         self._sending = threading.Lock()
         self._without_news: State | None = None  # the next state if nothing happens
         self._refusals: deque[tuple[shortages.Shortage, bool]] = deque()
-        shortages.listeners.append(lambda shortage, is_first: self._refusals.append((shortage, is_first)))
+        shortages.listeners.append(self._note_refusal)
+
+    def _note_refusal(self, shortage: shortages.Shortage, is_first: bool) -> None:  # noqa: FBT001
+        """Keep a refusal for the worker process, unless it concerns only this child's own file descriptors."""
+        if shortage is not shortages.Shortage.NO_DESCRIPTORS:
+            self._refusals.append((shortage, is_first))
 
     def serve(self) -> None:
         capturing.install()

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 STEP_SECONDS: Final = 5.0  # The limit rises by 1, 2, 4 and so on after each such period without a refusal.
 STEPS_UNTIL_LIFTED: Final = 6
+HALVING_SECONDS: Final = 1.0  # Jobs that lack file descriptors within this time halve the limit only once.
 
 
 class Throttle:
@@ -27,6 +28,8 @@ class Throttle:
     A limit on the busy threads of all queue groups. All async jobs of a group count as one, as they share a connection.
 
     Each refused job lowers the limit by one, so it settles at the number of jobs that have a connection.
+
+    File descriptors differ: each async job holds its own, and jobs that lack them fail together. They halve the limit.
     """
 
     def __init__(self, on_change: Callable[[], None] = lambda: None, budget: JobBudget | None = None) -> None:
@@ -75,7 +78,8 @@ class Throttle:
         if self.shortage is None:
             return None
         # While someone waits, each async job counts, because more of them would only join the wait.
-        room = self._limit() - self._load(each_async=shortages.is_awaited())
+        each_async = shortages.is_awaited() or self.shortage is Shortage.NO_DESCRIPTORS
+        room = self._limit() - self._load(each_async=each_async)
         # A busy group must not starve the others.
         return max(room, 1) if group.empty and not shortages.is_awaited() else room
 
@@ -84,7 +88,8 @@ class Throttle:
         if shortage is Shortage.DELAYED_WRITES:
             self.note_delayed_write()
             return
-        if shortage is Shortage.NO_DESCRIPTORS:  # Fewer jobs would not help. The process or child is replaced.
+        if shortage is Shortage.NO_DESCRIPTORS:
+            self._free_descriptors(lower=lower)
             return
         with self._lock:
             before = self.shortage
@@ -99,6 +104,21 @@ class Throttle:
         if shortage is not before:
             self._on_change()
             send_safely(signals.worker_throttled.send_robust, sender=type(self), cause=shortage.value)
+
+    def _free_descriptors(self, *, lower: bool) -> None:
+        """Close the idle connections of this process. If `lower` is true, also halve the number of jobs that it runs."""
+        groups = [group for group in self.groups if not group.has_children]
+        with self._lock:
+            running = sum(group.running for group in groups)
+            has_just_lowered = time.monotonic() - self._refused_at < HALVING_SECONDS
+            # A job that fails alone has not competed with others.
+            if lower and running > 1 and not has_just_lowered:
+                self._lowest = min(running // 2, self._limit()) if self.shortage else running // 2
+                self._shortage, self._refused_at = Shortage.NO_DESCRIPTORS, time.monotonic()
+
+        kept_sessions.close_all()
+        for group in groups:
+            group.close_idle_connections()
 
     def _steps(self) -> int:
         return int((time.monotonic() - self._refused_at) / STEP_SECONDS)

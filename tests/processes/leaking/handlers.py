@@ -45,6 +45,14 @@ def connects():
     return os.getpid()
 
 
+@task(max_attempts=1)
+def hoards():
+    resource.setrlimit(resource.RLIMIT_NOFILE, (LIMIT, LIMIT))
+    files = []
+    while True:
+        files.append(Path(os.devnull).open())  # noqa: SIM115
+
+
 @consume("files", group="reader", max_attempts=1)
 def reader(entry):
     if entry.payload == "leak":
