@@ -207,8 +207,8 @@ task_superseded = Signal()  # delivery
 # A job exceeded its timeout. `hard` is True if the job did not stop when it was interrupted.
 task_timed_out = Signal()  # delivery, hard
 
-# A run has stopped waiting for a call in a thread, which an asyncio task still awaited one lease after the run's coroutine
-# had ended. `call` names the function and the task. `delivery` is None for a stream handler.
+# A run has stopped waiting for an asyncio task that outlives its coroutine. `call` names the task and its call in a
+# thread. `delivery` is None for a stream handler.
 call_outlived_job = Signal()  # delivery, call
 
 # A job expired and will not run, or not run again. `exc_info` is None unless a failed attempt has just ended the job.

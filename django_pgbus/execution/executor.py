@@ -37,6 +37,7 @@ from django_pgbus.execution import (
     outcomes,
     scope,
     shortages,
+    thread_calls,
     threads,
     waiting,
     wrapping,
@@ -408,7 +409,7 @@ class Executor:
         call.began = time.monotonic()
         positional, timeout = runnable.positional(call), runnable.policy.timeout
         with self._watch.awaiting(run.delivery, timeout, self._on_armed):
-            async with awaiting.with_its_calls(run.delivery, timeout, is_async_job=True):
+            async with thread_calls.with_its_calls(run.delivery, timeout, is_async_job=True):
                 coroutine = awaiting.await_with_steps(run.delivery, runnable.func(*positional, **call.kwargs))
                 return await await_with_timeout(timeout, coroutine)
 
@@ -423,7 +424,7 @@ class Executor:
 
         async def awaited() -> Any:
             threads.move_to_task(run.delivery)
-            async with awaiting.with_its_calls(run.delivery, remaining):
+            async with thread_calls.with_its_calls(run.delivery, remaining):
                 with_steps = awaiting.await_with_steps(run.delivery, coroutine)
                 return await await_with_timeout(remaining, with_steps, declared=timeout)
 

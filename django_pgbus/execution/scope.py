@@ -15,7 +15,6 @@ import time
 import uuid
 from collections.abc import AsyncIterator, Callable
 from contextvars import Context, ContextVar
-from dataclasses import dataclass
 from typing import Any, Final, TypeVar
 
 from django_pgbus import signals
@@ -167,30 +166,6 @@ class Scope:
             time.sleep(POLL_SECONDS)
 
 
-@dataclass(slots=True)
-class ThreadCall:
-    """A call in a thread that an asyncio task has made in the context of a job."""
-
-    function: Callable[..., Any]
-    task: asyncio.Task[Any] | None  # None for the job's own task
-    awaited: asyncio.Future[Any] | None = None
-    outlives_job: bool = False  # the task has awaited the call after the job's coroutine had ended
-
-    def is_awaited_by_other_task(self) -> bool:
-        """Return False for the job's own call, and for one that was given up on, as by `wait_for()`. Thread-safe."""
-        if self.task is None or self.task.done():
-            return False
-        return self.awaited is None or not self.awaited.done()
-
-    def run(self, function: Callable[..., T], /, *args: Any) -> T:
-        """Run `function`, which submits or makes this call, with `thread_state.call` set."""
-        before, thread_state.call = thread_state.call, self
-        try:
-            return function(*args)
-        finally:
-            thread_state.call = before
-
-
 class _ThreadState(threading.local):
     """Per-thread state: the job, if any, that this thread is working for."""
 
@@ -198,7 +173,6 @@ class _ThreadState(threading.local):
     scope: Scope | None = None
     # True while this pool thread runs a call that its job submitted before the job was stopped.
     before_stop = False
-    call: ThreadCall | None = None  # the call of an asyncio task that this thread is submitting or making
     # Called before each query of a call that no interrupt reaches; see `timeouts.QueryGuard`.
     query_guard: Callable[[], None] | None = None
     context = Context()  # Each job of this thread runs in a copy of this context.
@@ -256,16 +230,7 @@ def current() -> Scope | None:
     if scope is not None and scope.job is None and not scope.closed:
         scope.job = current_job.get()
         scope.handler = scope.handler or handler_job.get()
-    if scope is not None and scope.stopped and has_left(scope):
-        return of_process()
     return scope
-
-
-def has_left(scope: Scope) -> bool:
-    """Return whether this thread's call is that of an asyncio task that has outlived the job, and must not be stopped."""
-    call = thread_state.call
-    has_job_ended = scope.has_failed or scope.closed
-    return call is not None and has_job_ended and call.is_awaited_by_other_task()
 
 
 def fresh_context() -> Context:

@@ -339,7 +339,7 @@ def submit(
     pool_call = PoolCall()
     function = partial(args[0], *args[1:], **kwargs) if callable(args[0]) else args[0]  # The future gets the TypeError.
     if within is not None and prepare_pool_call is not None:
-        function = _prepared(within, partial(prepare_pool_call, within, executor, function))
+        function = prepare_pool_call(within, executor, function)
     if origin is not None:
         function = partial(pool_call.run, function)
     # An executor thread that starts now will also serve other jobs, so it must not be recorded in this job's scope.
@@ -348,20 +348,6 @@ def submit(
         future.pgbus_call = pool_call
         _add_helper(origin.job, future)
     return future
-
-
-def _prepared(within: scope.Scope, prepare: Callable[[], Callable[[], Any]]) -> Callable[[], Any]:
-    """Return what the executor runs. A stopped job drops its queued calls, except those that another task awaits."""
-    prepared, call = prepare(), scope.thread_state.call
-    if call is None:
-        return prepared
-
-    def run() -> Any:
-        # Dropping the call of a shared client's task would cancel that task. It counts as submitted after the stop instead.
-        is_spared = within.stopped and call.is_awaited_by_other_task()
-        return call.run(prepare() if is_spared else prepared)
-
-    return run
 
 
 @_in_job

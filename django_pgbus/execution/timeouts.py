@@ -394,7 +394,7 @@ class QueryGuard:
 
     def _check(self) -> None:
         held = self._started.held
-        if held is None or not held.superseded or scope.has_left(self._started):
+        if held is None or not held.superseded:
             return
         now = time.monotonic()
         self._noticed_at = self._noticed_at or self._started.stopped_at or now

@@ -14,7 +14,7 @@ from typing import Any, cast
 
 from asgiref.sync import sync_to_async
 
-from django_pgbus.execution import awaiting
+from django_pgbus.execution import awaiting, thread_calls
 from django_pgbus.execution.scope import outside_job
 from django_pgbus.isolation import interception
 from django_pgbus.isolation.cleanup import reset_thread
@@ -50,7 +50,7 @@ class EventLoopThread:
         interception.install()
         loop = asyncio.new_event_loop()
         try:
-            awaiting.track(loop)
+            thread_calls.track(loop)
             run = partial(self.health.run, self._run_event_loop, loop)
             outside_job(threading.Thread(target=run, name=f"pgbus-{self._name}-async", daemon=True).start)
         except Exception:

@@ -131,7 +131,7 @@ def _task_timed_out(*, delivery: Any, hard: bool, **kwargs: Any) -> None:
 def _call_outlived_job(*, delivery: Any, call: str, **kwargs: Any) -> None:
     label = "A stream handler" if delivery is None else job_label(delivery)
     logger.warning(
-        "%s stopped waiting for the call of %s after one lease. The call goes on in its thread.", label, call
+        "%s stopped waiting for an asyncio task, which goes on without it. Its last call was %s.", label, call
     )
 
 

@@ -13,7 +13,6 @@ import pytest
 from django.db import connection
 
 from django_pgbus import task
-from django_pgbus.execution import timeouts
 from django_pgbus.execution.executor import Requeued
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.outcomes import Success
@@ -210,10 +209,10 @@ async def shields_endless_steps(number):
         gate.set()
 
 
-def test_endless_steps_of_a_stopped_run_go_on_without_it(pool, outcomes, monkeypatch):  # noqa: F811
-    monkeypatch.setattr(timeouts, "HARD_MARGIN_SECONDS", SHORT_SECONDS)
+def test_endless_steps_of_a_stopped_run_go_on_without_it(pool, outcomes):  # noqa: F811
     job = started(pool, shields_endless_steps, holds_key=True)
     assert inside.wait(TIMEOUT_SECONDS)
+    job.lease = SHORT_SECONDS
     hand_back(pool, job)
     until(lambda: outcomes)
     submitted.set()

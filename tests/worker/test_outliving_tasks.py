@@ -1,4 +1,4 @@
-"""An asyncio task that outlives a job, such as the reader of a shared client, is not the job's."""
+"""An asyncio task that outlives a job, such as the reader of a shared client, may or may not be the job's."""
 
 from __future__ import annotations
 
@@ -14,8 +14,7 @@ from asgiref.sync import async_to_sync, sync_to_async
 from django.db import connection
 
 from django_pgbus import signals, task
-from django_pgbus.execution import awaiting, timeouts
-from django_pgbus.execution.executor import Requeued
+from django_pgbus.execution import thread_calls, timeouts
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.outcomes import Success
 from tests.support.queueing import COMMITTED
@@ -24,6 +23,12 @@ from tests.worker.coroutines import CoroutineDeliveryFactory, outcomes, pool  # 
 
 SHORT_SECONDS = 0.1
 LONG_SECONDS = 1000.0
+
+
+def query(number):
+    with contextlib.closing(connection), connection.cursor() as cursor:
+        cursor.execute("SELECT %s::int", [number])
+        return cursor.fetchone()[0]
 
 
 class Client:
@@ -41,9 +46,7 @@ class Client:
         self.is_reading.set()
         if (message := self.messages.get(timeout=TIMEOUT_SECONDS)) is None:
             return None
-        with contextlib.closing(connection), connection.cursor() as cursor:
-            cursor.execute("SELECT %s::int", [message])
-            return cursor.fetchone()[0]
+        return message if message == "no query" else query(message)
 
     def call(self):
         if self.way == "to_thread":
@@ -150,10 +153,10 @@ def test_a_run_ends_beside_a_reader_which_goes_on(pool, outcomes, reported, func
     assert (type(outcomes[0]) is Success) == (function is returns)
     assert reported == ["Client.receive() from Client.read()"]
 
-    client.messages.put(1)  # for the call that began before the run ended
+    client.messages.put("no query")  # for the call that began before the run ended
     client.messages.put(2)
     until(lambda: len(client.received) == 2 or client.reader.done())
-    assert client.received == [1, 2]
+    assert client.received == ["no query", 2]
 
 
 @task(timeout=SHORT_SECONDS)
@@ -178,27 +181,72 @@ def test_a_reader_holds_the_key_during_the_lease_but_does_not_get_the_process_re
     assert reported == []
 
 
-@task
-async def connects_without_waiting(number):
-    client.reader = asyncio.create_task(client.read())
-    await asyncio.sleep(0)
+@COMMITTED
+@pytest.mark.parametrize(("way", "holds_key"), [("to_thread", True), ("sync_to_async", True), ("sync_to_async", False)])
+def test_a_timeout_stops_the_earlier_call_of_a_child_at_its_next_query(pool, outcomes, reported, way, holds_key):  # noqa: F811
+    client.way = way
+    started(pool, times_out, holds_key=holds_key, lease=LONG_SECONDS)
+    assert client.is_reading.wait(TIMEOUT_SECONDS)
+    until(lambda: pool.executor._watch.next_deadline() > time.monotonic() + timeouts.HARD_MARGIN_SECONDS * 2)
+    client.messages.put(1)
+    until(lambda: outcomes or client.received)
+    client.messages.put(None)
+    assert (client.received, reported) == ([], [])
+    assert client.reader.cancelled() or client.reader.exception()
+
+
+@task(timeout=SHORT_SECONDS * 2)
+async def leaves_a_child_between_calls(number):
+    async def child():
+        await asyncio.to_thread(int)
+        has_called.set()
+        await client.go_on.wait()
+        client.received.append(await asyncio.to_thread(query, 1))
+
+    has_called, client.go_on = asyncio.Event(), asyncio.Event()
+    client.reader = asyncio.create_task(child())
+    await has_called.wait()
     client.is_reading.set()
-    await asyncio.Event().wait()
+    if client.ending == "failure":
+        raise ValueError
+    if client.ending == "timeout":
+        await asyncio.Event().wait()
+
+
+def let_the_child_end(pool):  # noqa: F811
+    pool.event_loop.start().call_soon_threadsafe(client.go_on.set)
+    until(client.reader.done)
 
 
 @COMMITTED
-def test_the_queued_call_of_a_reader_is_not_dropped_with_the_run(pool, outcomes):  # noqa: F811
-    client.way, gate = "executor", threading.Event()
-    client.executor.submit(gate.wait, TIMEOUT_SECONDS)
-    job = started(pool, connects_without_waiting)
+@pytest.mark.parametrize("ending", ["failure", "timeout"])
+def test_a_failed_run_keeps_its_key_while_a_child_is_between_calls(pool, outcomes, reported, ending):  # noqa: F811
+    client.ending = ending
+    started(pool, leaves_a_child_between_calls, lease=LONG_SECONDS)
     assert client.is_reading.wait(TIMEOUT_SECONDS)
-    job.hand_back = True
-    pool.cancel(job)
-    until(lambda: outcomes, seconds=TIMEOUT_SECONDS / 2)
-    gate.set()
-    client.messages.put(1)
-    until(lambda: client.received or client.reader.done())
-    assert (type(outcomes[0]), client.received) == (Requeued, [1])
+    let_pass(pool, SHORT_SECONDS * 4)
+    before = list(outcomes)
+    let_the_child_end(pool)
+    until(lambda: outcomes)
+    assert (before, client.received, reported) == ([], [1], [])
+
+
+@COMMITTED
+@pytest.mark.parametrize(
+    ("ending", "lease", "idle_seconds", "warnings"),
+    [
+        ("failure", SHORT_SECONDS, LONG_SECONDS, 1),
+        ("failure", LONG_SECONDS, SHORT_SECONDS, 1),
+        ("return", LONG_SECONDS, LONG_SECONDS, 0),
+    ],
+)
+def test_a_run_ends_beside_an_idle_task(pool, outcomes, reported, monkeypatch, ending, lease, idle_seconds, warnings):  # noqa: F811
+    monkeypatch.setattr(thread_calls, "IDLE_SECONDS", idle_seconds)
+    client.ending = ending
+    started(pool, leaves_a_child_between_calls, lease=lease)
+    until(lambda: outcomes)
+    let_the_child_end(pool)
+    assert (client.received, len(reported)) == ([1], warnings)
 
 
 @task
@@ -220,7 +268,7 @@ async def cancels_its_task(number):
 def test_a_call_that_was_given_up_on_holds_the_key_until_it_ends(pool, outcomes, reported, function, way):  # noqa: F811
     client.way = way
     started(pool, function)
-    until(awaiting.returned_runs)
+    until(thread_calls.returned_runs)
     let_pass(pool, SHORT_SECONDS * 3)
     assert outcomes == []
     client.messages.put(None)
@@ -245,7 +293,7 @@ def test_a_loop_of_the_runs_own_closes_without_the_readers_call(pool, reported):
     pool.event_loop.start()
 
     async def run():
-        async with awaiting.with_its_calls(a_job(), None):
+        async with thread_calls.with_its_calls(a_job(), None):
             await client.connect()
 
     with ThreadPoolExecutor(1) as job_thread:
@@ -262,7 +310,7 @@ def test_a_task_that_outlives_a_stream_handler_can_still_call_sync_to_async(pool
         return await sync_to_async(lambda: "written")()
 
     async def handler():
-        async with awaiting.with_its_calls(a_job(holds_key=holds_key), None):
+        async with thread_calls.with_its_calls(a_job(holds_key=holds_key), None):
             client.reader = asyncio.create_task(write())
 
     async def result():

@@ -11,7 +11,7 @@ from django.contrib.auth.models import Group
 from django.db import ProgrammingError, connections
 
 from django_pgbus import task
-from django_pgbus.execution import awaiting
+from django_pgbus.execution import thread_calls
 from django_pgbus.execution.executor import Requeued
 from tests.support.queueing import state
 from tests.support.running import a_worker
@@ -27,8 +27,8 @@ timed_out = []
 def _fresh(monkeypatch):
     for event in (inside, gate, awaited, timed_out):
         event.clear()
-    ended = awaiting.wait_for_running
-    monkeypatch.setattr(awaiting, "wait_for_running", lambda calls: awaited.set() or ended(calls))
+    ended = thread_calls._wait_for_running
+    monkeypatch.setattr(thread_calls, "_wait_for_running", lambda run: (run.calls and awaited.set()) or ended(run))
     yield
     gate.set()
     asyncio.run(sync_to_async(connections.close_all)())

@@ -20,7 +20,7 @@ from django.db import connection, connections, transaction
 
 from django_pgbus import GiveUp, Snooze, TryLater, Unique, task, workflows
 from django_pgbus.exceptions import JobNotUnique, TaskTimeout
-from django_pgbus.execution import awaiting, scope
+from django_pgbus.execution import scope, thread_calls
 from django_pgbus.execution.executor import Executor
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs import end, recover
@@ -547,7 +547,7 @@ class Job:
             except BaseException as error:
                 run.outcome = executor.outcome_after_internal_error(prepared, error)
 
-        awaiting.track(asyncio.get_running_loop())
+        thread_calls.track(asyncio.get_running_loop())
         run.task = asyncio.create_task(job())
         await asyncio.wait([run.task])
         # In a worker, a step that outlives its run races with the run's outcome. Here it always loses.
