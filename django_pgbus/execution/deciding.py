@@ -33,7 +33,6 @@ import json
 import time
 from dataclasses import replace
 from functools import partial
-from logging import WARNING
 from typing import Any, Final, Literal
 
 from django_pgbus import signals
@@ -59,7 +58,6 @@ from django_pgbus.execution.timeouts import Aborted
 from django_pgbus.formats.document import for_error_entry, options_in
 from django_pgbus.jobs import hooks
 from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Excuse, Rescheduled
-from django_pgbus.log import log_without_signal
 from django_pgbus.queues.message import Delivery, Stop
 from django_pgbus.signals import report_error, send_safely
 from django_pgbus.tasks import tracing
@@ -314,7 +312,7 @@ def _fail_by_policy(run: JobRun, error: BaseException, failure: FailureDescripti
     # The database or this process lacked something, so the job keeps its attempt.
     if not (run.returned or run.excuse) and (shortage := shortages.excuse(run.delivery, error)):
         if shortage is shortages.Shortage.NO_DESCRIPTORS:
-            _report_lack_of_descriptors(run.delivery, failure)
+            shortages.announce(shortage, is_first=True)  # The process runs fewer jobs.
         return _postponed(run, shortage, _error_entry(run, error, failure))
 
     is_forbidden = _forbids_retry(run, error)
@@ -407,16 +405,6 @@ def _excuse_for(delivery: Delivery, error: BaseException, *, may_retry: bool, is
     if delivery.constraints is None:
         return None
     return next(filter(None, hooks.excuses(delivery, error, may_retry=may_retry, is_last=is_last)), None)
-
-
-def _report_lack_of_descriptors(delivery: Delivery, failure: FailureDescription) -> None:
-    """Make this process run fewer jobs, and name the job, because it may be the one that holds the files."""
-    shortages.announce(shortages.Shortage.NO_DESCRIPTORS, is_first=True)
-    message = (
-        "Job %(id)s (%(task)s) raised %(error)s because the process has too many open files. The run uses no attempt. "
-        "If this job keeps failing, it may open more files than `ulimit -n` allows."
-    )
-    log_without_signal("descriptors_refused", WARNING, message, id=delivery.id, task=delivery.task, error=failure.path)
 
 
 def _postponed(run: JobRun, shortage: shortages.Shortage | None, entry: dict[str, Any]) -> Outcome:

@@ -20,6 +20,7 @@ from typing import Final
 from django_pgbus.execution import descriptors, shortages
 from django_pgbus.isolation import thread_health
 from django_pgbus.log import log_without_signal
+from django_pgbus.queues.message import Delivery
 
 RESERVED: Final = 8
 LAST_FEW: Final = 3  # With fewer free descriptors, the process has run out even if no job has failed yet.
@@ -33,6 +34,15 @@ def reserving_descriptors() -> Iterator[None]:
             for _ in range(RESERVED):
                 reserve.callback(os.close, os.open(os.devnull, os.O_RDONLY))
         yield
+
+
+def report_excused(job: Delivery) -> None:
+    """Name a job that has lacked a descriptor, because it may be the one that holds the files."""
+    message = (
+        "Job %(id)s (%(task)s) has failed because the process has too many open files. The run uses no attempt. "
+        "If this job keeps failing, it may open more files than `ulimit -n` allows."
+    )
+    log_without_signal("descriptors_refused", WARNING, message, id=job.id, task=job.task)
 
 
 class DescriptorHealth:

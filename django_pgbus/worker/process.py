@@ -61,7 +61,7 @@ from django_pgbus.worker import inventory, sql, stages
 from django_pgbus.worker.broken_modules import BrokenModules
 from django_pgbus.worker.config import ProcessPlan, QueueGroupSpec
 from django_pgbus.worker.console import FLUSH_SECONDS, exit_now
-from django_pgbus.worker.descriptor_health import DescriptorHealth, reserving_descriptors
+from django_pgbus.worker.descriptor_health import DescriptorHealth, report_excused, reserving_descriptors
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.loops.consumer import Consumer
 from django_pgbus.worker.loops.deadlines import DeadlineLoop
@@ -637,6 +637,7 @@ class WorkerProcess:
             elif outcome.shortage == Shortage.DELAYED_WRITES:
                 self._throttle.note_delayed_write(outcome.delay)
             elif outcome.shortage == Shortage.NO_DESCRIPTORS:
+                report_excused(outcome.delivery)
                 self._shutdown.poke()  # The main thread stops the claims.
             elif outcome.shortage:
                 shortage = Shortage(outcome.shortage)

@@ -44,7 +44,7 @@ def test_a_process_or_child_that_has_leaked_its_descriptors_is_replaced(start, p
 def test_a_warning_names_the_job_that_is_excused(start):
     hoards.enqueue()
     worker = start()
-    until(lambda: any("hoards" in line and "OSError" in line for line in worker.log.splitlines()))
+    until(lambda: any("hoards" in line and "WARNING" in line for line in worker.log.splitlines()))
 
 
 def test_a_stream_handler_keeps_its_attempts(start, tmp_path):
