@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, Final
 
@@ -23,24 +24,48 @@ LONG_AFTER: Final = timedelta(minutes=15)
 LONG_FACTOR: Final = 10
 
 
+@dataclass(frozen=True, slots=True)
+class LongJob:
+    """A job that has been running for unusually long."""
+
+    id: int
+    task: str
+    seconds: float
+    usual_seconds: float | None
+    """The average run time of the task, or `None` if no run was counted."""
+    unique_key: BoundKey | None
+    """The uniqueness key that the job holds."""
+
+
+def long_jobs() -> list[LongJob]:
+    """Return the jobs that run unusually long, longest first. Unique jobs come before the others, as they stop others."""
+    rows = notes_sql.LONG_JOBS.rows(ids=queue_stats.running_ids(), age=LONG_AFTER)
+    usual = or_empty(lambda: usual_seconds({row.task for row in rows})) if rows else {}
+
+    unusual = [row for row in rows if row.seconds >= LONG_FACTOR * usual.get(row.task, 0.0)]
+    unusual.sort(key=lambda row: not row.holds_key)
+    return [LongJob(row.id, row.task, row.seconds, usual.get(row.task), _held_key(row)) for row in unusual]
+
+
+def _held_key(row: Any) -> BoundKey | None:
+    return constraints.readable(row.constraints).get(BoundKey) if row.holds_key else None
+
+
 def long_job_notes() -> list[str]:
-    """Return a note for each of the first jobs that run unusually long. Unique jobs come first, as they stop others."""
-    jobs = notes_sql.LONG_JOBS.rows(ids=queue_stats.running_ids(), age=LONG_AFTER)
-    usual = or_empty(lambda: usual_seconds({job.task for job in jobs})) if jobs else {}
-    unusual = [job for job in jobs if job.seconds >= LONG_FACTOR * usual.get(job.task, 0.0)]
-    unusual.sort(key=lambda job: not job.holds_key)
-    notes = [_long_job_note(job, usual.get(job.task)) for job in unusual[:MAX_NOTED_JOBS]]
-    if len(unusual) > MAX_NOTED_JOBS:
-        notes.append(f"In total, {len(unusual):,} jobs have been running unusually long.")
+    """Return a note for each of the first jobs that run unusually long."""
+    jobs = long_jobs()
+    notes = [_long_job_note(job) for job in jobs[:MAX_NOTED_JOBS]]
+    if len(jobs) > MAX_NOTED_JOBS:
+        notes.append(f"In total, {len(jobs):,} jobs have been running unusually long.")
     return notes
 
 
-def _long_job_note(job: Any, usual: float | None) -> str:
+def _long_job_note(job: LongJob) -> str:
     sentences = [f"Job {job.id} of {printable(job.task)} has been running for {in_two_units(int(job.seconds))}."]
-    if usual is not None:
-        sentences.append(f"The task usually takes {' '.join(age(usual).split())}.")
-    if job.holds_key and (key := constraints.readable(job.constraints).get(BoundKey)):
-        sentences.append(_fate_of_duplicates(key))
+    if job.usual_seconds is not None:
+        sentences.append(f"The task usually takes {' '.join(age(job.usual_seconds).split())}.")
+    if job.unique_key:
+        sentences.append(_fate_of_duplicates(job.unique_key))
     return " ".join([*sentences, f"Run `pgbus show {job.id}` to see where it is."])
 
 
