@@ -324,11 +324,16 @@ def _per_second(column: str) -> str:
 
 # Compute each queue's runs and successes per second, from the rows that are not merged yet. `failing` looks further back,
 # because the pauses between retries grow. It is true if no run has succeeded for a minute, and one has failed since.
+# A queue that ran 700 jobs until ten seconds ago has no current runs, but `succeeded` is shown as "finished per minute", so
+# it then covers that minute.
 PACES = Statement(
     sql=f"""
     SELECT queue,
            {_per_second("runs")} AS runs,
-           {_per_second("succeeded")} AS succeeded,
+           CASE WHEN min(age) FILTER (WHERE is_current) >= interval '10 seconds'
+                THEN sum(succeeded) FILTER (WHERE is_current)::float8 / 60
+                ELSE {_per_second("succeeded")}
+           END AS succeeded,
            sum(failures) > 0 AND coalesce(
                min(age) FILTER (WHERE succeeded > 0) > greatest(min(age) FILTER (WHERE failures > 0), interval '1 minute'),
                true) AS failing,

@@ -111,6 +111,13 @@ def overview(client):
     return client.get(reverse("admin:app_list", args=["pgbus"])).context
 
 
+def test_a_queue_that_has_just_drained_shows_the_jobs_of_its_last_minute():
+    MessageFactory()
+    a_row("15 seconds", succeeded=700)
+    a_row("90 seconds", succeeded=5000)
+    assert " 700 " in pgbus("status").out
+
+
 def test_only_successes_count_as_finished(admin_client):
     WorkerFactory()
     MessageFactory()
