@@ -61,7 +61,7 @@ class BrokersAdmin(SinglePageAdmin, BrokersEntry):
             "name": found.name,
             "broker": relay.broker,
             "destination": _destination(relay),
-            "lag": formatting.number(found.lag),
+            "unhandled": formatting.count(group.unhandled) if group else formatting.number(found.lag),
         }
         if stream is None or group is None:
             kind, state, reason = STATUS_LABELS[GroupStatus.NOT_STARTED]

@@ -12,6 +12,7 @@ from django.utils.translation import override
 from django_pgbus.brokers.remote import GROUP, STREAM
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.plugins.findings import Finding, Grade
+from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.health import age
 from django_pgbus.reporting.job_status import SystemSnapshot, read_snapshot
 from django_pgbus.reporting.streams import explain_blockers, explain_key_failure
@@ -54,8 +55,9 @@ def check() -> Iterator[Finding]:
     yield from found
     if not any(finding.grade is Grade.FAIL for finding in found):
         count = sum(len(stream.groups) for stream in known)
-        worst = max((group for stream in known for group in stream.groups), key=lambda group: group.lag, default=None)
-        behind = f", at most {worst.lag:,} positions behind" if worst is not None else ""
+        stored = (group for stream in known for group in stream.groups)
+        worst = max(stored, key=lambda group: group.unhandled.number, default=None)
+        behind = f", the slowest {_behind(worst)}" if worst is not None else ""
         yield Finding(Grade.OK, "streams", f"{len(known)} stream(s), {count} group(s){behind}")
 
 
@@ -165,17 +167,17 @@ def _groups(known: list[StreamState], situation: SystemSnapshot) -> Iterator[Fin
                 yield Finding(
                     Grade.WARN,
                     "streams",
-                    f"{name} is paused, {group.lag:,} positions behind",
-                    "Resume it on the Streams page of the admin.",
+                    f"{name} is paused, {_behind(group)}",
+                    f"Run `manage.py pgbus resume --stream {name}`, or resume it on the Streams page of the admin.",
                     name,
                 )
             elif name in awaited:
                 continue  # `_never_followed()` reports it.
-            elif (group.lag or group.stall) and group.refusal is None and not has_worker:
+            elif (group.unhandled or group.stall) and group.refusal is None and not has_worker:
                 yield Finding(
                     Grade.FAIL,
                     "streams",
-                    f"{name} is {group.lag:,} positions behind, and no running worker consumes it",
+                    f"{name} is {_behind(group)}, and no running worker consumes it",
                     f"Start one: manage.py runworker --streams {name}",
                     name,
                 )
@@ -183,7 +185,7 @@ def _groups(known: list[StreamState], situation: SystemSnapshot) -> Iterator[Fin
                 yield Finding(
                     Grade.WARN,
                     "streams",
-                    f"{name} has been backing off for {group.backoff.seconds:.0f} s, {group.lag:,} positions behind: "
+                    f"{name} has been backing off for {group.backoff.seconds:.0f} s, {_behind(group)}: "
                     f"{group.backoff.reason or 'its handler raised TryLater'}",
                     "Restore the service that its handler needs. The group then continues by itself.",
                     name,
@@ -208,9 +210,13 @@ def _undeclared_remedy(stream: str, group: GroupState, *, is_awaited: bool) -> s
     )
 
 
+def _behind(group: GroupState) -> str:
+    return f"{group.unhandled} {'entry' if group.unhandled == Count(1) else 'entries'} behind"
+
+
 def _unhandled(group: GroupState) -> str:
-    """Describe what deleting a group abandons. The lag is an upper bound, because it includes rolled-back appends."""
-    entries = f"up to {group.lag:,} unhandled entries" if group.lag else "no unhandled entries"
+    """Describe what deleting a group abandons."""
+    entries = f"{group.unhandled or 'no'} unhandled {'entry' if group.unhandled == Count(1) else 'entries'}"
     return f"{entries}, and discards its dead and retrying entries" if _has_failures(group) else entries
 
 
@@ -270,9 +276,7 @@ def _stalled_groups(known: list[StreamState], situation: SystemSnapshot) -> Iter
         with override(None):
             text = " ".join(explain_blockers(group, situation, clock, age))
         if group.lag_seconds is not None:
-            text += (
-                f" The group is {group.lag:,} positions behind, the oldest entry has waited {age(group.lag_seconds)}."
-            )
+            text += f" The group is {_behind(group)}, the oldest entry has waited {age(group.lag_seconds)}."
         remedy = STALL_REMEDIES.get(group.stall.cause, 'See "Stalled groups" in the streams reference.')
         yield Finding(Grade.WARN, "streams", text.removesuffix("."), remedy, group.stall.name)
 

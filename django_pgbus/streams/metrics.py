@@ -94,7 +94,7 @@ OF_GROUPS: Final = (
 
 def read(readings: Readings) -> None:
     """Read the metrics of a limited number of streams and consumer groups, in name order, and count those omitted."""
-    found = stats.overview(stats.MAX_STREAMS + 1)
+    found = stats.overview(stats.MAX_STREAMS + 1, count_unhandled=False)
     shown, others = found[: stats.MAX_STREAMS], found[stats.MAX_STREAMS :]
     readings.left_out += len(others) + sum(stream.more_groups for stream in shown)
     for stream in shown:

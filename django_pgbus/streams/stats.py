@@ -31,6 +31,8 @@ OVERVIEW_GROUPS_PER_STREAM: Final = 20
 # The number at which overview() and alarms() stop counting a group's leases and failed entries.
 OVERVIEW_COUNT_LIMIT: Final = 1_000
 MAX_SCANNED: Final = 200_000  # Retrying entries are counted among this many unfinished entries of a group.
+UNHANDLED_ROW_BUDGET: Final = 100_000  # The groups of one report share this limit for counting their unhandled entries.
+UNCOUNTED: Final = Count(0, more=True)
 # The `reclaims` of a range that was handed back. A range that once lost its worker has more, and counts as expired.
 HANDED_BACK: Final = -1
 
@@ -167,10 +169,11 @@ class GroupState:
     """
     The state of one consumer group.
 
-    Entries up to `committed` are finished. Entries up to `claimed` are finished, leased or waiting for a retry. `lag`
-    counts positions, so it includes appends that were rolled back. `lag_seconds` is the age of the oldest unfinished
-    entry. `holds` lists what blocks the group's progress, lowest position first, so the first item is the one that
-    blocks `committed`.
+    Entries up to `committed` are finished. Entries up to `claimed` are finished, leased or waiting for a retry.
+    `unhandled` counts the entries that the group has still to handle, which dead letters are not. `lag` counts positions,
+    so it also includes rolled-back appends, and the finished entries after a failed one. `lag_seconds` is the age of the
+    oldest unfinished entry. `holds` lists what blocks the group's progress, lowest position first, so the first item is
+    the one that blocks `committed`.
     """
 
     id: int
@@ -184,6 +187,7 @@ class GroupState:
     claimed: int
     committed: int
     head: int
+    unhandled: Count
     lag_seconds: float | None
     leases: Count
     has_expired_lease: bool
@@ -233,8 +237,18 @@ class StreamState:
 
     @property
     def worst(self) -> GroupState | None:
-        """Return the group with the largest lag in seconds. Ties are decided by the lag in positions."""
-        return max(self.groups, key=lambda group: (group.lag_seconds or 0.0, group.lag), default=None)
+        """Return the group with the most unhandled entries, if any has some. Where counting stopped, the lag decides."""
+        return max(self.behind, key=lambda group: (group.unhandled.number, group.lag), default=None)
+
+    @property
+    def behind(self) -> tuple[GroupState, ...]:
+        """Return the groups that have entries to handle."""
+        return tuple(group for group in self.groups if group.unhandled)
+
+    @property
+    def longest_wait(self) -> float | None:
+        """Return the age in seconds of the oldest entry that a group has still to handle."""
+        return max((group.lag_seconds for group in self.behind if group.lag_seconds is not None), default=None)
 
     @property
     def dead(self) -> Count:
@@ -454,10 +468,14 @@ def _holding_expired(groups: Sequence[Any]) -> tuple[str, ...]:
     return tuple(f"{one.stream}/{one.group}" for one in late if one.id not in abandoned)
 
 
-def overview(limit: int = MAX_STREAMS, text: str = "") -> list[StreamState]:
-    """Return the first `limit` streams whose names contain `text`, ordered by name, with up to 20 groups each."""
+def overview(limit: int = MAX_STREAMS, text: str = "", *, count_unhandled: bool = True) -> list[StreamState]:
+    """
+    Return the first `limit` streams whose names contain `text`, ordered by name, with up to 20 groups each.
+
+    Without `count_unhandled`, which saves a query, each group's `unhandled` is `UNCOUNTED`.
+    """
     rows = stats_sql.STREAMS.rows(text=text.lower(), id=None, names=None, most=limit, partitions=MAX_PARTITIONS)
-    return _streams(rows, OVERVIEW_GROUPS_PER_STREAM, OVERVIEW_COUNT_LIMIT)
+    return _streams(rows, OVERVIEW_GROUPS_PER_STREAM, OVERVIEW_COUNT_LIMIT, count_unhandled=count_unhandled)
 
 
 def stream(id: int, group: str | None = None) -> StreamState | None:
@@ -470,6 +488,12 @@ def with_names(names: Collection[str]) -> list[StreamState]:
     """Return those of the named streams that exist, with their groups."""
     rows = stats_sql.STREAMS.rows(text="", id=None, names=list(names), most=len(names), partitions=MAX_PARTITIONS)
     return _streams(rows, MAX_GROUPS, OVERVIEW_COUNT_LIMIT)
+
+
+def with_work(limit: int = MAX_STREAMS) -> list[StreamState]:
+    """Return the first `limit` streams by name that may have a group with unhandled entries."""
+    names = [row.name for row in stats_sql.STREAMS_WITH_WORK.rows(watched=MAX_WATCHED_GROUPS, most=limit)]
+    return with_names(names) if names else []
 
 
 def named(name: str) -> StreamState | None:
@@ -576,7 +600,9 @@ def handled_again(stream: StreamState, group: GroupState, position: int, limit: 
     return Count(max(counted, group.claimed - max(position, (stream.oldest or 1) - 1)), more=True)
 
 
-def _streams(rows: Sequence[Any], each: int, limit: int, name: str | None = None) -> list[StreamState]:
+def _streams(
+    rows: Sequence[Any], each: int, limit: int, name: str | None = None, *, count_unhandled: bool = True
+) -> list[StreamState]:
     """Return the states of these streams, with at most `each` groups per stream."""
     ids = [row.id for row in rows]
     # Read the groups first, then each stream's oldest appender, then the entries. This order lets us attribute a
@@ -588,18 +614,40 @@ def _streams(rows: Sequence[Any], each: int, limit: int, name: str | None = None
     by_stream: dict[int, list[Any]] = {id: [] for id in ids}
     for group in found:
         by_stream[group.stream_id].append(group)
-    next_entries = _next_entries({row.id: by_stream[row.id][:each] for row in rows if row.has_log})
+
+    with_log = {row.id: by_stream[row.id][:each] for row in rows if row.has_log}
+    next_entries = _next_entries(with_log)
+    unhandled = _unhandled(with_log) if count_unhandled else {group.id: UNCOUNTED for group in found}
     stalls = find_stalls([group.id for group in found if _may_be_stalled(group)])
     return [
-        _stream(row, by_stream[row.id], each, limit, writers.get(row.id), next_entries.get(row.id, {}), stalls)
+        _stream(
+            row, by_stream[row.id], each, limit, writers.get(row.id), next_entries.get(row.id, {}), stalls, unhandled
+        )
         for row in rows
     ]
 
 
 def _may_be_stalled(row: Any) -> bool:
     """Return whether a row of `GROUPS` is worth the queries of `find_stalls()`."""
-    has_work = row.committed < row.head or row.leases or row.ready or row.running
-    return bool(has_work and row.age >= STALLED_AFTER and _refusal(row) is None)
+    return _may_have_work(row) and row.age >= STALLED_AFTER and _refusal(row) is None
+
+
+def _may_have_work(row: Any) -> bool:
+    return bool(row.committed < row.head or row.leases or row.ready or row.running)
+
+
+def _unhandled(groups: dict[int, list[Any]]) -> dict[int, Count]:
+    """Count the entries that each stream's groups have still to handle, by group id. Idle groups are left out."""
+    busy = [group for shown in groups.values() for group in shown if _may_have_work(group)]
+    if not busy:
+        return {}
+
+    limit = min(MAX_COUNT, UNHANDLED_ROW_BUDGET // len(busy))
+    statement = stats_sql.COUNT_UNHANDLED.of_each(sorted({group.stream_id for group in busy}))
+    rows = statement.rows(
+        logs=[log_table(group.stream_id) for group in busy], groups=[group.id for group in busy], limit=limit
+    )
+    return {row.group_id: Count.capped(row.in_log + row.retry_entries, limit, more=row.scanned > limit) for row in rows}
 
 
 def _next_entries(groups: dict[int, list[Any]]) -> dict[int, dict[int, Any]]:
@@ -631,6 +679,7 @@ def _stream(
     writer: Writer | None,
     next_entries: dict[int, Any],
     stalls: dict[int, Stall],
+    unhandled: dict[int, Count],
 ) -> StreamState:
     """Build a `StreamState` from the stream's row and the rows of its groups (`found`), keeping at most `each` groups."""
     shown = found[:each]
@@ -650,13 +699,16 @@ def _stream(
         bytes=row.bytes,
         oldest=oldest.position if oldest else None,
         oldest_seconds=oldest.seconds if oldest else None,
-        groups=tuple(_group(group, next_entries, limit, writer, stalls.get(group.id)) for group in shown),
+        groups=tuple(
+            _group(group, next_entries, limit, writer, stalls.get(group.id), unhandled.get(group.id, Count(0)))
+            for group in shown
+        ),
         more_groups=len(found) > each,
     )
 
 
 def _group(
-    row: Any, next_entries: dict[int, Any], limit: int, writer: Writer | None, stall: Stall | None
+    row: Any, next_entries: dict[int, Any], limit: int, writer: Writer | None, stall: Stall | None, unhandled: Count
 ) -> GroupState:
     """Build a `GroupState` from the group's row. `next_entries` maps a position to the first entry after it."""
     oldest, waiting = next_entries.get(row.committed), next_entries.get(row.claimed)
@@ -672,6 +724,7 @@ def _group(
         claimed=row.claimed,
         committed=row.committed,
         head=row.head,
+        unhandled=unhandled,
         lag_seconds=oldest.seconds if oldest else None,
         leases=Count.capped(row.leases, limit),
         has_expired_lease=row.lease_low is not None and row.lease_expired,

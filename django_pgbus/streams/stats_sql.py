@@ -249,6 +249,82 @@ GROUPS = Statement(
     """
 )
 
+# Counts the entries that each group has still to handle, in one snapshot. `in_log` are the stored entries in a leased range
+# or after the cursor, except those that were routed or settled ahead of others. `retry_entries` have left their range: they
+# failed, wait for their key, are snoozed, or are dead letters that an operator has retried. `scanned` tells if `in_log` is
+# complete.
+COUNT_UNHANDLED = LogStatement(
+    sql="""
+    SELECT asked.group_id, unfinished.scanned, unfinished.in_log, retry_entries.number AS retry_entries
+    FROM unnest(%(logs)s::text[], %(groups)s::bigint[]) AS asked (log, group_id)
+    CROSS JOIN LATERAL (
+        SELECT coalesce(max(position), 0) AS position FROM pgbus_stream_routed WHERE group_id = asked.group_id
+    ) AS last_routed
+    CROSS JOIN LATERAL (
+        SELECT count(*) AS scanned,
+               count(*) FILTER (
+                   WHERE candidate.position > last_routed.position -- saves most of the lookups
+                      OR NOT EXISTS (
+                          SELECT FROM pgbus_stream_routed AS routed
+                          WHERE routed.group_id = asked.group_id AND routed.position = candidate.position
+                          OFFSET 0
+                      )
+               ) AS in_log
+        FROM (
+            SELECT entry.position
+            FROM (
+                SELECT lease.low, lease.high
+                FROM pgbus_stream_leases AS lease
+                WHERE lease.group_id = asked.group_id
+                UNION ALL
+                SELECT coalesce((SELECT claimed FROM pgbus_stream_cursors WHERE group_id = asked.group_id), 0),
+                       pg_sequence_last_value(to_regclass('pgbus_stream_0_position'))
+            ) AS span
+            CROSS JOIN LATERAL (
+                SELECT log.position
+                FROM pgbus_stream_0 AS log
+                WHERE log.position > span.low
+                  AND log.position <= span.high
+                ORDER BY log.position
+                LIMIT (SELECT %(limit)s::int + 1) -- a known, large limit would make the planner sort
+            ) AS entry
+            LIMIT (SELECT %(limit)s::int + 1)
+        ) AS candidate
+    ) AS unfinished
+    CROSS JOIN LATERAL (
+        SELECT count(*) AS number
+        FROM (
+            SELECT exception.position
+            FROM pgbus_stream_exceptions AS exception
+            WHERE exception.group_id = asked.group_id
+              AND exception.status IN ('ready', 'running')
+            ORDER BY exception.position
+            LIMIT (SELECT %(limit)s::int + 1)
+        ) AS counted
+    ) AS retry_entries
+    WHERE asked.log = 'pgbus_stream_0'
+    """
+)
+
+# Finds the streams with a group that may have entries to handle, without reading the streams' tables.
+STREAMS_WITH_WORK = Statement(
+    sql="""
+    SELECT DISTINCT stream.name
+    FROM (SELECT id, stream_id FROM pgbus_stream_groups ORDER BY id LIMIT %(watched)s::int) AS groups
+    JOIN pgbus_streams AS stream ON stream.id = groups.stream_id
+    LEFT JOIN pgbus_stream_cursors AS cursors ON cursors.group_id = groups.id
+    WHERE coalesce(cursors.claimed, 0) < pg_sequence_last_value(to_regclass('pgbus_stream_' || stream.id || '_position'))
+       OR EXISTS (SELECT FROM pgbus_stream_leases AS lease WHERE lease.group_id = groups.id OFFSET 0)
+       OR EXISTS (
+           SELECT FROM pgbus_stream_exceptions AS exception
+           WHERE exception.group_id = groups.id AND exception.status IN ('ready', 'running')
+           OFFSET 0
+       )
+    ORDER BY stream.name
+    LIMIT %(most)s::int
+    """
+)
+
 # Whether `worker` is responsive and runs `groups` of `stream`. A name may contain a comma, so the list cannot be split.
 RUNS_GROUP = """worker.beat_at > statement_timestamp() - worker.lease
     AND strpos(', ' || worker.streams || ', ', ', ' || stream.name || '/' || groups.name || ', ') > 0"""

@@ -99,7 +99,7 @@ def test_the_page_shows_both_ends_while_the_broker_is_down(admin_client, configu
         response = admin_client.get(reverse(PAGE))
 
     (sending,) = [row for row in response.context["relays"] if row["name"] == "ledger/relay"]
-    assert (sending["destination"], sending["lag"], sending["dead"]) == ("east", "3", "1")
+    assert (sending["destination"], sending["unhandled"], sending["dead"]) == ("east", "3", "1")
     assert admin_client.get(sending["url"]).context["chosen"] == "relay"
     shards = [(row["database"], row["shards"]) for row in response.context["remotes"]]
     assert shards == [("east", "0\N{EN DASH}2, 7"), ("west", "3\N{EN DASH}6")]

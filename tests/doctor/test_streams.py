@@ -57,7 +57,7 @@ def test_healthy_streams_are_one_line(look: Look) -> None:
     a_group()
     grade, said = only(look(), "stream(s), ")
     assert grade == Grade.OK
-    assert "1 group(s), at most 3 positions behind" in said
+    assert "1 group(s), the slowest 3 entries behind" in said
 
 
 @pytest.mark.parametrize("follows", ["", "ledger/total", "other/totals, ledger/mail"])
@@ -66,7 +66,7 @@ def test_a_group_without_a_worker_is_named(look: Look, follows: str) -> None:
     a_group()
     grade, said = only(look(follows), "ledger/totals")
     assert grade == Grade.FAIL
-    assert "is 3 positions behind, and no running worker consumes it" in said
+    assert "is 3 entries behind, and no running worker consumes it" in said
     assert "runworker --streams ledger/totals" in said
     assert only(look("ledger/mail, ledger/totals"), "stream(s), ")[0] == Grade.OK
 
@@ -170,7 +170,7 @@ def test_a_paused_group_is_named(look: Look) -> None:
     a_stream(entries=2)
     a_group()
     groups.pause("ledger", "totals")
-    assert "ledger/totals is paused, 2 positions behind" in only(look(), "paused")[1]
+    assert "ledger/totals is paused, 2 entries behind" in only(look(), "paused")[1]
 
 
 class TestStalled:
@@ -186,7 +186,7 @@ class TestStalled:
         a_group()
         grade, said = only(look(), "ledger/totals")
         assert grade == Grade.WARN
-        assert "is 2 positions behind, the oldest entry has waited " in said
+        assert "is 2 entries behind, the oldest entry has waited " in said
         assert "stalled" in said
 
     def test_a_running_range_and_one_with_an_unresponsive_worker_are_explained(self, look: Look) -> None:

@@ -1,9 +1,10 @@
-"""`pgbus status`: the overall health and the job counts of each queue."""
+"""`pgbus status`: the overall health, the job counts of each queue, and the consumer groups that are behind."""
 
 from __future__ import annotations
 
 import time
 from argparse import ArgumentParser
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import timedelta
 from typing import Final
@@ -19,12 +20,16 @@ from django_pgbus.management.cli.base import Document, Options, Subcommand, Usag
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.postgres.retrying import CONNECTION_ERRORS
 from django_pgbus.queues import stats as queue_stats
+from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import inputs
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import health_report
 from django_pgbus.reporting.notes import long_job_notes, retry_notes
 from django_pgbus.reporting.queues import QueueView, queue_views
-from django_pgbus.worker.stats import Health
+from django_pgbus.reporting.streams import is_followed, status_of
+from django_pgbus.streams import stats as stream_stats
+from django_pgbus.streams.stats import GroupState, StreamState
+from django_pgbus.worker.stats import Health, WorkerStats
 
 WATCH_SECONDS: Final = 2
 MAX_WATCH_SECONDS: Final = 3600
@@ -100,6 +105,29 @@ def _read(dead_within: timedelta | None) -> Document:
             {"name": inbox.name, "health": inbox.health.value, "pending": inbox.pending}
             for inbox in report.inboxes or ()
         ],
+        **(or_empty(lambda: _groups_behind(workers)) or {"groups": None, "more_groups": False}),
+    }
+
+
+def _groups_behind(workers: Sequence[WorkerStats]) -> Document:
+    found = stream_stats.with_work(stream_stats.MAX_STREAMS + 1)
+    streams = found[: stream_stats.MAX_STREAMS]
+    retrying = stream_stats.retrying_by_group(group.id for stream in streams for group in stream.behind)
+    return {
+        "groups": [_group(stream, group, retrying[group.id], workers) for stream in streams for group in stream.behind],
+        "more_groups": len(found) > len(streams) or any(stream.more_groups for stream in streams),
+    }
+
+
+def _group(stream: StreamState, group: GroupState, retrying: Count, workers: Sequence[WorkerStats]) -> Document:
+    return {
+        "name": f"{stream.name}/{group.name}",
+        "unhandled": group.unhandled,
+        "retrying": retrying,
+        "dead": group.dead,
+        "lag": group.lag,
+        "lag_seconds": group.lag_seconds,
+        "state": status_of(group, followed=is_followed(stream, group, workers)).name.lower(),
     }
 
 
@@ -159,7 +187,7 @@ def _render(terminal: Terminal, status: Document) -> None:
                 (
                     *(queue[field] for field in ("name", "ready", "running", "delayed", "parked", "dead")),
                     console.duration(queue["oldest_ready_seconds"]),
-                    f"{queue['finished_per_second'] * 60:,.0f}" if queue["finished_per_second"] else "",
+                    f"{queue['finished_per_second'] * 60:,.0f}",
                     console.duration(queue["drain_seconds"])
                     + ("+" if queue["drain_seconds"] and queue["ready"].more else ""),
                     queue["workers"],
@@ -168,6 +196,33 @@ def _render(terminal: Terminal, status: Document) -> None:
                 for queue in status["queues"]
             ),
         )
+    _render_groups(terminal, status)
+
+
+def _render_groups(terminal: Terminal, status: Document) -> None:
+    if status["groups"] is None:
+        terminal.line("The consumer groups could not be read. Check the role's privileges on the streams' tables.")
+    elif status["groups"]:
+        terminal.line()
+        terminal.table(
+            ("consumer group", ">unhandled", ">retrying", ">dead", ">longest wait", "state"),
+            map(_group_row, status["groups"]),
+        )
+    if status["more_groups"]:
+        terminal.line("More consumer groups may be behind. See the Streams page of the admin.")
+
+
+def _group_row(group: Document) -> tuple[object, ...]:
+    unhandled = group["unhandled"]
+    return (
+        group["name"],
+        # Once counting has stopped, only the lag shows how large a backlog is, and whether it shrinks.
+        f"{unhandled} (lag {group['lag']:,})" if unhandled.more else unhandled,
+        group["retrying"],
+        group["dead"],
+        console.duration(group["lag_seconds"]),
+        group["state"].replace("_", " "),
+    )
 
 
 def _inbox_summary(inbox: Document) -> str:
@@ -186,5 +241,8 @@ def _note(queue: Document) -> str:
 
 
 STATUS: Final = Subcommand(
-    name="status", help="Show the overall health and the job counts of each queue.", declare=_declare, run=_run
+    name="status",
+    help="Show the overall health, the job counts of each queue, and the consumer groups that are behind.",
+    declare=_declare,
+    run=_run,
 )
