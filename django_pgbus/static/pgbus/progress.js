@@ -24,7 +24,7 @@
             document.getElementById('pgbus-is-stopped').hidden = false;
         };
         const timer = window.setTimeout(function() {
-            form.submit();
+            form.requestSubmit(); // Unlike submit(), this lets forms.js see the request.
         }, PAUSE);
         stop.hidden = false;
         stop.focus(); // Lets keyboard users reach Stop in time.
