@@ -188,7 +188,12 @@ def interrupted_ids(ids: Iterable[int]) -> set[int]:
 
 def running_ids() -> list[int]:
     """Return the ids of up to `MAX_COUNT` leased jobs. Only the first jobs of each queue and priority are searched."""
-    return [row.id for row in stats_sql.RUNNING.rows(limit=MAX_COUNT, budget=ROW_BUDGET, most=MAX_QUEUES)]
+    return [row.id for row in stats_sql.RUNNING.rows(**running_params())]
+
+
+def running_params() -> dict[str, int]:
+    """Return the parameters of `stats_sql.RUNNING_IDS`."""
+    return {"limit": MAX_COUNT, "budget": ROW_BUDGET, "most": MAX_QUEUES}
 
 
 def soonest_ids(reason: str) -> list[int]:

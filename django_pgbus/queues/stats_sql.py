@@ -242,8 +242,7 @@ AHEAD = Statement(
 # Finds the ids of leased jobs. The lease column is not indexed (see `Message.Meta`), so this searches only the first
 # jobs of each queue and priority, which are the ones that workers claim.
 # `queued` lists the levels that have jobs. Each level gets an equal part of `budget`, the total of rows to read.
-RUNNING = Statement(
-    sql="""
+RUNNING_IDS = """
     WITH RECURSIVE queued AS (
         (
             SELECT queue, priority, suspect
@@ -284,7 +283,7 @@ RUNNING = Statement(
     ORDER BY first_jobs.id DESC
     LIMIT %(limit)s::int
     """
-)
+RUNNING = Statement(sql=RUNNING_IDS)
 
 
 # --- The read-only statements behind `stats.py` for delayed jobs --------------------------------------------

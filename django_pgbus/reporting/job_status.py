@@ -8,7 +8,7 @@ paused queues and the registered workers. A job is any object with the fields of
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -63,23 +63,27 @@ class SystemSnapshot:
     A snapshot of the paused queues and the workers, which the status of every job depends on.
 
     `waits` maps the id of a suspended workflow to the kind of step that it waits in. `stopped` holds the stopped
-    keys that concern some jobs. `with_waits()` fills both.
+    keys that concern some jobs. `forced` has the ids of the running jobs that were cancelled with force.
+    `with_waits()` fills all three.
     """
 
     pauses: Pauses
     workers: Sequence[WorkerStats]
     waits: Mapping[int, str] = field(default_factory=dict)
     stopped: Sequence[StoppedKey] = ()
+    forced: Collection[int] = ()
 
     def with_waits(self, jobs: Sequence[Any]) -> SystemSnapshot:
-        """Return a copy that knows the suspended workflows and the stopped keys of these jobs, in a few queries."""
+        """Return a copy that knows the suspended workflows, stopped keys and forced cancellations of these jobs."""
         # A suspended job is snoozed or, if it has a concurrency limit, parked until it is due.
         ids = [job.id for job in jobs if getattr(job, "due_at", None) and getattr(job, "reason", "") in {"snoozed", ""}]
         keys = sorted({key for job in jobs for key in _keys_that_may_be_stopped(job)})
+        cancelled_ids = [job.id for job in jobs if getattr(job, "discard_requested", False)]
         return replace(
             self,
             waits=step_stats.waiting_kinds(ids) if ids else {},
             stopped=all_stopped_keys(keys, len(keys) * len(kinds())) if keys else (),
+            forced=queue_stats.interrupted_ids(cancelled_ids) if cancelled_ids else (),
         )
 
     def halted_by(self, job: Any) -> bool:
@@ -154,6 +158,10 @@ LEASE_EXPIRED_DISCARDED: Final = _(
 DISCARD_REQUESTED: Final = _(
     "Cancellation was requested, but the job is still running on worker %(worker)s. A sync task stops only if it checks "
     "is_cancelled() or was cancelled with force. If the job finishes without noticing, it counts as succeeded."
+)
+CANCELLED_WITH_FORCE: Final = _(
+    "The job was cancelled with force, and worker %(worker)s has been told to interrupt it. If the job does not stop, "
+    "the process that runs it is ended."
 )
 PAUSED: Final = _("Queue %(queue)s is paused. Workers will not take its jobs until the pause ends.")
 NOT_SERVED: Final = _("No running worker serves queue %(queue)s.")
@@ -284,6 +292,10 @@ def describe_running(job: Any, now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a job that a worker has claimed."""
     names = {"worker": now.name_of(job.worker), "queue": job.queue}
     if not is_abandoned(job, now):
+        if job.id in now.forced:
+            return DisplayStatus(
+                kind=StatusKind.RUNNING, state=_("being interrupted"), reason=CANCELLED_WITH_FORCE % names
+            )
         if job.discard_requested:
             return DisplayStatus(kind=StatusKind.RUNNING, state=_("discarding"), reason=DISCARD_REQUESTED % names)
         return DisplayStatus(

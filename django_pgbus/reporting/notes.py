@@ -30,6 +30,7 @@ class LongJob:
 
     id: int
     task: str
+    topic: str | None
     seconds: float
     usual_seconds: float | None
     """The average run time of the task, or `None` if no run was counted."""
@@ -39,12 +40,12 @@ class LongJob:
 
 def long_jobs() -> list[LongJob]:
     """Return the jobs that run unusually long, longest first. Unique jobs come before the others, as they stop others."""
-    rows = notes_sql.LONG_JOBS.rows(ids=queue_stats.running_ids(), age=LONG_AFTER)
+    rows = notes_sql.LONG_JOBS.rows(age=LONG_AFTER, **queue_stats.running_params())
     usual = or_empty(lambda: usual_seconds({row.task for row in rows})) if rows else {}
 
     unusual = [row for row in rows if row.seconds >= LONG_FACTOR * usual.get(row.task, 0.0)]
     unusual.sort(key=lambda row: not row.holds_key)
-    return [LongJob(row.id, row.task, row.seconds, usual.get(row.task), _held_key(row)) for row in unusual]
+    return [LongJob(row.id, row.task, row.topic, row.seconds, usual.get(row.task), _held_key(row)) for row in unusual]
 
 
 def _held_key(row: Any) -> BoundKey | None:

@@ -1,19 +1,20 @@
 """The read-only statements behind `notes.py`."""
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.stats_sql import RUNNING_IDS
 
-# Lists those of the given jobs that a live worker has held for longer than `age`, longest first. An operator can take a
+# Lists the jobs that a live worker has held for longer than `age`, longest first. An operator can take a
 # running job's uniqueness key away, so `holds_key` is read from the keys.
 LONG_JOBS = Statement(
-    sql="""
-    SELECT job.id, job.task, job.constraints::text AS constraints,
+    sql=f"""
+    SELECT job.id, job.task, job.topic, job.constraints::text AS constraints,
            extract(epoch FROM statement_timestamp() - job.claimed_at)::float8 AS seconds,
            (
                SELECT true FROM pgbus_uniqueness_keys WHERE message_id = job.id AND strategy <> 'until_finished'
                ORDER BY key LIMIT 1
            ) IS NOT NULL AS holds_key
     FROM pgbus_messages AS job
-    WHERE job.id = ANY (%(ids)s::bigint[])
+    WHERE job.id = ANY (ARRAY({RUNNING_IDS}))
       AND job.started
       AND job.leased_until > statement_timestamp()
       AND job.claimed_at <= statement_timestamp() - %(age)s::interval

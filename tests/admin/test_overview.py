@@ -214,9 +214,9 @@ def test_streams_show_their_lag(admin_client: Client) -> None:
     other = a_stream("orders", entries=2)
     ConsumerGroupFactory(stream=other, name="totals", cursor__claimed=2)
     found = table(admin_client, "streams")
-    assert (found["ledger"]["behind"], found["ledger"]["groups"], found["ledger"]["lag"]) == ("1", "2", "6")
-    assert (found["ledger"]["of"], found["ledger"]["dead"]) == ("mail", "1")
-    assert (found["orders"]["behind"], found["orders"]["lag"]) == ("0", "")
+    assert (found["ledger"]["behind"], found["ledger"]["groups"], found["ledger"]["unhandled"]) == ("1", "2", "6")
+    assert (found["ledger"]["unhandled_by"], found["ledger"]["dead"]) == ("mail", "1")
+    assert (found["orders"]["behind"], found["orders"]["unhandled"]) == ("0", "")
     assert admin_client.get(found["ledger"]["url"]).status_code == 200
 
 
@@ -493,7 +493,7 @@ def asked(client: Client) -> int:
 
 def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client, login: Login) -> None:
     StreamLog.objects.all().delete()
-    ConsumerGroupFactory(stream=a_stream("first"), name="totals")
+    ConsumerGroupFactory(stream=a_stream("first", entries=2), name="totals", cursor__claimed=1)
     ElectionFactory(worker=WorkerFactory().id)
     DeadLetterFactory()
     few = asked(admin_client)
