@@ -1,6 +1,8 @@
 """
 Run again: enqueue a new job with a finished job's arguments.
 
+`RERUN` is the action on one job, and `RERUN_SELECTION` the action on many. Both call `_enqueue_again()`.
+
 The stored payload and keys are copied instead of being computed again. They may depend on the first caller's tenant or
 other context, which the operator does not have. A feature whose library has its own ids defines `can_repeat(payload)` and
 `store(job)` in its `rerunning` module. For the job of an event handler, see `events/reruns.py`.
@@ -8,17 +10,21 @@ other context, which the operator does not have. A feature whose library has its
 
 from __future__ import annotations
 
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from functools import partial
+from typing import Any, Final, NamedTuple
 
 from django.apps import apps
 from django.db import transaction
-from django.utils.translation import gettext
+from django.utils.translation import gettext, ngettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus import features
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
 from django_pgbus.actions.enqueue import masking_errors
+from django_pgbus.actions.jobs import Effect, JobAction, Outcome, Terms
 from django_pgbus.conf import database
 from django_pgbus.events import reruns
 from django_pgbus.events.handlers import Handler
@@ -26,9 +32,11 @@ from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.formats import document
 from django_pgbus.formats.payload import decode
 from django_pgbus.jobs import operations, stats
-from django_pgbus.jobs.outcomes import Enqueued
+from django_pgbus.jobs.outcomes import EXPIRED, Enqueued, NewJob
 from django_pgbus.jobs.stats import JobDetails
-from django_pgbus.reporting import external
+from django_pgbus.queues import wake
+from django_pgbus.reporting import duplicates, external
+from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.job import JobView
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.reprs import escaped
@@ -97,36 +105,54 @@ class Rerun(Action):
 
     def carry_out(self, found: JobDetails, data: Data, log: Operator) -> Result:
         """Enqueue the new job, unless its uniqueness key or concurrency limit refuses it."""
-        if found.event_id is not None:
-            return _handle_again(found, log, may_repeat=not data.get("not_completed"))
         with masking_errors(f"run job {found.id} again"), transaction.atomic(using=database()):
-            job, library = redriving.copy_of(found), _library(found)
-            outcome = library.store(job) if library else create.create([job], create.RERUN)[0]
-            if not isinstance(outcome, Enqueued):
-                raise outcome.error(job.task)
-            result = _logged(log, found, outcome, task=job.task, queue=job.queue)
-        if not library:
-            create.announce([(job, outcome)])
-        return result
+            new = _enqueue_again(found, may_repeat=not data.get("not_completed"))
+            named = {"id": new.id, "original": found.id, "task": new.task, "queue": new.queue}
+            text = gettext("Job %(original)s was enqueued again as job %(id)s.") % named
+            log(apps.get_model("pgbus", "Archived")(id=found.id, task=found.task), text)
+        create.announce(new.to_announce)
+        return Result(text, notes=[_COMPLETED_BEFORE] if new.repeats_event else [], document=named)
 
 
-def _handle_again(found: JobDetails, log: Operator, *, may_repeat: bool) -> Result:
+class _Copy(NamedTuple):
+    """
+    The job that a rerun has enqueued.
+
+    repeats_event: whether its handler has completed the event before.
+    to_announce: what the caller passes to `create.announce()` after its transaction.
+    """
+
+    id: int
+    task: str
+    queue: str
+    repeats_event: bool = False
+    to_announce: Sequence[tuple[NewJob, Enqueued]] = ()
+
+
+def _enqueue_again(original: JobDetails, *, may_repeat: bool = True) -> _Copy:
+    """Enqueue a copy of a finished job in the caller's transaction, or raise the error that refuses it."""
+    mark = document.StoredRerun(original.id, aware(original.now).timestamp())
+    marked = replace(original, payload=document.as_rerun(original.payload, mark))
+    return _call_again(marked) if original.event_id is None else _handle_again(marked, may_repeat=may_repeat)
+
+
+def _call_again(original: JobDetails) -> _Copy:
+    """Enqueue a finished job's task with its arguments."""
+    job, library = redriving.copy_of(original), _library(original)
+    outcome = library.store(job) if library else create.create([job], create.RERUN)[0]
+    if not isinstance(outcome, Enqueued):
+        raise outcome.error(job.task)
+    return _Copy(outcome.id, job.task, job.queue, to_announce=[] if library else [(job, outcome)])
+
+
+def _handle_again(original: JobDetails, *, may_repeat: bool) -> _Copy:
     """Enqueue a finished job's event for its handler."""
-    handler = _handler(found)
-    is_repeat = may_repeat and reruns.was_completed(found, handler)
-    with masking_errors(f"run job {found.id} again"), transaction.atomic(using=database()):
-        if outcome := reruns.enqueue(found, handler, is_repeat=is_repeat):
-            result = _logged(log, found, outcome, task=handler.stored_name, queue=handler.queue)
-            return replace(result, notes=[_COMPLETED_BEFORE] if is_repeat else [])
-    raise RefusedError(_("The handler is handling this event in another job. Try again when that job has ended."))
-
-
-def _logged(log: Operator, original: JobDetails, new: Enqueued, *, task: str, queue: str) -> Result:
-    """Write the log entry for a new job, and return the action's result."""
-    named = {"id": new.id, "original": original.id, "task": task, "queue": queue}
-    text = gettext("Job %(original)s was enqueued again as job %(id)s.") % named
-    log(apps.get_model("pgbus", "Archived")(id=original.id, task=original.task), text)
-    return Result(text, document=named)
+    handler = _handler(original)
+    is_repeat = may_repeat and reruns.was_completed(original, handler)
+    outcome = reruns.enqueue(original, handler, is_repeat=is_repeat)
+    if outcome is None:
+        raise RefusedError(_("The handler is handling this event in another job. Try again when that job has ended."))
+    return _Copy(outcome.id, handler.stored_name, handler.queue, repeats_event=is_repeat)
 
 
 def _handler(job: JobDetails) -> Handler:
@@ -168,3 +194,111 @@ def _objection(job: JobDetails) -> Text:
 
 
 RERUN: Final = Rerun()
+
+# --- A selection of jobs ------------------------------------------------------------------------------------
+
+NEVER_RAN: Final = _("it never ran")
+SAME_PAIR: Final = _("its handler gets the same event from another rerun")
+HARMLESS_REASONS: Final = (NEVER_RAN, SAME_PAIR)  # No work is missing because of these.
+ENQUEUED: Final = Effect(
+    "enqueued",
+    _("Enqueued again."),
+    ngettext_lazy("%(number)s job was enqueued again.", "%(number)s jobs were enqueued again.", "count"),
+)
+
+
+def _leave_out(ids: Sequence[int], kept: Sequence[int], terms: Terms) -> Iterator[Outcome]:
+    """Yield the finished jobs that a selection does not run again, and why."""
+    restarted = operations.successors(ids)
+    event_jobs = []
+    for job in stats.finished_jobs(ids):
+        if terms.bulk and not _has_run(job):
+            yield NEVER_RAN, [job.id]
+        elif job.ended_at and aware(job.ended_at) > aware(terms.seen):
+            yield gettext("it finished after the confirmation was shown"), [job.id]
+        elif job.id in restarted:
+            yield gettext("a later job has continued its work"), [job.id]
+        elif objection := _objection(job):
+            yield _as_reason(objection), [job.id]
+        elif job.event_id is not None:
+            event_jobs.append(job)
+
+    yield SAME_PAIR, _repeated_pairs(event_jobs, kept, terms)
+
+
+def _has_run(job: JobDetails) -> bool:
+    """Return whether a finished job's task or handler was ever called."""
+    if job.state == "succeeded" or job.errors:
+        return True
+    # A worker claims some jobs only to find that they are duplicates or have expired.
+    if job.state == "skipped" or job.reason == EXPIRED or duplicates.was_dropped(job.reason):
+        return False
+    return job.attempts > 0
+
+
+def _repeated_pairs(jobs: Sequence[JobDetails], kept: Sequence[int], terms: Terms) -> list[int]:
+    """
+    Return the ids of the jobs whose event and handler an earlier job of the selection stands for.
+
+    That job is earlier in `jobs`, or in `kept`, or it has been run again already. In the admin, an earlier request may have
+    done so, which only the stored reruns can tell.
+    """
+    events = {job.event_id for job in jobs if job.event_id}
+    if not events:
+        return []
+    covered = reruns.pairs_rerun_since(events, aware(terms.seen))
+    if kept:
+        covered |= reruns.finished_pairs(events, partial(_contains, kept))
+
+    repeated = []
+    for job in jobs:
+        pair = reruns.pair_of(job)
+        if pair in covered:
+            repeated.append(job.id)
+        covered.add(pair)
+    return repeated
+
+
+def _contains(ascending: Sequence[int], id: int) -> bool:
+    index = bisect_left(ascending, id)
+    return index < len(ascending) and ascending[index] == id
+
+
+def _as_reason(sentence: Text) -> str:
+    """Return a refusal without its full stop, because a reason is quoted at the end of another sentence."""
+    return str(sentence).removesuffix(".")
+
+
+def _rerun(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
+    [id] = ids
+    if not (found := stats.finished_jobs(ids)):  # It was purged a moment ago.
+        yield gettext("it was not found"), ids
+        return
+    try:
+        with masking_errors(f"run job {id} again"), transaction.atomic(using=database()):
+            new = _enqueue_again(found[0])
+    except RefusedError as refusal:
+        yield _as_reason(str(refusal)), ids
+    else:
+        wake.once_committed(partial(create.announce, new.to_announce))
+        yield ENQUEUED, ids
+
+
+RERUN_SELECTION: Final = JobAction(
+    name=RERUN.name,
+    label=RERUN.label,
+    permissions=dict.fromkeys(("succeeded", "discarded", "skipped"), "pgbus.rerun_job"),
+    fields=("enqueued",),
+    question=ngettext_lazy("Run %(number)s job again?", "Run %(number)s jobs again?", "count"),
+    button=ngettext_lazy("Run %(number)s job again", "Run %(number)s jobs again", "count"),
+    warning=_(
+        "Each job is enqueued as a new job with the same arguments, so its effects will happen again. A workflow repeats "
+        "all its steps. A handler gets each event once, even if several of its jobs are selected. Jobs that never ran "
+        "are left out."
+    ),
+    apply=_rerun,
+    leave_out=_leave_out,
+    oldest_first=True,
+    # A rerun locks an event claim or a key. Holding those of many jobs, in the order of their ids, could deadlock a worker.
+    one_by_one=True,
+)

@@ -7,22 +7,57 @@ runs, it holds a claim under another name (see `processed_events.RERUN_SUFFIX`),
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection
+from datetime import datetime
+from typing import Any, NamedTuple
+from uuid import UUID
+
 from django_pgbus.events import processed_events, sql
 from django_pgbus.events.declarations import HANDLERS
 from django_pgbus.events.handlers import Handler, handler_named
+from django_pgbus.formats import document
+from django_pgbus.jobs import stats
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.inserting import Allocation
 from django_pgbus.jobs.outcomes import Enqueued, NewJob
 from django_pgbus.jobs.stats import JobDetails
+from django_pgbus.postgres.values import texts
 from django_pgbus.queues import requirements
 from django_pgbus.releases import known
-from django_pgbus.tasks import create
+from django_pgbus.tasks import create, tenant_keys
+
+
+class Pair(NamedTuple):
+    """An event and one of its handlers. The same id names a different event in each tenant."""
+
+    event: UUID
+    tenant: str | None
+    handler: str
 
 
 def handler_of(job: JobDetails) -> Handler | None:
     """Return this code's version of a stored job's handler, which may have been renamed, or None."""
     name = HANDLERS.resolve(job.task, known.view().names(HANDLERS.name).get(job.task))
     return handler_named(name) if name else None
+
+
+def pair_of(job: Any) -> Pair:
+    """Return the event that a stored job delivers, and the current name of its handler."""
+    handler = handler_of(job)
+    tenant = tenant_keys.owner(tenant_keys.tenant_of(job.payload))
+    return Pair(job.event_id, tenant, handler.stored_name if handler else job.task)
+
+
+def pairs_rerun_since(events: Collection[UUID], since: datetime) -> set[Pair]:
+    """Return the pairs of these events for which a rerun has been enqueued since that time."""
+    jobs = sql.RERUNS.rows(events=texts([event.hex for event in events]), prefix=document.EVENT_RERUN_PREFIX)
+    return {pair_of(job) for job in jobs if (rerun := document.rerun_in(job.payload)) and rerun.at >= since.timestamp()}
+
+
+def finished_pairs(events: Collection[UUID], is_wanted: Callable[[int], bool]) -> set[Pair]:
+    """Return the pairs of those finished jobs of these events whose ids are wanted."""
+    copies = sql.FINISHED_COPIES.rows(events=texts([event.hex for event in events]))
+    return {pair_of(job) for job in stats.finished_jobs([copy.id for copy in copies if is_wanted(copy.id)])}
 
 
 def was_completed(job: JobDetails, handler: Handler) -> bool:

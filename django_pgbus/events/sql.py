@@ -140,6 +140,36 @@ SEND_AGAIN = Statement(
     """
 )
 
+# The ids of the finished jobs of these events, other than skipped duplicates.
+FINISHED_COPIES = Statement(
+    sql="""
+    SELECT id
+    FROM pgbus_archive
+    WHERE event_id = ANY (%(events)s::uuid[])
+      AND outcome <> 'skipped'
+    """
+)
+
+# The reruns of these events, whose payloads start with `prefix`. One statement has one snapshot, so it finds a job that is
+# moving between tables.
+RERUNS = Statement(
+    sql="UNION ALL".join(
+        f"""
+        SELECT event_id, task, payload::text AS payload
+        FROM {table}
+        WHERE event_id = ANY (%(events)s::uuid[])
+          AND starts_with(payload::text, %(prefix)s::text)
+        """
+        for table in (
+            "pgbus_messages",
+            "pgbus_delayed",
+            "pgbus_blocked_executions",
+            "pgbus_dead_letters",
+            "pgbus_archive",
+        )
+    )
+)
+
 # --- subscriptions ------------------------------------------------------------------------------------
 
 # Let one transaction at a time derive the subscriptions. Row locks would not cover the rows that another one inserts.

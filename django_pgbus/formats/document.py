@@ -4,7 +4,7 @@ The JSON document in a job's `payload` column.
 Only this module knows its members and their order:
 
     {"slot":"2026-01-01T09:00:00+01:00",     the run time for which a schedule enqueued the job
-     "options":{"max_attempts":2},           the overrides of `using()`, the expiry, inherited secrets and `StoredFailure`
+     "options":{"max_attempts":2},           `JobOptions`, `StoredFailure` and `StoredRerun`
      "chain":{"ids":[7,8],"next":[...]},     the links that follow (`workflows/links.py`)
      "args":[],"kwargs":{},"types":[...],    the body (`formats/payload.py`); an event has "payload" and "headers" instead
      "external_id":"stripe:evt_1",           the string that an event's publisher gave as its id
@@ -277,6 +277,33 @@ def external_id_in(document: str) -> str:
         return ""
     found = members.get("external_id") if isinstance(members, dict) else None
     return found if isinstance(found, str) else ""
+
+
+# --- the job that "Run again" has enqueued --------------------------------------------------------
+
+_RERUN: Final = "rerun"  # the name of the option
+EVENT_RERUN_PREFIX: Final = f'{{{_OPTIONS}{{"{_RERUN}":'  # The job of an event has no slot and no other option.
+
+
+class StoredRerun(NamedTuple):
+    """Which finished job an operator has run again, and when, in seconds since 1970 by the database's clock."""
+
+    original: int
+    at: float
+
+
+def as_rerun(document: str, rerun: StoredRerun) -> str:
+    """Return a stored payload that is marked as that of a rerun."""
+    found = _find_options(document)
+    return found.replaced(document, found.options | {_RERUN: rerun._asdict()})
+
+
+def rerun_in(document: str) -> StoredRerun | None:
+    """Return the mark of a rerun, or None if the payload has no valid one."""
+    match _find_options(document).options.get(_RERUN):
+        case {"original": int(original), "at": float(at)}:
+            return StoredRerun(original, at)
+    return None
 
 
 # --- the job of an `on_failure` task --------------------------------------------------------------

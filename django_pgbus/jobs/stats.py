@@ -184,6 +184,11 @@ def job(id: int) -> JobDetails | None:
     return None if row is None else JobDetails(**row._asdict())
 
 
+def finished_jobs(ids: Sequence[int]) -> list[JobDetails]:
+    """Return the details of those of the jobs that are finished, lowest id first."""
+    return [JobDetails(**row._asdict()) for row in sql.FINISHED_JOBS.rows(ids=list(ids))] if ids else []
+
+
 def counts() -> JobCounts:
     """Return the number of jobs in each state."""
     queue_totals = queue_stats.totals(queue_stats.queues())

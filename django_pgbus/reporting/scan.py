@@ -48,7 +48,7 @@ def oldest_matches(filter: JobFilter, start: int, wanted: int, seconds: float) -
     """
     Return the lowest ids from `start` that match, and the id at which to continue, or None if no job is left.
 
-    The filter may select only dead, delayed and parked jobs. They are scanned in ranges of `wanted` jobs per table. A
+    The filter may not select ready or running jobs. The others are scanned in ranges of `wanted` jobs per table. A
     range is always finished, even after `seconds`, because a scan reaches its oldest jobs last.
     """
     deadline = monotonic() + seconds

@@ -13,7 +13,7 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.actions.jobs import ACTIONS, CANCEL, CANCEL_SERIES, RETRY, RUN_NOW, JobAction
-from django_pgbus.actions.rerun import RERUN
+from django_pgbus.actions.rerun import RERUN, RERUN_SELECTION
 from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
 from django_pgbus.admin.entries import JobsEntry
 from django_pgbus.admin.jobs.labels import TABLES
@@ -25,6 +25,7 @@ from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.tasks.results import parsed_id
 
+LIST_ACTIONS: Final = {**ACTIONS, RERUN_SELECTION.name: RERUN_SELECTION}
 MENU_LABELS: Final[dict[str, Text]] = {
     "redrive": _("Retry selected dead letters"),
     "run_now": _("Run selected jobs now"),
@@ -77,8 +78,16 @@ class JobActionAdmin(PgbusAdmin, JobsEntry):
             buttons.append({"label": RERUN.label, "url": self.url(RERUN.name, quote(pk)), "destroys": False})
         return buttons
 
-    def menu(self, request: HttpRequest, *, only_parked: bool = False) -> list[tuple[str, Text]]:
+    def offers_rerun(self, request: HttpRequest, wanted: JobFilter | None) -> bool:
+        """Return whether a list has only finished jobs, and the user may run them again."""
+        return wanted is not None and set(wanted.states) <= set(permitted_states(self, request, RERUN_SELECTION))
+
+    def menu(
+        self, request: HttpRequest, wanted: JobFilter | None = None, *, only_parked: bool = False
+    ) -> list[tuple[str, Text]]:
         """Return the name and label of each action that the user may run on ticked jobs."""
+        if self.offers_rerun(request, wanted):
+            return [(RERUN_SELECTION.name, _("Run selected jobs again"))]
         entries = []
         for name, label in MENU_LABELS.items():
             states = permitted_states(self, request, ACTIONS[name])
@@ -90,6 +99,8 @@ class JobActionAdmin(PgbusAdmin, JobsEntry):
         self, request: HttpRequest, wanted: JobFilter | None, matches: Sequence[stats.ListedJob] | None
     ) -> list[tuple[str, Text]]:
         """Return the actions on all matches. `matches` holds all of them, or is None if there may be more."""
+        if self.offers_rerun(request, wanted):
+            return [(RERUN_SELECTION.name, _("Run all again"))]
         states = set(wanted.states if wanted else ()) if matches is None else {job.state for job in matches}
         if wanted and wanted.waits_for:
             states &= {"parked"}
@@ -105,7 +116,7 @@ class JobActionAdmin(PgbusAdmin, JobsEntry):
 
     def act_on_list(self, request: HttpRequest, search: JobSearch, place: str) -> HttpResponse:
         """Handle a POST to a list URL: an action on the ticked jobs of `place`, or on all that match the search."""
-        if (action := ACTIONS.get(request.POST.get("action", ""))) is None:
+        if (action := LIST_ACTIONS.get(request.POST.get("action", ""))) is None:
             raise PermissionDenied
         ids = [pk for text in request.POST.getlist(ACTION_CHECKBOX_NAME)[:MAX_COUNT] if (pk := parsed_id(text))]
         chosen = search if request.POST.get("select_across") == "1" else ids

@@ -2,19 +2,33 @@
 
 from __future__ import annotations
 
+from typing import Any
+
+from django.contrib import admin
 from django.contrib.admin.utils import quote
 from django.http import HttpRequest, HttpResponse
 from django.utils.decorators import method_decorator
+from django.utils.safestring import SafeString
+from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
 from django.views.decorators.debug import sensitive_post_parameters, sensitive_variables
 
 from django_pgbus.actions.enqueue import ENQUEUE
 from django_pgbus.actions.rerun import RERUN
 from django_pgbus.actions.workflows import SEND
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import viewing
 from django_pgbus.admin.common.objects import action_view
 from django_pgbus.admin.jobs.actions import JobActionAdmin
 from django_pgbus.conf import get_settings
+from django_pgbus.events import processed_events
+from django_pgbus.formats.document import rerun_in
 from django_pgbus.tasks.results import parsed_id
+
+
+def is_rerun(job: Any) -> bool:
+    """Return whether "Run again" has enqueued a job. Those of 0.9.0 have no mark, but a handler's has its constraints."""
+    return rerun_in(job.payload) is not None or processed_events.is_rerun(job.constraints)
 
 
 class ByHandAdmin(JobActionAdmin):
@@ -42,3 +56,25 @@ class ByHandAdmin(JobActionAdmin):
         """Confirm or carry out another run of a finished job."""
         query, back = {"job": parsed_id(object_id)}, self.url("change", quote(object_id))
         return action_view(self, request, RERUN, query, back, lambda job: self.current_url(request, job["id"]) or back)
+
+    def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
+        """Return the job. For a rerun, also attach the URL of the job that it repeats."""
+        job = super().get_object(request, object_id, from_field)
+        if job is not None and (rerun := rerun_in(job.payload)):
+            job.original_url = self.current_url(request, rerun.original)
+        return job
+
+    def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
+        """Return the fieldsets. Those of a rerun begin by saying that it is one."""
+        found = super().get_fieldsets(request, obj)
+        if obj is None or not is_rerun(obj):
+            return found
+        (name, first), *others = found
+        return [(name, {**first, "fields": ("rerun_text", *first["fields"])}), *others]
+
+    @admin.display(description=_("rerun"))
+    def rerun_text(self, obj: Any) -> SafeString | str:
+        """Return which job an operator has run again, as a link if that job still exists."""
+        if (rerun := rerun_in(obj.payload)) is None:
+            return gettext("This job runs an earlier job again.")
+        return formatting.link(obj.original_url, gettext("This job runs job %(id)s again.") % {"id": rerun.original})

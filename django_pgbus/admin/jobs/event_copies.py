@@ -21,6 +21,7 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin, timestamp_field
 from django_pgbus.admin.entries import jobs_page
+from django_pgbus.admin.jobs import by_hand
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.actions import JobActionAdmin
 from django_pgbus.events import stats
@@ -104,7 +105,7 @@ def _part(job: Any, name: str) -> Any:
 
 def _event_fields(job: Any) -> tuple[str, ...]:
     """Return the fields that describe a job's event and its handler."""
-    fields = ["topic_text"]
+    fields = ["rerun_text", "topic_text"] if by_hand.is_rerun(job) else ["topic_text"]
     # The job of an idempotent handler has constraints. So has a rerun, whatever its handler.
     if job.constraints is not None and not is_rerun(job.constraints):
         fields.append("counts_once")

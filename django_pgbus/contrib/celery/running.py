@@ -63,7 +63,7 @@ from django_pgbus.execution.outcomes import RetryAs, expires_within
 from django_pgbus.execution.runnable import Call, Runnable, RunnableTask
 from django_pgbus.execution.stop_signal import Grace
 from django_pgbus.execution.timeouts import Aborted, paused
-from django_pgbus.formats.document import Document, JobOptions, slot_in, with_job_options
+from django_pgbus.formats.document import Document, JobOptions, as_rerun, rerun_in, slot_in, with_job_options
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.outcomes import NewJob
 from django_pgbus.queues import start_marks
@@ -311,6 +311,8 @@ class Run:
             return Snooze(delay)  # It polls by retrying, which is no failure.
         retries = task.max_retries if isinstance(task.max_retries, int) else 0  # None and infinity set no limit.
         job.payload = with_job_options(job.payload, max_attempts=max(self.delivery.attempts, retries) + 1)
+        if rerun := rerun_in(self.delivery.payload):
+            job.payload = as_rerun(job.payload, rerun)
         if slot := slot_in(self.delivery.payload):
             job.payload = Document(slot=slot.isoformat()).around(job.payload)
         if state == states.SUCCESS:

@@ -1,11 +1,11 @@
-"""`pgbus enqueue`, `rerun` and `send`: enqueue one job, or send one message to a workflow."""
+"""`pgbus enqueue` and `send`: enqueue one job, or send one message to a workflow."""
 
 from __future__ import annotations
 
 from argparse import ArgumentParser
 from typing import Final
 
-from django_pgbus.actions import enqueue, rerun, workflows
+from django_pgbus.actions import enqueue, workflows
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Options, Subcommand, UsageError, run_action
 from django_pgbus.management.cli.console import Terminal
@@ -42,14 +42,6 @@ def _json(options: Options, name: str) -> object:
     return options[name]
 
 
-def _declare_rerun(parser: ArgumentParser) -> None:
-    parser.add_argument("id", metavar="ID", help="The id of the finished job, or its Celery id.")
-
-
-def _rerun(terminal: Terminal, options: Options) -> None:
-    run_action(terminal, rerun.RERUN, {"job": shared.job_id(options["id"])})
-
-
 def _declare_send(parser: ArgumentParser) -> None:
     parser.add_argument("key", metavar="KEY", help="The key that the workflow passes to `receive()`.")
     parser.add_argument("value", metavar="JSON", nargs="?", help="The value of the message. Defaults to null.")
@@ -61,7 +53,4 @@ def _send(terminal: Terminal, options: Options) -> None:
 
 
 ENQUEUE: Final = Subcommand(name="enqueue", help="Enqueue one job.", declare=_declare, run=_run)
-RERUN: Final = Subcommand(
-    name="rerun", help="Run a finished job again, as a new job.", declare=_declare_rerun, run=_rerun
-)
 SEND: Final = Subcommand(name="send", help="Send a message to a workflow.", declare=_declare_send, run=_send)

@@ -99,7 +99,9 @@ def job_filter(options: Options, *, allowed: Sequence[str] = tuple(STATES), defa
     if since and until and since > until:
         raise UsageError(f"--since must be before --until, got {timestamp(since)} and {timestamp(until)}.")
     if dead_entries.is_group_id(values["group"]):
-        raise UsageError("Expected a group of jobs, got one of stream entries. Only `errors` and `retry` accept it.")
+        raise UsageError(
+            "Expected a group of jobs, got one of stream entries. Only `errors`, `retry` and `cancel --stream` accept it."
+        )
     try:
         if values["group"]:
             errors.state_of(values["group"])  # Otherwise a mistyped id would only match nothing.
