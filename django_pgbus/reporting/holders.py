@@ -1,52 +1,157 @@
-"""Tell whether a concurrency or uniqueness key is stuck, and why a job that holds it is not running."""
+"""
+Describe the jobs that hold concurrency slots and uniqueness keys, and tell whether a key is stuck.
+
+Locks, Parked jobs, a job's page, the command line and MCP all show what `describe_holders()` returns.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
 from functools import cached_property
+from typing import Final
 
 from django.utils.translation import gettext
+from django.utils.translation import gettext as singular
+from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import ListedJob
-from django_pgbus.limits.concurrency_stats import KeyStats
+from django_pgbus.limits import concurrency_stats
+from django_pgbus.limits.concurrency_stats import KeyStats, Lease, SlotHolder, SlotStats
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import formatting, health, job_status
-from django_pgbus.reporting.job_status import SystemSnapshot
+from django_pgbus.reporting import formatting, health, job_status, notes
+from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot
 from django_pgbus.reporting.masking import exception_class
 from django_pgbus.reporting.sql import STUCK_KEYS
 from django_pgbus.uniqueness.stats import LockStats
 
+UNUSUALLY_LONG: Final = _("unusually long")
+_WAITING_STATES: Final = {"ready", "delayed", "parked"}
+
 
 class Stuck:
-    """For how many seconds keys have been stuck, as `pgbus status` judges. Makes one query, once a key has parked jobs."""
+    """Which keys are stuck and which runs are unusually long, as `pgbus status` judges. Each is read once, if needed."""
 
     def concurrency(self, key: KeyStats) -> float | None:
         """Return the seconds of a concurrency key, or None if it is not stuck."""
-        return self._seconds.get(("semaphore", key.key)) if key.parked else None
+        return self.seconds("semaphore", key.key) if key.parked else None
 
     def uniqueness(self, lock: LockStats, parked: Count) -> float | None:
         """Return the seconds of a uniqueness key, or None if it is not stuck."""
-        return self._seconds.get(("key", lock.key)) if parked else None
+        return self.seconds("key", lock.key) if parked else None
+
+    def seconds(self, waits_for: str, key: str) -> float | None:
+        """Return for how long the key that a parked job waits for has been stuck, or None if it is not."""
+        return self._seconds.get((waits_for, key))
+
+    def is_long(self, id: int, running_for: float | None) -> bool:
+        """Return whether a job that has been running for so many seconds runs unusually long."""
+        may_be_long = running_for is not None and running_for >= notes.LONG_AFTER.total_seconds()
+        return may_be_long and id in self._long_ids
 
     @cached_property
     def _seconds(self) -> dict[tuple[str, str], float]:
         rows = STUCK_KEYS.rows(age=health.STUCK_AFTER, reach=health.MAX_SCANNED_LOCKS, limit=health.MAX_SCANNED_LOCKS)
         return {(row.waits_for, row.key): row.seconds for row in rows}
 
+    @cached_property
+    def _long_ids(self) -> set[int]:
+        return {job.id for job in notes.long_jobs()}
 
-def why_not_running(ids: Sequence[int], places: Sequence[str]) -> dict[int, list[str]]:
-    """Return sentences, by id, about the waiting jobs among `ids` in the tables `places`. Makes at most three queries."""
-    jobs = stats.jobs(ids, places) if ids and places else []
-    waiting = [job for job in jobs if job.state in {"ready", "delayed", "parked"}]
-    if not waiting:
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Holder:
+    """
+    A job that holds a concurrency slot or a uniqueness key.
+
+    status: the job's status as in a job list, except that it includes a run time and says if the slot's lease is lost.
+    obstacles: why the job is not running, such as its last error or a paused queue.
+    is_long: whether `pgbus status` notes the job's run as unusually long.
+    """
+
+    job: ListedJob
+    slot: SlotStats | None
+    status: DisplayStatus
+    obstacles: Sequence[str]
+    is_long: bool
+
+    @property
+    def summary(self) -> str:
+        """Return the status in a few words of plain text, such as "running for 2 h 5 min, unusually long"."""
+        text = f"{self.status.state}, {UNUSUALLY_LONG}" if self.is_long else str(self.status.state)
+        return " ".join(text.split())  # An age has non-breaking spaces.
+
+    @property
+    def slot_lease(self) -> str:
+        """Return until when the job's slot is held, or "" if it has none."""
+        if self.slot is None:
+            return ""
+        if self.slot.lease is Lease.WAITING:
+            return gettext("reserved until the job runs")
+        is_lost = self.slot.lease is Lease.SILENT
+        text = gettext("held until %(time)s") if is_lost else gettext("leased until %(time)s")
+        return text % {"time": formatting.timestamp(self.slot.leased_until)}
+
+
+def describe_holders(
+    ids: Sequence[int], *, stuck: Stuck | None = None, now: SystemSnapshot | None = None
+) -> dict[int, Holder]:
+    """
+    Describe these jobs as holders, by id. A job that no longer exists is omitted.
+
+    The number of queries is fixed. Pass `stuck` and `now` if you have them already, to save some.
+    """
+    jobs = stats.jobs(ids) if ids else []
+    if not jobs:
         return {}
-    now = job_status.read_snapshot()
-    return {job.id: list(_reasons(job, now)) for job in waiting}
+
+    slots = concurrency_stats.slots_of(ids)
+    now = (now or job_status.read_snapshot()).with_waits(jobs)
+    stuck = stuck or Stuck()
+    return {job.id: _describe(job, slots.get(job.id), now, stuck) for job in jobs}
 
 
-def _reasons(job: ListedJob, now: SystemSnapshot) -> Iterator[str]:
-    """Yield every reason, because a retry does not start on time if its queue is paused or has no worker."""
+def longest_first(holders: Iterable[SlotHolder], stuck: Stuck) -> list[int]:
+    """Return the ids of a key's holders, longest first. Unresponsive and unusually long ones precede all others."""
+
+    def rank(holder: SlotHolder) -> tuple[object, ...]:
+        is_silent = holder.lease is Lease.SILENT
+        is_long = stuck.is_long(holder.message, holder.running_for)
+        return not is_silent, not is_long, -(holder.running_for or 0), holder.taken_at
+
+    return [holder.message for holder in sorted(holders, key=rank)]
+
+
+def stuck_for(seconds: float | None) -> str:
+    """Return the mark of a key that has been stuck for so long, or "" for None."""
+    return "" if seconds is None else gettext("stuck for %(age)s") % {"age": formatting.age(seconds)}
+
+
+def _describe(job: ListedJob, slot: SlotStats | None, now: SystemSnapshot, stuck: Stuck) -> Holder:
+    status = job_status.describe_job(job, now)
+    running_for = None
+
+    # A dead letter that halts its key may have kept the slot's lease of its last run.
+    if slot and slot.lease is Lease.SILENT and job.state != "dead":
+        status = replace(status, kind=StatusKind.LOST, state=_unresponsive(slot))
+    elif status.kind is StatusKind.RUNNING and job.started_at:
+        running_for = max(0.0, (now.pauses.now - job.started_at).total_seconds())
+        state = gettext("running for %(age)s") % {"age": formatting.age(running_for)}
+        status = replace(status, state=f"{state}, {status.state}" if job.discard_requested else state)
+
+    obstacles = list(_obstacles(job, now)) if job.state in _WAITING_STATES else []
+    return Holder(job=job, slot=slot, status=status, obstacles=obstacles, is_long=stuck.is_long(job.id, running_for))
+
+
+def _unresponsive(slot: SlotStats) -> str:
+    if slot.silent_since is None:
+        return singular("unresponsive")
+    return singular("unresponsive since %(time)s") % {"time": formatting.timestamp(slot.silent_since)}
+
+
+def _obstacles(job: ListedJob, now: SystemSnapshot) -> Iterator[str]:
+    """Yield every obstacle, because a retry does not start on time if its queue is paused or has no worker."""
     if job.reason == "retry" and job.due_at:
         yield _retry(job, (job.due_at - now.pauses.now).total_seconds())
     queue = {"queue": formatting.printable(job.queue)}
@@ -59,10 +164,7 @@ def _reasons(job: ListedJob, now: SystemSnapshot) -> Iterator[str]:
 def _retry(job: ListedJob, due_in: float) -> str:
     """Name only the class of the error. Masking its message would need the payload of every holder."""
     error = exception_class(job.exception).rpartition(".")[2]
-    failure = gettext("Job %(id)s failed with %(error)s.") if error else gettext("Job %(id)s failed.")
-    retry = gettext("Its retry is due in %(age)s.") if due_in > 0 else gettext("Its retry was due %(age)s ago.")
-    return f"{failure} {retry}" % {
-        "id": job.id,
-        "error": formatting.shortened(error, formatting.MAX_SUMMARY_CHARACTERS),
-        "age": formatting.age(abs(due_in)),
-    }
+    error = formatting.shortened(error, formatting.MAX_SUMMARY_CHARACTERS)
+    text = gettext("Retry due in %(age)s.") if due_in > 0 else gettext("Retry due %(age)s ago.")
+    retry = text % {"age": formatting.age(abs(due_in))}
+    return f"{error}. {retry}" if error else retry

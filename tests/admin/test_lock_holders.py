@@ -1,23 +1,31 @@
-"""Locks, `pgbus locks` and MCP tell a key that hangs from one that is busy."""
+"""The admin, the command line and MCP describe a holder alike, and tell a key that hangs from one that is busy."""
 
 from __future__ import annotations
 
+import re
 from datetime import timedelta
 
 import pytest
 from django.urls import reverse
+from django.utils.html import strip_tags
 
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.observability.mcp.tools.locks import pgbus_concurrency, pgbus_locks
+from django_pgbus.observability.mcp.tools.why import pgbus_why
 from django_pgbus.queues.stats import MAX_COUNT, Count
-from django_pgbus.reporting import formatting, health
+from django_pgbus.reporting import formatting, health, notes
 from django_pgbus.uniqueness import stats as uniqueness_stats
+from tests.admin.job_lists import listed
 from tests.support.constrained import alone, claim_and_pick_up, enqueue, one, unique
 from tests.support.factories import (
     BlockedExecutionFactory,
+    DelayedFactory,
     LeasedSlotFactory,
+    MessageFactory,
     RunningMessageFactory,
     SemaphoreFactory,
+    SlotFactory,
+    UniquenessKeyFactory,
 )
 from tests.support.locks_page import PAGE, limited, shown, unique_rows
 from tests.support.rows import now
@@ -65,15 +73,80 @@ def test_a_uniqueness_key_has_the_same_facts(admin_client):
     hang(alone, "hung")
     enqueue(unique, "later", after=60)
     hung, later = unique_rows(admin_client).values()
-    assert formatting.age(HUNG.total_seconds()) in hung["place"]
-    assert (hung["task"], bool(hung["stuck"])) == (alone.module_path, True)
-    assert (later["task"], later["stuck"]) == (unique.module_path, "")
+    assert formatting.age(HUNG.total_seconds()) in hung["holders"][0]["state"]
+    assert (hung["holders"][0]["task"], bool(hung["stuck"])) == (alone.module_path, True)
+    assert (later["holders"][0]["task"], later["stuck"]) == (unique.module_path, "")
 
     seconds = pytest.approx(HUNG.total_seconds(), abs=600)
     expected = [(alone.module_path, seconds, seconds), (unique.module_path, None, None)]
-    listed = document("locks")["unique"]
-    assert [(lock["task"], lock["running_seconds"], lock["stuck_seconds"]) for lock in listed] == expected
+    locks = document("locks")["unique"]
+    assert [(lock["task"], lock["running_seconds"], lock["stuck_seconds"]) for lock in locks] == expected
     assert [(lock.task, lock.running_seconds, lock.stuck_seconds) for lock in pgbus_locks().locks] == expected
+
+
+HOLDERS = {
+    "retrying": lambda: (DelayedFactory(reason="retry"), SlotFactory),
+    "running for 2 h": lambda: (RunningMessageFactory(claimed_at=now() - HUNG), LeasedSlotFactory),
+    "unresponsive since": lambda: (MessageFactory(), LeasedSlotFactory),  # It was requeued after its worker died.
+}
+
+
+@pytest.mark.parametrize("waits_for", ["semaphore", "key"])
+@pytest.mark.parametrize("status", HOLDERS)
+def test_every_view_describes_a_holder_alike(admin_client, status, waits_for):
+    holder, take_slot = HOLDERS[status]()
+    take_slot(message_id=holder.pk, key="a")
+    UniquenessKeyFactory(message_id=holder.pk, key="a")
+    parked = BlockedExecutionFactory(key="a", waits_for=waits_for)
+
+    def context_of(job):
+        return admin_client.get(reverse(f"admin:pgbus_{job._meta.model_name}_change", args=[job.pk])).context
+
+    rows = limited if waits_for == "semaphore" else unique_rows
+    views = {
+        "Locks": rows(admin_client)["a"]["holders"][0]["state"],
+        "Parked jobs": listed(admin_client, "blockedexecution")["rows"][0]["holder"]["standing"].state,
+        "the parked job": strip_tags(context_of(parked)["pgbus_banner"][1]),
+        "the holder": context_of(holder)["pgbus_held"][0]["until"],
+        "pgbus locks": pgbus("locks").out,
+        "pgbus show": pgbus("show", parked.pk).out,
+        "pgbus_why": " ".join(pgbus_why(parked.pk).answer),
+    }
+    assert [name for name, text in views.items() if status not in " ".join(str(text).split())] == []
+
+
+@pytest.mark.parametrize("task", [one, alone], ids=["slot", "uniqueness key"])
+def test_parked_jobs_marks_only_the_key_that_is_stuck(admin_client, task):
+    hang(task, "hung")
+    enqueue(task, "busy")
+    enqueue(task, "busy")
+    claim_and_pick_up()
+    rows = listed(admin_client, "blockedexecution")["rows"]
+    assert {row["key"]: bool(row["stuck"]) for row in rows} == {"hung": True, "busy": False}
+
+
+@pytest.mark.parametrize("is_usual", [False, True])
+def test_locks_marks_the_holders_that_status_notes_as_long(admin_client, monkeypatch, is_usual):
+    usual = {"shop.backup": HUNG.total_seconds()} | ({"shop.export": HUNG.total_seconds()} if is_usual else {})
+    monkeypatch.setattr(notes, "usual_seconds", lambda tasks: usual)
+    backup = RunningMessageFactory(task="shop.backup", started=True, claimed_at=now() - 2 * HUNG)
+    export = RunningMessageFactory(task="shop.export", started=True, claimed_at=now() - HUNG)
+    for ordinal, job in enumerate((backup, export), 1):
+        LeasedSlotFactory(message_id=job.pk, key="a", ordinal=ordinal)
+    UniquenessKeyFactory(message_id=export.pk, key="a")
+
+    noted = [job.id for job in notes.long_jobs()]
+    assert noted == ([] if is_usual else [export.pk])
+    for row in (limited(admin_client)["a"], unique_rows(admin_client)["a"]):
+        assert [holder["job"] for holder in row["holders"] if holder["is_long"]] == noted
+    assert admin_client.get(reverse(PAGE)).text.count("pgbus-long") == 2 * len(noted)
+
+
+@pytest.mark.parametrize("waits_for", ["key", "rate"])
+def test_the_sections_keep_their_order(admin_client, waits_for):
+    BlockedExecutionFactory(key="a", waits_for=waits_for)
+    sections = re.findall(r'<section aria-labelledby="(\w+)"', admin_client.get(reverse(PAGE)).text)
+    assert sections == ["concurrency", "uniqueness", "rates"]
 
 
 def test_more_keys_are_marked_than_status_names(admin_client):

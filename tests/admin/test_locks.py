@@ -23,7 +23,7 @@ from django_pgbus.reporting.keys import concurrency_keys
 from tests.admin.conftest import Login
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.support.constrained import alone, claim_and_pick_up, enqueue, keys, one, parked, run, slots, two, unique
-from tests.support.factories import BlockedExecutionFactory, UniquenessKeyFactory
+from tests.support.factories import BlockedExecutionFactory, UniquenessKeyFactory, WorkerFactory
 from tests.support.locks_page import (
     PAGE,
     address,
@@ -71,14 +71,16 @@ def test_the_concurrency_section_shows_holders_and_parked_jobs(admin_client: Cli
     assert list(found) == ["a", "b"]
     row = found["a"]
     assert (row["slots"], row["capacity"], row["at_limit"], row["parked"]) == ("2", "2", True, "3")
-    assert [holder["job"] for holder in row["holders"]] == ids[:2]
+    assert ([holder["job"] for holder in row["holders"]], row["more"]) == (ids[:1], "1")
+    (opened,) = admin_client.get(row["more_url"]).context["limited"]["rows"]
+    assert ([holder["job"] for holder in opened["holders"]], opened["more"]) == (ids[:2], "")
     assert leases(admin_client) == ["running", "waiting"]
     assert leases(admin_client, "b") == ["waiting"]
     cards = {str(card["label"]): card["number"] for card in shown(admin_client)["limited"]["cards"]}
     assert (cards["parked jobs"], cards["slots held"], cards["keys at their limit"]) == ("3", "3", "2")
     assert cards["oldest wait"]
     assert listed_ids(admin_client, row["parked_url"]) == ids[2:]
-    for holder in row["holders"]:
+    for holder in opened["holders"]:
         assert admin_client.get(holder["url"]).status_code == 200
     assert running == ids[0]
 
@@ -97,15 +99,16 @@ def test_leases_show_their_status(admin_client: Client) -> None:
 
 
 def test_the_uniqueness_section_shows_the_held_keys(admin_client: Client) -> None:
+    WorkerFactory()
     first, second = enqueue(unique, "a"), enqueue(unique, "b", after=60)
     found = unique_rows(admin_client)
-    assert [(row["key"], row["job"], str(row["place"])) for row in found.values()] == [
+    assert [(row["key"], row["job"], str(row["holders"][0]["state"])) for row in found.values()] == [
         ("a", first, "ready"),
-        ("b", second, "delayed"),
+        ("b", second, "scheduled"),
     ]
     for row in found.values():
         assert (row["strategy"], row["queue"], row["waiting"]) == ("until executed", "default", "")
-        assert admin_client.get(row["job_url"]).status_code == 200
+        assert admin_client.get(row["holders"][0]["url"]).status_code == 200
 
 
 def test_jobs_waiting_for_a_uniqueness_key_are_counted_separately(admin_client: Client) -> None:

@@ -49,22 +49,22 @@ def days_ago(days):
 @pytest.mark.parametrize(("task", "rows"), [(one, limited), (unique, unique_rows)], ids=["slot", "uniqueness key"])
 def test_a_row_says_why_its_holder_is_not_running(admin_client, task, rows):
     enqueue(task, "a")
-    (unserved,) = rows(admin_client)["a"]["reasons"]
+    (unserved,) = rows(admin_client)["a"]["holders"][0]["obstacles"]
     assert "worker" in unserved
 
     WorkerFactory()
-    assert rows(admin_client)["a"]["reasons"] == []
+    assert rows(admin_client)["a"]["holders"][0]["obstacles"] == []
 
     fail(run(), delay=timedelta(days=3, minutes=10).total_seconds())
     QueueStateFactory(queue="default", paused_at=timezone.now())
-    retry, paused = rows(admin_client)["a"]["reasons"]
+    retry, paused = rows(admin_client)["a"]["holders"][0]["obstacles"]
     assert "ValueError" in retry
     assert formatting.age(timedelta(days=3).total_seconds()) in retry
     assert "paused" in paused
     assert retry in text_of(admin_client, reverse(PAGE))
 
     Delayed.objects.update(due_at=days_ago(1), errors=[{"exception": f"not a class {TOKEN}"}])
-    overdue, _ = rows(admin_client)["a"]["reasons"]
+    overdue, _ = rows(admin_client)["a"]["holders"][0]["obstacles"]
     assert "ago" in overdue
     assert TOKEN not in overdue
 

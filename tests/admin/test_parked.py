@@ -199,6 +199,7 @@ def test_many_refusals_are_counted_and_the_first_ones_explained(admin_client: Cl
     assert said[-1].startswith("3 more")
 
 
+@pytest.mark.usefixtures("long_up")
 def test_a_holder_with_an_unresponsive_worker_is_not_shown_as_healthy(admin_client: Client) -> None:
     SemaphoreFactory()
     holder = RunningMessageFactory()

@@ -11,8 +11,8 @@ from playwright.sync_api import expect
 from django_pgbus.models import Archived, BlockedExecution, Slot, UniquenessKey
 from django_pgbus.testing import run_enqueued
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
-from tests.browser.checks import reach
-from tests.browser.locked import ODD, LockedShop
+from tests.browser.checks import keep, reach
+from tests.browser.locked import ODD, LockedShop, held_key
 from tests.browser.states import locks
 from tests.support.constrained import enqueue, one, run
 from tests.support.queueing import long_server_uptime, state  # noqa: F401
@@ -85,6 +85,17 @@ def test_a_lock_links_to_its_parked_jobs_and_their_pages(shop: LockedShop, opene
     page.keyboard.press("Enter")
     page.wait_for_url(f"**/archived/{shop.parked.pk}/change/**")
     assert Archived.objects.get(pk=shop.parked.pk).outcome == "discarded"
+
+
+def test_a_key_takes_three_lines_and_links_to_its_other_holders(opened: Any) -> None:
+    held_key("gateway", 4, waiting=4, parked=2)
+    page = opened(locks())
+    expect(page.locator(".pgbus-holder .pgbus-line")).to_have_count(3)
+    assert page.locator("#pgbus tbody tr").bounding_box()["height"] < 80
+    keep(page, "calm-key")
+
+    page.get_by_role("link", name="and 3 more").click()
+    expect(page.locator(".pgbus-holders a")).to_have_count(4)
 
 
 def test_on_call_free_a_stuck_lock(shop: LockedShop, opened: Any) -> None:

@@ -16,12 +16,13 @@ from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.search_form import JobSearch
 from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import Semaphore
-from django_pgbus.jobs import stats
 from django_pgbus.jobs.constraints import texts_for
 from django_pgbus.jobs.stats import ListedJob
+from django_pgbus.limits import concurrency_stats
 from django_pgbus.queues.models import BlockedExecution
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting.holders_sql import HOLDERS
+from django_pgbus.reporting.holders import Stuck, describe_holders, longest_first, stuck_for
+from django_pgbus.reporting.holders_sql import HELD_KEYS
 from django_pgbus.reporting.job_status import SystemSnapshot
 
 MAX_HOLDERS: Final = 101  # One is named, and the others are counted.
@@ -37,11 +38,19 @@ class ParkedList:
         self.jobs = jobs
         self.kinds = {kind for kind, permission in VIEW_PERMISSIONS.items() if page.has_all(request, permission)}
         keys = sorted({job.key for job in jobs if job.key and job.waits_for in self.kinds})
-        found = HOLDERS.rows(keys=keys, limit=MAX_HOLDERS) if keys else []
-        self.holders = {(row.waits_for, row.key): row for row in found}
-        holding = stats.jobs([row.id for row in found]) if found else []
-        self.holding = {job.id: job for job in holding}
-        self.now = now.with_waits(holding)
+        found = HELD_KEYS.rows(keys=keys, limit=MAX_HOLDERS) if keys else []
+        self.held = {(row.waits_for, row.key): row for row in found}
+        self.stuck = Stuck()
+        self.named_jobs = self._named_jobs()
+        self.holders = describe_holders(list(self.named_jobs.values()), stuck=self.stuck, now=now)
+
+    def _named_jobs(self) -> dict[tuple[str, str], int]:
+        """Return the job to name for each key that jobs hold. It is the one that Locks names."""
+        named = {awaited: row.id for awaited, row in self.held.items() if row.waits_for == "key" and not row.is_batch}
+        if limited := [key for waits_for, key in self.held if waits_for == "semaphore"]:
+            for key, holders in concurrency_stats.slot_holders(limited).items():
+                named["semaphore", key] = longest_first(holders, self.stuck)[0]
+        return named
 
     def context(self, search: JobSearch, rows: Sequence[dict[str, Any]]) -> dict[str, Any]:
         """Return the context that differs from that of other job lists. `rows` has the template row of each job."""
@@ -58,41 +67,47 @@ class ParkedList:
 
     def _row(self, job: ListedJob, row: dict[str, Any]) -> dict[str, Any]:
         repeats_state = row["why"] == texts_for(job.waits_for).before_key
+        has_holder = job.waits_for in self.kinds
         return row | {
             "key_url": self.page.link(self.request, BlockedExecution, waits_for=job.waits_for, key=_reference(job)),
             "why": "" if repeats_state else row["why"],
-            "holder": self._holder(job) if job.waits_for in self.kinds else None,
+            "holder": self._holder(job) if has_holder else None,
+            "stuck": stuck_for(self.stuck.seconds(job.waits_for, job.key)) if has_holder else "",
         }
 
     def _holder(self, job: ListedJob) -> dict[str, Any]:
         """Return the cell of the key's holder. Its task and status are shown only to a user who may view its page."""
-        if (holder := self.holders.get((job.waits_for, job.key))) is None:
-            return {"name": gettext("no holder")}
-        if holder.is_batch:
+        held = self.held.get((job.waits_for, job.key))
+        if held and held.is_batch:
             return {
-                "name": gettext("Batch %(id)s") % {"id": holder.id},
-                "url": self.page.link(self.request, Batch, "change", holder.id),
+                "name": gettext("Batch %(id)s") % {"id": held.id},
+                "url": self.page.link(self.request, Batch, "change", held.id),
             }
-        cell: dict[str, Any] = {"name": gettext("Job %(id)s") % {"id": holder.id}}
-        if holder.holders > 1:
-            cell["others"] = formatting.count(Count(holder.holders - 1, more=holder.holders == MAX_HOLDERS))
-        row = self.holding.get(holder.id)
-        if row and (url := self.page.link(self.request, job_labels.MODELS[row.place], "change", row.id)):
+        id = self.named_jobs.get((job.waits_for, job.key))
+        if held is None or id is None:
+            return {"name": gettext("no holder")}
+
+        cell: dict[str, Any] = {"name": gettext("Job %(id)s") % {"id": id}}
+        if held.holders > 1:
+            cell["others"] = formatting.count(Count(held.holders - 1, more=held.holders == MAX_HOLDERS))
+        holder = self.holders.get(id)
+        if holder and (url := self.page.link(self.request, job_labels.MODELS[holder.job.place], "change", id)):
             cell["url"] = url
-            cell["task"] = formatting.path_html(row.task)
-            cell["standing"] = job_labels.standing(row, self.now)
+            cell["task"] = formatting.path_html(holder.job.task)
+            cell["standing"] = holder.status
+            cell["is_long"] = holder.is_long
         return cell
 
     def _buttons(self, job: ListedJob) -> Iterator[dict[str, Any]]:
         """Yield the Locks page's actions on the job's key. The URL is empty if the user lacks a permission."""
         key = _reference(job)
-        holder = self.holders.get((job.waits_for, job.key))
+        held = self.held.get((job.waits_for, job.key))
         if job.waits_for == "semaphore":
-            if holder and not holder.ordered:
+            if held and not held.ordered:
                 yield {"label": gettext("Release"), "url": self._action_url(RELEASE, key=key)}
             yield {"label": gettext("Discard"), "url": self._action_url(DISCARD_PARKED, key=key), "destroys": True}
-        elif holder:
-            yield {"label": gettext("Release lock"), "url": self._action_url(DISCARD_LOCK, key=key, job=holder.id)}
+        elif held:
+            yield {"label": gettext("Release lock"), "url": self._action_url(DISCARD_LOCK, key=key, job=held.id)}
         yield {"label": gettext("Locks"), "url": self.page.link(self.request, Semaphore, q=key)}
 
     def _action_url(self, action: Action, **query: Any) -> str:
