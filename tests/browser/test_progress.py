@@ -11,7 +11,7 @@ from django_pgbus.admin.jobs import selection
 from django_pgbus.models import Archived, DeadLetter, Message
 from tests.browser.checks import NARROW, keep, layout_faults, reach, stop_clock, violations
 from tests.browser.shop import Shop
-from tests.support.factories import DeadLetterFactory
+from tests.support.factories import ArchivedFactory, DeadLetterFactory
 from tests.support.rows import now, payload
 
 # All databases: the live server's requests close what connections earlier tests have left open.
@@ -116,3 +116,23 @@ def test_an_action_on_jobs_of_several_states_works_without_a_mouse(shop: Shop, o
     page.wait_for_selector(".messagelist")
     assert "1 job was queued for a retry." in page.content()
     assert Message.objects.filter(pk=shop.dead.pk).exists()
+
+
+def test_a_rerun_of_all_matches_ends_by_saying_what_it_left_out(opened: Any) -> None:
+    for outcome in ["succeeded", "skipped"] * 4:
+        ArchivedFactory(outcome=outcome)
+    page = opened(reverse("admin:pgbus_message_changelist") + "?state=finished")
+    keep(page, "rerun-list")
+    page.locator(".pgbus-matching button[value=rerun]").click()
+    page.wait_for_selector(".pgbus-confirm")
+    page.emulate_media(color_scheme="dark")
+    keep(page, "rerun-confirm")
+    page.set_viewport_size(NARROW)
+    confirm(page)
+    page.wait_for_selector("text=4 jobs are left out")
+    keep(page, "rerun-finished")
+    assert Message.objects.count() == 4
+    page.emulate_media(color_scheme="light")
+    page = opened(reverse("admin:pgbus_message_change", args=[Message.objects.earliest("id").id]))
+    assert page.locator(".field-rerun_text a").is_visible()
+    keep(page, "rerun-page")
