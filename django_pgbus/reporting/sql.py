@@ -462,6 +462,7 @@ ENTRY_GROUPS = Statement(
     sql=f"""
     WITH page AS MATERIALIZED (
         SELECT id, group_id, exception.exception, traceback, coalesce(failed_at, created_at) AS at,
+               least(created_at, failed_at) AS first_at, -- The first failure sets created_at.
                CASE WHEN status = 'dead' THEN 'dead' WHEN {HAS_FAILED} THEN 'retrying' END AS state
         FROM pgbus_stream_exceptions AS exception
         WHERE id < %(below)s::bigint
@@ -471,7 +472,8 @@ ENTRY_GROUPS = Statement(
     FROM (SELECT min(id) AS edge, count(*) AS scanned FROM page) AS edge
     LEFT JOIN (
         SELECT log.name AS stream, groups.name, groups.handler, page.exception, coalesce(location, '') AS location,
-               page.state, min(at) AS first, max(at) AS last, array_agg(page.id ORDER BY at DESC, page.id DESC) AS ids
+               page.state, min(first_at) AS first, max(at) AS last,
+               array_agg(page.id ORDER BY at DESC, page.id DESC) AS ids
         FROM page
         JOIN pgbus_stream_groups AS groups ON groups.id = page.group_id
         JOIN pgbus_streams AS log ON log.id = groups.stream_id
