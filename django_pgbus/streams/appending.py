@@ -9,7 +9,7 @@ does not abort the transaction.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
 from django.db import DatabaseError, connections, transaction
@@ -147,6 +147,18 @@ def after_commit(stream: int, position: int) -> None:
             _wake({stream: position}, coalesced=True)
         except Exception as error:
             signals.wake_failed.send_robust(sender=None, exception=error)
+
+
+def wake_for_retries(streams: Iterable[int]) -> None:
+    """Make the workers of these streams read their groups' state after the commit, so that they see what is due."""
+    notifications: list[list[Any]] = [["stream", stream] for stream in sorted(streams)]
+
+    def notify() -> None:
+        wake.notify(notifications)
+
+    connection = connections[database()]
+    if notifications and (connection.in_atomic_block or connection.get_autocommit()):
+        connection.on_commit(notify, robust=True)
 
 
 def _wake(streams: dict[int, int], *, coalesced: bool) -> None:

@@ -13,7 +13,7 @@ from django_pgbus import Stream, consume
 from django_pgbus.models import ConsumerGroup, EntryException, StreamLog
 from django_pgbus.testing import consume_stream
 from tests.browser.checks import NARROW, faults, hidden_sideways, keep
-from tests.support.factories import ConsumerGroupFactory, DeadEntryFactory, WorkerFactory
+from tests.support.factories import ConsumerGroupFactory, DeadEntryFactory, FailedEntryFactory, WorkerFactory
 from tests.support.following import empty_registries
 from tests.support.rows import now
 from tests.support.stream_rows import a_stream, age
@@ -107,3 +107,18 @@ def test_dead_letters_are_selected_or_retried_all_at_once(opened: Any, complaint
     page.get_by_role("button", name="Retry 25 dead letters").click()
     page.wait_for_selector(".messagelist .success")
     assert not EntryException.objects.filter(status="dead").exists()
+
+
+@pytest.mark.usefixtures("strict")
+def test_a_retrying_entry_is_retried_now(opened: Any, complaints: list[str]) -> None:
+    group = ConsumerGroupFactory(stream=a_stream(entries=3), cursor__claimed=3, paused_at=now())
+    FailedEntryFactory(group=group, position=1, key="a")
+    page = opened(reverse("admin:pgbus_streamlog_change", args=[group.stream_id]))
+    page.locator("[name=entry]").check()
+    page.get_by_role("button", name="Retry selected").click()
+    button = page.get_by_role("button", name="Retry 1 failed entry")
+    button.wait_for()
+    assert faults(page, complaints) == []
+    button.click()
+    page.wait_for_selector(".messagelist .success")
+    assert EntryException.objects.get().due_at <= now()

@@ -10,6 +10,7 @@ from django_pgbus.management.cli import console, dead_entries
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
+from django_pgbus.management.cli.groups import stream_or_group
 from django_pgbus.reporting import breakers
 from django_pgbus.reporting.dead_entries import entry_groups
 from django_pgbus.reporting.errors import error_groups
@@ -30,7 +31,8 @@ def _declare(parser: ArgumentParser) -> None:
 def _run(terminal: Terminal, options: Options) -> None:
     limit, deadline = shared.limit(options), shared.deadline(options)
     if dead_entries.are_selected(options):
-        entries = _entries(*dead_entries.selection(options, STATES), limit, deadline)
+        states = dead_entries.chosen_states(options, (*STATES, "retrying")) or STATES
+        entries = _entries(dead_entries.matching(options, states), stream_or_group(options), limit, deadline)
         terminal.result({"breakers": [], "groups": [], "scanned": 0, "cursor": None, **entries}, _render)
         if entries["streams_complete"] and not (entries["streams"] or terminal.as_json):
             terminal.note("No matching failed entries of streams.")
