@@ -95,3 +95,19 @@ def test_a_double_click_on_stop_does_not_continue(opened: Any, monkeypatch: pyte
     page.dblclick("[data-pgbus-stop]")
     assert page.locator("[data-pgbus-continue]").is_visible()
     assert not page.evaluate("window.wasSent")
+
+
+def test_run_again_is_sent_once_while_the_server_is_slow(opened: Any) -> None:
+    page = opened(reverse("admin:pgbus_archived_rerun", args=[ArchivedFactory().pk]))
+    box = page.locator(".pgbus-choice [type=submit]").bounding_box()
+    held: list[Any] = []
+    page.route("**/rerun/", lambda route: held.append(route))
+
+    with page.expect_request("**/rerun/"):
+        page.mouse.click(box["x"] + 8, box["y"] + 8)
+    page.mouse.click(box["x"] + 8, box["y"] + 8)
+    page.wait_for_timeout(500)  # Gives a second request the time to appear.
+
+    (request,) = held
+    request.continue_()
+    page.wait_for_selector(".messagelist")
