@@ -8,6 +8,7 @@ import pytest
 from celery import group
 
 from django_pgbus.contrib.celery import payloads
+from django_pgbus.formats.document import rerun_in
 from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, DeadLetter, Message
 from django_pgbus.testing import run_enqueued
@@ -44,3 +45,14 @@ def test_a_member_of_a_canvas_is_refused(kind):
     run_enqueued()
     assert pgbus("rerun", Archived.objects.earliest("id").id).code == 1
     assert not Message.objects.exists()
+
+
+def test_a_selection_gives_each_job_its_own_celery_id_and_a_mark_that_outlasts_its_retries():
+    sent = [log_in.apply_async(["ada"], {"password": "swordfish"}), tasks.echo.delay(1)]
+    run_enqueued(include_delayed=True, raise_failures=False)
+    operations.discard_dead([DeadLetter.objects.get().id])
+    assert document("rerun", *(result.id for result in sent), "--yes")["enqueued"] == 2
+    ids = {payloads.task_id(job.payload) for job in Message.objects.all()}
+    assert len(ids - {result.id for result in sent}) == 2
+    run_enqueued(include_delayed=True, raise_failures=False)
+    assert rerun_in(DeadLetter.objects.get().payload).original == Archived.objects.earliest("id").id
