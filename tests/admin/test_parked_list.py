@@ -136,11 +136,19 @@ def test_the_filters_are_folded_unless_one_is_set(admin_client: Client) -> None:
 def test_a_list_omits_empty_columns(admin_client: Client) -> None:
     MessageFactory()
     RunningMessageFactory(worker=WorkerFactory().id)
-    ArchivedFactory()
-    ready, running, finished = (
+    ready, running = (
         admin_client.get(reverse("admin:pgbus_message_changelist", query={"state": state})).text
-        for state in ("ready", "running", "finished")
+        for state in ("ready", "running")
     )
-    for column, without in (("field-worker_link", ready), ("action-checkbox", finished)):
-        assert column in running
-        assert column not in without
+    assert "field-worker_link" in running
+    assert "field-worker_link" not in ready
+
+
+def test_finished_jobs_have_checkboxes_only_for_a_user_who_may_run_them_again(login: Login) -> None:
+    ArchivedFactory()
+    address = reverse("admin:pgbus_message_changelist", query={"state": "finished"})
+    assert "action-checkbox" in login("view_message", "view_archived", "rerun_job").get(address).text
+
+    page = login("view_message", "view_archived").get(address)
+    assert page.status_code == 200
+    assert "action-checkbox" not in page.text

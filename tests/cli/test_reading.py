@@ -19,10 +19,12 @@ from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, ta
 from django_pgbus.conf import database, get_settings
 from django_pgbus.management.cli import console, status
 from django_pgbus.management.commands.pgbus import SUBCOMMANDS
+from django_pgbus.testing import consume_stream
 from tests import jobs
 from tests.events import sample_handlers
 from tests.support import constrained, queueing
 from tests.support.factories import ArchivedFactory, IdleWorkerFactory
+from tests.support.following import empty_registries
 from tests.support.sessions import execute
 from tests.support.terminal import dead, document, fields, listed, pgbus
 
@@ -200,6 +202,9 @@ execute_from_command_line(["manage.py", "pgbus", "schedules", "--json", "--no-co
     assert (done.returncode, "Traceback" in done.stderr, "Exception" in done.stderr) == (code, False, False)
 
 
+def book(entry): ...
+
+
 def test_the_guide_lists_every_json_field(django_capture_on_commit_callbacks):
     letter = dead(jobs.fails)
     with django_capture_on_commit_callbacks(execute=True):
@@ -214,6 +219,13 @@ def test_the_guide_lists_every_json_field(django_capture_on_commit_callbacks):
     arguments["limit"] = ["rate", "paused", "pause", "--force"]
     arguments["rerun"] = [ArchivedFactory().id]
     django_pgbus.set_concurrency_limit("paused", 0)
+    with empty_registries():
+        stream = django_pgbus.Stream("payments")
+        stream.ensure()
+        django_pgbus.consume(stream, group="books")(book)
+        stream.append({})
+        consume_stream(stream)
+    arguments["rewind"] = ["--stream=payments/books", "--position=0", "--dry-run"]
     guide = (ROOT / "docs/reference/json-output.md").read_text(encoding="utf-8")
     for name in [name for name in SUBCOMMANDS if name != "celery-check"]:  # See tests/celery/test_readiness.py.
         rows = [row for row in guide.splitlines() if row.startswith("|") and f"`{name}`" in row.split("|")[1]]

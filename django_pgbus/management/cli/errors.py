@@ -31,7 +31,7 @@ def _declare(parser: ArgumentParser) -> None:
 def _run(terminal: Terminal, options: Options) -> None:
     limit, deadline = shared.limit(options), shared.deadline(options)
     if dead_entries.are_selected(options):
-        states = dead_entries.chosen_states(options, (*STATES, "retrying")) or STATES
+        states = shared.chosen_states(options, (*STATES, "retrying")) or STATES
         entries = _entries(dead_entries.matching(options, states), stream_or_group(options), limit, deadline)
         terminal.result({"breakers": [], "groups": [], "scanned": 0, "cursor": None, **entries}, _render)
         if entries["streams_complete"] and not (entries["streams"] or terminal.as_json):

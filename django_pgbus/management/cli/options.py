@@ -93,7 +93,7 @@ def has_filter(options: Options) -> bool:
 
 def job_filter(options: Options, *, allowed: Sequence[str] = tuple(STATES), default: Sequence[str] = ()) -> JobFilter:
     """Return the filter that the options describe."""
-    states = _states(options["state"], allowed) or tuple(default)
+    states = chosen_states(options, allowed) or tuple(default)
     values = {name: string(options, name).strip() for name in ("task", "queue", "error", "search", "group")}
     since, until = parsed(options, "since", inputs.parse_time), parsed(options, "until", inputs.parse_time)
     if since and until and since > until:
@@ -161,7 +161,9 @@ def parsed(options: Options, name: str, parse: Callable[[str], T]) -> T | None:
         raise UsageError(f"--{name.replace('_', '-')}: {error}") from error
 
 
-def _states(given: str | Sequence[str] | None, allowed: Sequence[str]) -> tuple[str, ...]:
+def chosen_states(options: Options, allowed: Sequence[str]) -> tuple[str, ...]:
+    """Return the states of --state, or none if it was not given."""
+    given: str | Sequence[str] | None = options["state"]
     if given is None:
         return ()
     states = [state.strip().lower() for state in (given if isinstance(given, str) else ",".join(given)).split(",")]
