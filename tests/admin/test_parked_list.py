@@ -149,6 +149,6 @@ def test_finished_jobs_have_checkboxes_only_for_a_user_who_may_run_them_again(lo
     address = reverse("admin:pgbus_message_changelist", query={"state": "finished"})
     assert "action-checkbox" in login("view_message", "view_archived", "rerun_job").get(address).text
 
-    page = login("view_message", "view_archived").get(address)
+    page = login("view_message", "view_archived", username="reader").get(address)
     assert page.status_code == 200
     assert "action-checkbox" not in page.text
