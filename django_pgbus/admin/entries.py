@@ -269,17 +269,7 @@ class StreamsEntry(SinglePageEntry):
     """Streams and their consumer groups."""
 
     page_path = "streams.pages.StreamsAdmin"
-    action_names = (
-        "pause",
-        "resume",
-        "rewind",
-        "override",
-        "redrive",
-        "discard",
-        "redrive_all",
-        "redrive_dead",
-        "discard_dead",
-    )
+    action_names = ("pause", "resume", "rewind", "override", "redrive", "discard", "redrive_dead", "discard_dead")
 
     def get_urls(self) -> list[URLPattern]:
         """Add the pages of a single stream."""

@@ -348,6 +348,7 @@ class FailedEntryDetail(FailedEntrySummary):
     group: str
     handler: str
     created_at: datetime
+    has_failed: bool  # False if the entry only waits or snoozes.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

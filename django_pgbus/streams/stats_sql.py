@@ -509,11 +509,11 @@ COUNT_BEHIND = Statement(
 )
 
 SELECTED_ENTRIES = Statement(
-    sql="""
+    sql=f"""
     SELECT exception.id, exception.group_id, groups.name AS "group", groups.handler, exception.position,
            exception.status, exception.attempts, exception.due_at, exception.until, exception.failed_at,
            exception.created_at, exception.key, exception.exception, exception.traceback,
-           exception.due_at <= statement_timestamp() AS due
+           exception.due_at <= statement_timestamp() AS due, {HAS_FAILED} AS has_failed
     FROM pgbus_stream_exceptions AS exception
     JOIN pgbus_stream_groups AS groups ON groups.id = exception.group_id
     WHERE exception.id = ANY (%(ids)s::bigint[])

@@ -51,7 +51,6 @@ DECISIONS: Final = {
     ("streamlog", "redrive"): "redrive_entry",
     ("streamlog", "discard"): "discard_entry",
     ("streamlog", "redrive_dead"): "redrive_entry",
-    ("streamlog", "redrive_all"): "redrive_entry",
     ("streamlog", "discard_dead"): "discard_entry",
     ("semaphore", "release"): "release_slot",
     ("semaphore", "discard_parked"): "discard_parked",

@@ -119,6 +119,20 @@ def test_cancel_keeps_a_dead_letter_that_was_retried_during_the_question(monkeyp
     assert rows()[1]["status"] == "ready"
 
 
+@pytest.mark.parametrize("change", [{"status": "dead"}, {"attempts": 0}], ids=["died", "died and was retried"])
+def test_cancel_keeps_an_entry_that_stopped_retrying_during_the_question(monkeypatch, change):
+    monkeypatch.setattr(
+        "sys.stdin", Keyboard("y\n", lambda: EntryException.objects.filter(position=2).update(**change))
+    )
+    assert document("cancel", BOOKS, "--state=retrying", code=1)["unchanged"] == 1
+    assert 2 in rows()
+
+
+def test_retry_warns_that_a_retrying_entry_can_become_a_dead_letter(monkeypatch):
+    monkeypatch.setattr("sys.stdin", Keyboard("n\n"))
+    assert "becomes a dead letter" in pgbus("retry", BOOKS, "--state=retrying").err
+
+
 def test_a_group_is_rewound(monkeypatch):
     expected = {**NAMES, "dry_run": False, "position": 4, "positions": 1}
     assert document("rewind", BOOKS, "--position=4", "--dry-run") == {**expected, "dry_run": True}

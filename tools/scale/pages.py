@@ -157,7 +157,6 @@ class Examples:
             "pgbus_streamlog_override": {"": {"stream": self.stream.pk}},
             "pgbus_streamlog_redrive": {"": {**of_group, "entry": dead.pk}},
             "pgbus_streamlog_discard": {"": {**of_group, "entry": waiting.pk}},
-            "pgbus_streamlog_redrive_all": {"": of_group},
             "pgbus_streamlog_redrive_dead": {"": of_group},
             "pgbus_streamlog_discard_dead": {"": of_group},
             "pgbus_subscription_changelist": {
