@@ -11,7 +11,7 @@ other context, which the operator does not have. A feature whose library has its
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -24,11 +24,11 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus import features
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
 from django_pgbus.actions.enqueue import masking_errors
-from django_pgbus.actions.jobs import Effect, JobAction, Outcome, Terms
+from django_pgbus.actions.jobs import Effect, HarmlessReason, JobAction, Outcome, Terms
 from django_pgbus.conf import database
 from django_pgbus.events import reruns
 from django_pgbus.events.handlers import Handler
-from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.exceptions import ConcurrencyLimitExceeded, InvalidPayload, JobNotUnique
 from django_pgbus.formats import document
 from django_pgbus.formats.payload import decode
 from django_pgbus.jobs import operations, stats
@@ -41,6 +41,7 @@ from django_pgbus.reporting.job import JobView
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.reprs import escaped
 from django_pgbus.tasks import create, redriving
+from django_pgbus.tasks import reruns as task_reruns
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.lookup import task_at
 
@@ -131,7 +132,7 @@ class _Copy(NamedTuple):
 
 def _enqueue_again(original: JobDetails, *, may_repeat: bool = True) -> _Copy:
     """Enqueue a copy of a finished job in the caller's transaction, or raise the error that refuses it."""
-    mark = document.StoredRerun(original.id, aware(original.now).timestamp())
+    mark = document.StoredRerun(original.id, aware(original.now).timestamp(), task_reruns.call_of(original))
     marked = replace(original, payload=document.as_rerun(original.payload, mark))
     return _call_again(marked) if original.event_id is None else _handle_again(marked, may_repeat=may_repeat)
 
@@ -197,9 +198,9 @@ RERUN: Final = Rerun()
 
 # --- A selection of jobs ------------------------------------------------------------------------------------
 
-NEVER_RAN: Final = _("it never ran")
-SAME_PAIR: Final = _("its handler gets the same event from another rerun")
-HARMLESS_REASONS: Final = (NEVER_RAN, SAME_PAIR)  # No work is missing because of these.
+NEVER_RAN: Final = HarmlessReason(_("it never ran"))
+SAME_PAIR: Final = HarmlessReason(_("its handler gets the same event from another rerun"))
+SAME_CALL: Final = HarmlessReason(_("another rerun makes the same call"))
 ENQUEUED: Final = Effect(
     "enqueued",
     _("Enqueued again."),
@@ -210,7 +211,7 @@ ENQUEUED: Final = Effect(
 def _leave_out(ids: Sequence[int], kept: Sequence[int], terms: Terms) -> Iterator[Outcome]:
     """Yield the finished jobs that a selection does not run again, and why."""
     restarted = operations.successors(ids)
-    event_jobs = []
+    event_jobs, task_jobs = [], []
     for job in stats.finished_jobs(ids):
         if terms.bulk and not _has_run(job):
             yield NEVER_RAN, [job.id]
@@ -222,8 +223,13 @@ def _leave_out(ids: Sequence[int], kept: Sequence[int], terms: Terms) -> Iterato
             yield _as_reason(objection), [job.id]
         elif job.event_id is not None:
             event_jobs.append(job)
+        else:
+            task_jobs.append(job)
 
-    yield SAME_PAIR, _repeated_pairs(event_jobs, kept, terms)
+    if event_jobs:
+        yield SAME_PAIR, _repeated(event_jobs, reruns.pair_of, _covered_pairs(event_jobs, kept, terms))
+    if task_jobs:
+        yield SAME_CALL, _repeated(task_jobs, task_reruns.call_of, _covered_calls(task_jobs, kept, terms))
 
 
 def _has_run(job: JobDetails) -> bool:
@@ -236,27 +242,33 @@ def _has_run(job: JobDetails) -> bool:
     return job.attempts > 0
 
 
-def _repeated_pairs(jobs: Sequence[JobDetails], kept: Sequence[int], terms: Terms) -> list[int]:
+def _repeated(jobs: Sequence[JobDetails], work_of: Callable[[JobDetails], Any], covered: set[Any]) -> list[int]:
     """
-    Return the ids of the jobs whose event and handler an earlier job of the selection stands for.
+    Return the ids of the jobs whose work is in `covered`, or is that of an earlier one of `jobs`.
 
-    That job is earlier in `jobs`, or in `kept`, or it has been run again already. In the admin, an earlier request may have
-    done so, which only the stored reruns can tell.
+    Work is covered if an earlier batch has kept a job for it, or if it has been run again since the confirmation was shown.
+    In the admin, an earlier request may have done so, or the same request before its page was reloaded.
     """
+    repeated = []
+    for job in jobs:
+        work = work_of(job)
+        if work in covered:
+            repeated.append(job.id)
+        covered.add(work)
+    return repeated
+
+
+def _covered_pairs(jobs: Sequence[JobDetails], kept: Sequence[int], terms: Terms) -> set[reruns.Pair]:
     events = {job.event_id for job in jobs if job.event_id}
-    if not events:
-        return []
     covered = reruns.pairs_rerun_since(events, aware(terms.seen))
     if kept:
         covered |= reruns.finished_pairs(events, partial(_contains, kept))
+    return covered
 
-    repeated = []
-    for job in jobs:
-        pair = reruns.pair_of(job)
-        if pair in covered:
-            repeated.append(job.id)
-        covered.add(pair)
-    return repeated
+
+def _covered_calls(jobs: Sequence[JobDetails], kept: Sequence[int], terms: Terms) -> set[int]:
+    covered = task_reruns.calls_rerun_since(jobs, aware(terms.seen), terms.last_id)
+    return covered | task_reruns.calls_made_by(kept, jobs)
 
 
 def _contains(ascending: Sequence[int], id: int) -> bool:
@@ -269,6 +281,16 @@ def _as_reason(sentence: Text) -> str:
     return str(sentence).removesuffix(".")
 
 
+def _enqueue_selected(original: JobDetails) -> _Copy:
+    """Enqueue a copy. A refusal speaks of this job only, because the selection's other jobs are enqueued."""
+    try:
+        return _enqueue_again(original)
+    except JobNotUnique:
+        raise RefusedError(_("another job holds its uniqueness key")) from None
+    except ConcurrencyLimitExceeded:
+        raise RefusedError(_("its concurrency limit is reached")) from None
+
+
 def _rerun(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
     [id] = ids
     if not (found := stats.finished_jobs(ids)):  # It was purged a moment ago.
@@ -276,7 +298,7 @@ def _rerun(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
         return
     try:
         with masking_errors(f"run job {id} again"), transaction.atomic(using=database()):
-            new = _enqueue_again(found[0])
+            new = _enqueue_selected(found[0])
     except RefusedError as refusal:
         yield _as_reason(str(refusal)), ids
     else:

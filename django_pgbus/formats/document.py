@@ -283,13 +283,19 @@ def external_id_in(document: str) -> str:
 
 _RERUN: Final = "rerun"  # the name of the option
 EVENT_RERUN_PREFIX: Final = f'{{{_OPTIONS}{{"{_RERUN}":'  # The job of an event has no slot and no other option.
+FIRST_JOB_PATTERN: Final = f'"{_RERUN}":[{{][^}}]*"first":([0-9]+)'  # Lets a statement find `StoredRerun.first`.
 
 
 class StoredRerun(NamedTuple):
-    """Which finished job an operator has run again, and when, in seconds since 1970 by the database's clock."""
+    """
+    Which finished job an operator has run again, and when, in seconds since 1970 by the database's clock.
+
+    first: the job that made the call first. It differs from `original` if that job is a rerun itself.
+    """
 
     original: int
     at: float
+    first: int
 
 
 def as_rerun(document: str, rerun: StoredRerun) -> str:
@@ -301,8 +307,8 @@ def as_rerun(document: str, rerun: StoredRerun) -> str:
 def rerun_in(document: str) -> StoredRerun | None:
     """Return the mark of a rerun, or None if the payload has no valid one."""
     match _find_options(document).options.get(_RERUN):
-        case {"original": int(original), "at": float(at)}:
-            return StoredRerun(original, at)
+        case {"original": int(original), "at": float(at), "first": int(first)}:
+            return StoredRerun(original, at, first)
     return None
 
 

@@ -189,6 +189,11 @@ def finished_jobs(ids: Sequence[int]) -> list[JobDetails]:
     return [JobDetails(**row._asdict()) for row in sql.FINISHED_JOBS.rows(ids=list(ids))] if ids else []
 
 
+def last_id() -> int:
+    """Return the highest id that a job has been given, or 0."""
+    return int(sql.LAST_ID.row().id)
+
+
 def counts() -> JobCounts:
     """Return the number of jobs in each state."""
     queue_totals = queue_stats.totals(queue_stats.queues())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import html
 import re
+import signal
 from collections import defaultdict
 from datetime import timedelta
 from uuid import uuid4
@@ -120,6 +121,52 @@ def test_each_pair_runs_once_across_requests_while_a_worker_runs_them(admin_clie
     assert sorted(Archived.objects.filter(id__gt=last).values_list("event_id", "task")) == pairs
     assert page.context["left_out"] == actions.left_out({str(rerun.NEVER_RAN): 3, str(rerun.SAME_PAIR): 3})
     assert LogEntry.objects.count() == 6
+
+
+@pytest.mark.usefixtures("small_batches")
+@pytest.mark.parametrize("run_between", [False, True])
+def test_sending_each_request_twice_runs_each_job_once(admin_client, run_between):
+    ids = finished(*(plain.enqueue(number) for number in range(3)))
+    page = admin_client.post(LIST, {"action": "rerun", "select_across": "1"})
+    for _ in range(2):
+        next_page = submit(admin_client, page)
+        if run_between:
+            run_enqueued()
+        submit(admin_client, page)
+        page = next_page
+    assert Message.objects.count() + Archived.objects.exclude(id__in=ids).count() == 3
+
+
+@pytest.mark.usefixtures("small_batches")
+def test_a_job_and_its_reruns_make_one_call():
+    first, _other = finished(plain.enqueue(), plain.enqueue())
+    reruns = []
+    for _ in range(4):
+        reruns.append(document("rerun", reruns[-1] if reruns else first)["id"])
+        run_enqueued()
+    assert f"job {first}" in pgbus("show", reruns[0]).out
+    assert document("rerun", *reruns, "--dry-run")["matched"] == 1
+    assert document("rerun", first, reruns[-1], "--dry-run")["matched"] == 1
+    done = document("rerun", "--since", "1h", "--yes")
+    assert (done["enqueued"], left_out(done)) == (2, {str(rerun.SAME_CALL): 4})
+
+
+def test_the_output_names_the_given_job_that_is_left_out():
+    ids = [*finished(unique.enqueue(SECRET)), *finished(unique.enqueue(SECRET))]
+    output = pgbus("rerun", *ids, "--yes").out
+    assert (f"Job {ids[1]} " in output, "No job" in output) == (True, False)
+
+
+def test_sigterm_says_how_far_the_command_got(monkeypatch, capsys):
+    finished(plain.enqueue())
+    monkeypatch.setattr(rerun, "_enqueue_again", lambda job: signal.getsignal(signal.SIGTERM)(signal.SIGTERM, None))
+    previous = signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    try:
+        with pytest.raises(SystemExit):
+            call_command("pgbus", "rerun", "--since", "1h", "--yes")
+    finally:
+        left_behind = signal.signal(signal.SIGTERM, previous)
+    assert (capsys.readouterr().err.count("at least"), left_behind) == (1, signal.SIG_DFL)
 
 
 def test_a_later_selection_runs_the_pair_again():

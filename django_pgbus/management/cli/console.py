@@ -195,8 +195,10 @@ def error_line(exception: str | None, message: str = "") -> str:
 
 
 @contextmanager
-def reporting_progress(terminal: Terminal, total: Count, what: str = "jobs") -> Iterator[Callable[[int], None]]:
-    """Yield a function to call with the number of jobs in each committed batch."""
+def reporting_progress(
+    terminal: Terminal, total: Count, what: str = "jobs", *, if_stopped: Callable[[], str] | None = None
+) -> Iterator[Callable[[int], None]]:
+    """Yield a function to call with the number of jobs in each committed batch. `if_stopped` replaces the last note."""
     done = 0
 
     def advance(number: int) -> None:
@@ -208,5 +210,6 @@ def reporting_progress(terminal: Terminal, total: Count, what: str = "jobs") -> 
         yield advance
     except BaseException:
         # "At least", because the batch that was cut short may have committed.
-        terminal.note(f"Stopped after at least {done:,} of {total} {what}. Their changes are kept.")
+        note = f"Stopped after at least {done:,} of {total} {what}. Their changes are kept."
+        terminal.note(if_stopped() if if_stopped else note)
         raise

@@ -1,0 +1,47 @@
+"""
+Find the reruns of a task's call. For the jobs of event handlers, see `events/reruns.py`.
+
+A job and all its reruns make the same *call*, which is known by the id of the job that made it first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Any
+
+from django_pgbus.formats import document
+from django_pgbus.jobs import sql
+from django_pgbus.jobs.stats import JobDetails
+from django_pgbus.postgres import Statement
+
+
+def call_of(job: JobDetails) -> int:
+    """Return the id of the job that made this job's call first."""
+    rerun = document.rerun_in(job.payload)
+    return rerun.first if rerun else job.id
+
+
+def calls_rerun_since(jobs: Sequence[JobDetails], since: datetime, last_id: int) -> set[int]:
+    """Return those calls of the jobs that have been run again since that time, when `last_id` was the highest id."""
+    after = max(last_id, min(map(call_of, jobs)))
+    return {rerun.first for rerun in _reruns(sql.RERUNS_AFTER, jobs, after=after) if rerun.at >= since.timestamp()}
+
+
+def calls_made_by(ids: Sequence[int], jobs: Sequence[JobDetails]) -> set[int]:
+    """Return those calls of the jobs that one of the earlier finished jobs with these ids has made too."""
+    reruns = [job for job in jobs if call_of(job) != job.id]
+    if not (reruns and ids):
+        return set()
+    made_first = set(map(call_of, reruns)).intersection(ids)
+    return made_first | {rerun.first for rerun in _reruns(sql.RERUNS_AMONG, reruns, ids=list(ids))}
+
+
+def _reruns(statement: Statement, jobs: Sequence[JobDetails], **params: Any) -> list[document.StoredRerun]:
+    rows = statement.rows(
+        tasks=list({job.task for job in jobs}),
+        first_ids=[str(call_of(job)) for job in jobs],
+        pattern=document.FIRST_JOB_PATTERN,
+        **params,
+    )
+    return [rerun for row in rows if (rerun := document.rerun_in(row.payload))]
