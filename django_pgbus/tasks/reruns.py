@@ -6,14 +6,18 @@ A job and all its reruns make the same *call*, which is known by the id of the j
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from datetime import datetime
 from typing import Any
+
+from django.db import Error
 
 from django_pgbus.formats import document
 from django_pgbus.jobs import sql
 from django_pgbus.jobs.stats import JobDetails
-from django_pgbus.postgres import Statement
+from django_pgbus.postgres import Statement, own_connection
+from django_pgbus.postgres.after_commit import in_autocommit
 
 
 def call_of(job: JobDetails) -> int:
@@ -35,6 +39,32 @@ def calls_made_by(ids: Sequence[int], jobs: Sequence[JobDetails]) -> set[int]:
         return set()
     made_first = set(map(call_of, reruns)).intersection(ids)
     return made_first | {rerun.first for rerun in _reruns(sql.RERUNS_AMONG, reruns, ids=list(ids))}
+
+
+@contextmanager
+def one_request_at_a_time(seen: datetime) -> Iterator[None]:
+    """
+    Keep other requests for the confirmation that was shown at `seen` waiting during the block.
+
+    An operator may reload a page while its request is still enqueueing. The second request must wait to see those reruns,
+    or it would enqueue them too.
+    """
+    if not in_autocommit():  # With ATOMIC_REQUESTS, the reruns appear only when the request commits.
+        sql.LOCK_CONFIRMED_RERUN.count(seen=seen.isoformat())
+        yield
+        return
+
+    # Each rerun commits by itself, so a transaction on a second connection holds the lock.
+    connection = own_connection.spare_connection("rerun")
+    try:
+        connection.set_autocommit(False)
+        with connection.cursor() as cursor:
+            cursor.execute(sql.LOCK_CONFIRMED_RERUN.sent, {"seen": seen.isoformat()})
+        yield
+        with suppress(Error):  # If the connection was lost, so was the lock.
+            connection.rollback()  # A pooler can then reuse the session.
+    finally:
+        own_connection.close(connection)
 
 
 def _reruns(statement: Statement, jobs: Sequence[JobDetails], **params: Any) -> list[document.StoredRerun]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import html
 import re
 import signal
+import threading
 from collections import defaultdict
 from datetime import timedelta
 from uuid import uuid4
@@ -29,7 +30,9 @@ from django_pgbus.testing import deliver_published, run_enqueued
 from tests.support import rows
 from tests.support.factories import ArchivedFactory, DeadLetterFactory
 from tests.support.queueing import claim_one
+from tests.support.sessions import execute, sessions
 from tests.support.terminal import Keyboard, document, pgbus
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.django_db
 
@@ -135,6 +138,34 @@ def test_sending_each_request_twice_runs_each_job_once(admin_client, run_between
         submit(admin_client, page)
         page = next_page
     assert Message.objects.count() + Archived.objects.exclude(id__in=ids).count() == 3
+
+
+@pytest.mark.django_db(transaction=True)
+@pytest.mark.parametrize("atomic_requests", [False, True])
+def test_a_request_that_is_sent_again_while_it_runs_enqueues_each_job_once(admin_client, monkeypatch, atomic_requests):
+    monkeypatch.setitem(connection.settings_dict, "ATOMIC_REQUESTS", atomic_requests)
+    finished(plain.enqueue(1), plain.enqueue(2))
+    page = admin_client.post(LIST, {"action": "rerun", "select_across": "1"})
+    has_begun, may_go_on, enqueue_again = threading.Event(), threading.Event(), rerun._enqueue_again
+
+    def hold_the_first_call(job):
+        if not has_begun.is_set():
+            has_begun.set()
+            assert may_go_on.wait(20)
+        return enqueue_again(job)
+
+    def is_waiting():
+        return execute("SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND NOT granted")
+
+    monkeypatch.setattr(rerun, "_enqueue_again", hold_the_first_call)
+    with sessions(2) as (first, reloaded):
+        requests = [first.begin(submit, admin_client, page)]
+        assert has_begun.wait(20)
+        requests.append(reloaded.begin(submit, admin_client, page))
+        until(lambda: is_waiting() or requests[1].done())
+        may_go_on.set()
+        assert [request.result(20).status_code for request in requests] == [302, 302]
+    assert Message.objects.count() == 2
 
 
 @pytest.mark.usefixtures("small_batches")
