@@ -28,8 +28,9 @@ def call_of(job: JobDetails) -> int:
 
 def calls_rerun_since(jobs: Sequence[JobDetails], since: datetime, last_id: int) -> set[int]:
     """Return those calls of the jobs that have been run again since that time, when `last_id` was the highest id."""
-    after = max(last_id, min(map(call_of, jobs)))
-    return {rerun.first for rerun in _reruns(sql.RERUNS_AFTER, jobs, after=after) if rerun.at >= since.timestamp()}
+    oldest_call = min(map(call_of, jobs))  # No rerun is older than its call, even if `last_id` is unknown and 0.
+    reruns = _reruns(sql.RERUNS_AFTER, jobs, last_id=max(last_id, oldest_call))
+    return {rerun.first for rerun in reruns if rerun.at >= since.timestamp()}
 
 
 def calls_made_by(ids: Sequence[int], jobs: Sequence[JobDetails]) -> set[int]:

@@ -145,7 +145,7 @@ def parameters(statement: Statement, target: Target, waits_for: str) -> dict[str
         **dict.fromkeys(["queue", "queues", "level_queues"], target.name),
         **dict.fromkeys(["id", "ids", "job", "jobs", "parents", "waiting"], job),
         **dict.fromkeys(["batch", "batches"], target.batch),
-        **dict.fromkeys(["below", "before", "up_to"], NOWHERE),
+        **dict.fromkeys(["below", "before", "up_to", "last_id"], NOWHERE),
         **dict.fromkeys(["constraints", "errors", "lost", "results", "texts"], None),
         **dict.fromkeys(["limit", "limits", "most", "to"], 2),
         "lock_timeout": "1s",
