@@ -7,7 +7,7 @@ prevents deadlocks.
 """
 
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
+from django_pgbus.queues.fragments import ALL_JOB_TABLES, LEASES_CAN_EXPIRE
 from django_pgbus.releases.sql import IS_DEPLOYING
 
 
@@ -160,13 +160,7 @@ RERUNS = Statement(
         WHERE event_id = ANY (%(events)s::uuid[])
           AND starts_with(payload::text, %(prefix)s::text)
         """
-        for table in (
-            "pgbus_messages",
-            "pgbus_delayed",
-            "pgbus_blocked_executions",
-            "pgbus_dead_letters",
-            "pgbus_archive",
-        )
+        for table in ALL_JOB_TABLES
     )
 )
 
