@@ -15,8 +15,8 @@ from django_pgbus.execution.outcomes import Outcome
 from django_pgbus.execution.runnable import Call, Runnable
 from django_pgbus.formats.document import has_chain, options_in
 from django_pgbus.jobs import end, hooks
-from django_pgbus.jobs.constraints import readable
-from django_pgbus.jobs.outcomes import Excuse, Success
+from django_pgbus.jobs.constraints import parse_or_empty
+from django_pgbus.jobs.outcomes import Success, UncountedRetry
 from django_pgbus.postgres.early_commit import has_reached_commit
 from django_pgbus.queues.message import Delivery
 
@@ -53,7 +53,7 @@ class JobRun:
     # repeat its effects.
     returned: bool = False
     retry: outcomes.RetryAs | None = None
-    excuse: Excuse | None = None  # set if a feature has already excused this run's failure
+    excuse: UncountedRetry | None = None  # set if a feature has already excused this run's failure
     outcome: Outcome | None = None  # set by `decide()`
 
     @classmethod
@@ -104,7 +104,7 @@ class JobRun:
         """
         if self.call.observers:
             self.call.value = value
-        if self.delivery.constraints and readable(self.delivery.constraints).rules:
+        if self.delivery.constraints and parse_or_empty(self.delivery.constraints).rules:
             hooks.on_returned(self.delivery)
         try:
             text = "null" if value is None else self.runnable.encoded(value)

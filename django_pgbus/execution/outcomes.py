@@ -20,11 +20,11 @@ from django_pgbus.jobs.outcomes import (
     BareOutcome,
     Cancelled,
     DeadLettered,
-    Excuse,
     NewJob,
     Rescheduled,
     StoredOutcome,
     Success,
+    UncountedRetry,
 )
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.queues.message import Delivery, Stop
@@ -219,7 +219,7 @@ class WorkerStopping(Suspension):
 class StepExcused(Suspension):
     """A step has raised `error`, and a feature has excused the failure. See `hooks.excuses`."""
 
-    def __init__(self, error: BaseException, excuse: Excuse) -> None:
+    def __init__(self, error: BaseException, excuse: UncountedRetry) -> None:
         super().__init__("The step runs again later.")
         self.excuse = excuse
         self.error = error

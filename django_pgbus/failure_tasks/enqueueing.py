@@ -25,7 +25,7 @@ def enqueue_after(ended: Statement, ids: Sequence[int]) -> None:
         # `create()` needs jobs that differ only in their payloads.
         by_task: dict[str, list[NewJob]] = defaultdict(list)
         for row in ended.rows(ids=list(ids[start : start + JOBS_PER_STATEMENT])):
-            if task := constraints.readable(row.constraints).on_failure:
+            if task := constraints.parse_or_empty(row.constraints).on_failure:
                 by_task[repr(task)].append(_job_after(row, task))
         for jobs in by_task.values():
             created = list(zip(jobs, create.create(jobs, create.LINK), strict=True))
@@ -46,5 +46,5 @@ def _job_after(row: Any, task: FailureTask) -> NewJob:
         priority=task.priority,
         backend=task.backend,
         due=timedelta(seconds=task.due_in) if task.due_in else None,
-        constraints=constraints.readable(task.constraints),
+        constraints=constraints.parse_or_empty(task.constraints),
     )

@@ -141,7 +141,7 @@ class JobView(Contents):
     def __init__(self, job: Any, step: int | None = None) -> None:
         super().__init__(code_at(job.task, job.topic, job.event_id), job.payload, job.errors)
         self.job, self.step = job, step
-        self.keys: Constraints = constraints.readable(job.constraints)
+        self.keys: Constraints = constraints.parse_or_empty(job.constraints)
 
     @cached_property
     def snapshot(self) -> SystemSnapshot:

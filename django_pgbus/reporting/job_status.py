@@ -20,7 +20,7 @@ from django.utils.translation import gettext_lazy as _
 from django.utils.translation import gettext_lazy as singular_lazy
 
 from django_pgbus.conf import get_settings
-from django_pgbus.jobs.constraints import kinds, readable, texts_for
+from django_pgbus.jobs.constraints import kinds, parse_or_empty, texts_for
 from django_pgbus.jobs.stats import discard_reason
 from django_pgbus.limits.stats import StoppedKey, all_stopped_keys
 from django_pgbus.queues import stats as queue_stats
@@ -135,7 +135,7 @@ def _keys_that_may_be_stopped(job: Any) -> list[str]:
     if getattr(job, "waits_for", ""):
         return [job.key]
     if getattr(job, "state", "") == "dead" or hasattr(job, "died_at"):
-        return [rule.key for rule in readable(getattr(job, "constraints", None)).rules]
+        return [rule.key for rule in parse_or_empty(getattr(job, "constraints", None)).rules]
     return []
 
 

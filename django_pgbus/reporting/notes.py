@@ -49,7 +49,7 @@ def long_jobs() -> list[LongJob]:
 
 
 def _held_key(row: Any) -> BoundKey | None:
-    return constraints.readable(row.constraints).get(BoundKey) if row.holds_key else None
+    return constraints.parse_or_empty(row.constraints).get(BoundKey) if row.holds_key else None
 
 
 def long_job_notes() -> list[str]:

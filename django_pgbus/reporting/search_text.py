@@ -96,7 +96,7 @@ class Matcher:
                 yield from (
                     UUID(one) if isinstance(one, str) and _UUID.fullmatch(one) else one for one in _strings(headers)
                 )
-        bound = constraints.readable(job.constraints)
+        bound = constraints.parse_or_empty(job.constraints)
         keys = {rule.label for rule in bound.rules}
         yield from (masked_key(key, secrets) for key in {*keys, bound.name_of(job.key)} if key)
         if job.message_keys and (of_steps := step_secrets(job.id, SensitiveSteps.of(code.sensitive))) is not None:

@@ -52,17 +52,17 @@ class RunnableEntry(Runnable):
 
     def open(self, call: Call, worker: str) -> None:
         """Decode the stream entry stored in the job, and make it the handler's argument."""
-        call.subject = entry_in(call.delivery)
-        call.args = ([call.subject] if self._takes_list else call.subject,)
+        call.result_or_event = entry_in(call.delivery)
+        call.args = ([call.result_or_event] if self._takes_list else call.result_or_event,)
 
-    def lacks(self, call: Call, error: BaseException | None) -> Need | None:
+    def missing_code(self, call: Call, error: BaseException | None) -> Need | None:
         """Return the job's group if this code lacks it, because another release may have the options that apply."""
         topic = call.delivery.topic
         return Need("group", topic, only_if_declared=True) if topic and topic != self._group else None
 
     def scrubbed(self, text: str, call: Call) -> str:
         """Return `text` with the entry's sensitive values masked."""
-        if call.subject is None or not self.policy.sensitive:
+        if call.result_or_event is None or not self.policy.sensitive:
             return text
         stored = entry_in(call.delivery).payload  # Decode again: the handler may have modified the payload.
         return without(text, secrets_in(stored, self.policy.sensitive))

@@ -7,7 +7,7 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from django_pgbus.exceptions import WorkflowError
-from django_pgbus.jobs.constraints import Constraints, readable
+from django_pgbus.jobs.constraints import Constraints, parse_or_empty
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.requirements import ORDERED
 from django_pgbus.workflows import children_sql, mailbox
@@ -114,7 +114,7 @@ def refuse_keys_of_ancestors(run: Delivery, jobs: Sequence[tuple[str, Constraint
     jobs: the task and the constraints of each new job.
     including_job: whether `run` will wait for the new jobs too.
     """
-    is_ordered = ORDERED in readable(run.constraints).requires
+    is_ordered = ORDERED in parse_or_empty(run.constraints).requires
     tasks = {
         (rule.waits_for, rule.key): task
         for task, bound in jobs

@@ -64,7 +64,7 @@ def settle(workflows: Sequence[int]) -> int:
             priority=row.priority,
             backend=row.backend,
             due=row.due_at or row.due_in,
-            constraints=constraints.readable(row.constraints),
+            constraints=constraints.parse_or_empty(row.constraints),
         )
         for row in (sql.SETTLE.rows(jobs=numbers(workflows)) if workflows else ())
     ]

@@ -67,7 +67,7 @@ def _delay(run: WorkflowRun, error: Exception, failures: int) -> float | None:
         return None
     call = Call(replace(run.delivery, attempts=failures), runnable, time.monotonic())
     runnable.open(call, "")
-    subject = runnable.subject_of(call)
+    subject = runnable.result_or_event_of(call)
     return backoff.delay(runnable.policy.backoff, error, subject, failures, path=run.delivery.task, scrub=call.scrub)
 
 

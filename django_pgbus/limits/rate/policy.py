@@ -12,7 +12,7 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.durations import as_seconds
-from django_pgbus.jobs.constraints import Bound, Formats, Texts, readable
+from django_pgbus.jobs.constraints import Bound, Formats, Texts, parse_or_empty
 from django_pgbus.tasks.rules import Key, Rule, as_declared_now, count_problem
 
 MAX_TO: Final = 1_000_000
@@ -209,7 +209,7 @@ class ParkedRate(NamedTuple):
 
 def of_parked(path: str, constraints: str, enqueued_at: datetime | None = None) -> ParkedRate:
     """Return the rate limit of a parked job, given its task's path and its stored constraints."""
-    bound = readable(constraints).get(BoundRate)
+    bound = parse_or_empty(constraints).get(BoundRate)
     if bound is None:  # The constraints are invalid, so the job will fail without running.
         return ParkedRate("", None)
     return ParkedRate(bound.name, current(path, bound, enqueued_at))
