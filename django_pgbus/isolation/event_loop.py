@@ -37,6 +37,7 @@ class EventLoopThread:
         with self._lock:
             if self.health.is_dead:
                 raise RuntimeError("The event loop has failed, so this worker process is exiting.")
+
             if self.loop is None:
                 try:
                     self.loop = self._start_new_loop()
@@ -50,9 +51,10 @@ class EventLoopThread:
         interception.install()
         loop = asyncio.new_event_loop()
         try:
-            thread_calls.track(loop)
+            thread_calls.track(loop)  # A job must be able to wait for the calls that its coroutine makes in threads.
             run = partial(self.health.run, self._run_event_loop, loop)
-            outside_job(threading.Thread(target=run, name=f"pgbus-{self._name}-async", daemon=True).start)
+            thread = threading.Thread(target=run, name=f"pgbus-{self._name}-async", daemon=True)
+            outside_job(thread.start)  # A job may be the first to need the loop, but the thread must outlive that job.
         except Exception:
             loop.close()
             raise
@@ -91,13 +93,17 @@ class EventLoopThread:
         loop = self.start()
         this_thread = _WaitingThread()
         outcome: Future[None] = Future()
-        call = sync_to_async(awaiting.store_outcome, thread_sensitive=False, executor=cast(Any, this_thread))
-        # An empty context keeps asgiref from moving the caller's `Local` values to the loop's thread.
-        sent = Context().run(asyncio.run_coroutine_threadsafe, call(outcome, function), loop)
-        this_thread.run_one(sent)
-        if not outcome.done():  # User code has cancelled all tasks of the loop.
-            sent.result()
-        outcome.result()
+        call_here = sync_to_async(awaiting.store_outcome, thread_sensitive=False, executor=cast(Any, this_thread))
+
+        # Have the loop send the call to this thread, and run it when it arrives. An empty context keeps asgiref from
+        # moving the caller's `Local` values to the loop's thread.
+        task_on_loop = Context().run(asyncio.run_coroutine_threadsafe, call_here(outcome, function), loop)
+        this_thread.run_one(task_on_loop)
+
+        # The call has never arrived if user code has cancelled all tasks of the loop. Raise that cancellation.
+        if not outcome.done():
+            task_on_loop.result()
+        outcome.result()  # This raises whatever `function` has raised.
 
 
 class _WaitingThread(Executor):
@@ -115,5 +121,6 @@ class _WaitingThread(Executor):
 
     def run_one(self, submitter: Future[Any]) -> None:
         """Wait for the call and make it. Return early if `submitter` ends without submitting one."""
-        submitter.add_done_callback(lambda _: self._calls.put(lambda: None))
-        self._calls.get()()
+        submitter.add_done_callback(lambda _: self._calls.put(lambda: None))  # An empty call ends the wait.
+        call = self._calls.get()
+        call()

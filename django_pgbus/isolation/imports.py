@@ -15,24 +15,29 @@ def after_import(library: str, callback: Callable[[], object]) -> None:
     """Call `callback` now if `library` has been imported, or else at the end of its import."""
     if sys.modules.get(library) is not None:
         callback()
-    elif find_spec(library) is not None:
+    elif find_spec(library) is not None:  # It is installed, so a job may import it later.
         sys.meta_path.insert(0, _Finder(library, callback))
 
 
 @dataclass(eq=False)
 class _Finder:
+    """An entry of `sys.meta_path` that lets the other finders find one library, and wraps its loader in a `_Loader`."""
+
     library: str
     callback: Callable[[], object]
-    is_searching: bool = False  # Python calls finders under its import lock.
+    # True while this finder asks the others, which calls it again. Python's import lock keeps other threads out meanwhile.
+    is_searching: bool = False
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
         if name != self.library or self.is_searching:
             return None
+
         try:
             self.is_searching = True
             spec = find_spec(name)  # This asks the other finders, including those of monitoring agents.
         finally:
             self.is_searching = False
+
         if spec is not None and spec.loader is not None:
             loader: Any = _Loader(spec.loader, self.callback)
             spec.loader = loader
@@ -41,6 +46,8 @@ class _Finder:
 
 @dataclass(eq=False)
 class _Loader:
+    """Behaves as the library's real loader, but calls `callback` once the module has been executed."""
+
     loader: Any
     callback: Callable[[], object]
 

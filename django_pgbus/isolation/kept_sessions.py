@@ -1,6 +1,7 @@
 """
 Keep a thread's PostgreSQL sessions for a short time after a job, so that its next job does not have to connect.
 
+A *session* is psycopg's open connection to the server, which a Django *connection* holds in `connection.connection`.
 `keep()` detaches the session from its Django connection, which then looks closed. When a job next uses that connection,
 `connect()` checks the session and attaches it again, or opens a new one. The check is made at first use and not when the
 job starts, because a job may run for minutes before its first query.
@@ -34,12 +35,13 @@ PING_TIMEOUT_SECONDS: Final = 1.0
 
 
 class _KeptSession(NamedTuple):
-    session: Any
-    until: float  # monotonic time
+    session: Any  # a psycopg connection with a `pgbus_state`
+    until: float  # the monotonic time at which the session is closed if no job has used it
 
 
 _kept: Final[dict[Any, _KeptSession]] = {}  # by Django connection
-_timeouts: Final[list[float]] = []  # one for each running worker; tests can run several in one process
+# IDLE_CONNECTION_TIMEOUT, once for each running worker. Tests can run several workers in one process.
+_timeouts: Final[list[float]] = []
 
 
 def timeout() -> float:
@@ -70,17 +72,27 @@ def keep(connection: Any) -> bool:
 
     The caller must have checked that the session is unchanged and outside a transaction.
     """
-    session, seconds = connection.connection, timeout()
+    session = connection.connection
+    idle_timeout = timeout()
     max_age = connection.settings_dict["CONN_MAX_AGE"]
-    if not seconds or max_age is None or connection.errors_occurred:
+    is_persistent = max_age is None  # Django itself keeps such a session for ever.
+    if not idle_timeout or is_persistent or connection.errors_occurred:
         return False
-    # Without a state we cannot tell what jobs did to the session. A pooled session may be needed by another thread.
-    if (state := state_of(session)) is None or state.cursors or state.is_pooled or getattr(session, "_pool", None):
+
+    state = state_of(session)
+    if state is None:  # Without a state we cannot tell what jobs did to the session.
         return False
+    if state.cursors:  # A running job is still reading from a server-side cursor.
+        return False
+    if state.is_pooled or getattr(session, "_pool", None):  # Another thread may need the session.
+        return False
+
+    # A positive CONN_MAX_AGE has fixed the session's end already, in Django's `close_at`.
     now = time.monotonic()
-    until = connection.close_at if max_age else now + seconds
+    until = connection.close_at if max_age else now + idle_timeout
     if until is None or until <= now:
         return False
+
     connection.connection = None
     _kept[connection] = _KeptSession(session, until)
     if not _timeouts:  # The worker has stopped meanwhile, and would not close this session.
@@ -90,18 +102,34 @@ def keep(connection: Any) -> bool:
 
 def is_for_one_job(connection: Any) -> bool:
     """Return whether a job has opened this connection, and the project's settings forbid passing it to another job."""
-    if get_settings().IDLE_CONNECTION_TIMEOUT or connection.settings_dict["CONN_MAX_AGE"] != 0:
+    may_outlive_job = get_settings().IDLE_CONNECTION_TIMEOUT or connection.settings_dict["CONN_MAX_AGE"] != 0
+    if may_outlive_job:
         return False
+
     session = connection.connection
-    return session is not None and (connection.vendor != "postgresql" or state_of(session) is not None)
+    if session is None:
+        return False
+    # A PostgreSQL session has a state once a job has used it. Other databases are not tracked, so assume that one has.
+    return connection.vendor != "postgresql" or state_of(session) is not None
 
 
 def close_outdated() -> None:
-    """Close this thread's shared sessions if their settings have changed and a request would get a new session."""
+    """
+    Close this thread's sessions whose settings have changed, if a new request would get a new session.
+
+    An executor thread calls this before each call of a job. Say that job has pointed an alias at another database. Its
+    call must not reach the earlier database through a session that is still open from another job.
+    """
     for connection in connections.all(initialized_only=True):
-        state, settings = state_of(connection.connection), connection.settings_dict
-        if state is None or state.cursors or settings["CONN_MAX_AGE"] != 0 or settings["OPTIONS"].get("pool"):
+        state = state_of(connection.connection)
+        if state is None or state.cursors:  # No job has used the session, or one is still reading from it.
             continue
+
+        settings = connection.settings_dict
+        request_would_reuse_session = settings["CONN_MAX_AGE"] != 0 or settings["OPTIONS"].get("pool")
+        if request_would_reuse_session:
+            continue
+
         if state.settings != settings_of(connection) and not cleanup.is_left_open(connection):
             cleanup.close(connection)
 
@@ -115,16 +143,24 @@ def close_expired() -> None:
 
 
 def reuse_or_connect(connect: Callable[..., Any]) -> Callable[..., Any]:
-    """Make Django's `connect()` reuse a kept session. In a job, it also waits if a limit refuses a new one."""
+    """
+    Make Django's `connect()` reuse a kept session.
+
+    In a job, it also waits and tries again if the server or a pool has too many connections for a new session.
+    """
 
     @wraps(connect)
     def wrapper(connection: Any, /, *args: Any, **kwargs: Any) -> Any:
         if _reuse(connection):
             return None
-        if (job_scope := scope.current()) is None and (job := scope.OnlyJob.running) is not None:
-            job_scope = scope.Scope()  # A thread of a child has no scope, but works for the child's job.
+
+        job_scope = scope.current()
+        if job_scope is None and (job := scope.OnlyJob.running) is not None:
+            # In a child of the process pool, a thread has no scope, but works for the child's only job.
+            job_scope = scope.Scope()
             job_scope.job = job
-        if job_scope is None or job_scope.closed:
+
+        if job_scope is None or job_scope.closed:  # The caller works for no job, or its job has ended.
             return connect(connection, *args, **kwargs)
         return shortages.connect_patiently(job_scope, connection, partial(connect, connection, *args, **kwargs))
 
@@ -137,7 +173,7 @@ def close_kept_too(close: Callable[..., Any]) -> Callable[..., Any]:
     @wraps(close)
     def wrapper(connection: Any, /, *args: Any, **kwargs: Any) -> Any:
         _close(connection)
-        keep_out_of_pool(connection.connection)
+        keep_out_of_pool(connection.connection)  # A session that a job has changed must not return to Django's pool.
         return close(connection, *args, **kwargs)
 
     return wrapper
@@ -145,28 +181,37 @@ def close_kept_too(close: Callable[..., Any]) -> Callable[..., Any]:
 
 def _reuse(connection: Any) -> bool:
     """Attach the connection's kept session if it has one that still works. Return whether it did."""
-    if (kept := _kept.pop(connection, None)) is None:
+    kept = _kept.pop(connection, None)
+    if kept is None:
         return False
-    session, state, now = kept.session, kept.session.pgbus_state, time.monotonic()
+
+    session = kept.session
+    state = session.pgbus_state
+    now = time.monotonic()
+    # After a failover, a session to the old server still looks open, and only a round trip shows that it is dead.
     needs_ping = connection.health_check_enabled or now - state.taken_at > PING_AFTER_SECONDS
     try:
-        if (
+        is_reusable = (
             now < kept.until
             and state.settings == settings_of(connection)  # The alias may now point at another database or role.
             and not is_closed(session)
             and (not needs_ping or ping(session, PING_TIMEOUT_SECONDS))
-        ):
+        )
+        if is_reusable:
             state.taken_at = now
-            if hasattr(connection, "health_check_done"):  # `cleanup.py` must notice if Django drops this private flag.
+            # Spare Django a second check. If Django drops this private flag, do not create it: `cleanup.py` must notice.
+            if hasattr(connection, "health_check_done"):
                 connection.health_check_done = True
             connection.connection = session
-    finally:  # The job's timeout may interrupt the ping.
+    finally:
+        # The session is unfit, or the job's timeout has interrupted the ping. No other thread can reach it to close it.
         if connection.connection is not session:
             session.close()
     return connection.connection is session
 
 
 def _close(connection: Any) -> None:
+    """Close the session that is kept for a connection, unless another thread has taken it first."""
     if (kept := _kept.pop(connection, None)) is not None:
         kept.session.close()
 
@@ -180,34 +225,39 @@ def forget_in_child() -> None:
 # --- Find out whether an idle database session still works --------------------------------------------------
 
 
-def is_closed(session: Any) -> bool:
+def is_closed(session: psycopg.Connection[Any]) -> bool:
     """Return whether either side has closed the session. An idle socket becomes readable when the server closes it."""
     return bool(session.closed) or _is_readable(session, 0)
 
 
-def ping(session: Any, seconds: float) -> bool:
+def ping(session: psycopg.Connection[Any], seconds: float) -> bool:
     """
     Return whether the server answers an empty query in time. If it does not, the caller must close the session.
 
     The query goes directly through libpq, so that no transaction begins and the wait has a limit.
     """
-    pgconn, deadline = session.pgconn, time.monotonic() + seconds
+    pgconn = session.pgconn
+    deadline = time.monotonic() + seconds
     answered = False
     try:
         pgconn.send_query(b"")
         while True:
-            while pgconn.is_busy():
-                if not _is_readable(session, max(0.0, deadline - time.monotonic())):
+            while pgconn.is_busy():  # The next result has not arrived in full.
+                seconds_left = max(0.0, deadline - time.monotonic())
+                if not _is_readable(session, seconds_left):
                     return False
                 pgconn.consume_input()
-            if (result := pgconn.get_result()) is None:
+
+            # libpq ends a query's results with None, which must be read before the session can be used again.
+            result = pgconn.get_result()
+            if result is None:
                 return answered
             answered = result.status == ExecStatus.EMPTY_QUERY
     except psycopg.Error:
         return False
 
 
-def _is_readable(session: Any, seconds: float) -> bool:
-    socket = select.poll()
-    socket.register(session.fileno(), select.POLLIN)
-    return bool(socket.poll(seconds * 1000))
+def _is_readable(session: psycopg.Connection[Any], seconds: float) -> bool:
+    poller = select.poll()
+    poller.register(session.fileno(), select.POLLIN)
+    return bool(poller.poll(seconds * 1000))

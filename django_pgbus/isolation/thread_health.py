@@ -1,4 +1,9 @@
-"""Record that a thread which the worker needs has died or cannot start. `worker/process.py` acts on the record."""
+"""
+Record that a thread which the worker needs has died or cannot start.
+
+The main thread of the worker process reads these records. While one shows trouble, the readiness probe fails. The process
+exits, so that the supervisor replaces it, if a thread has died or has been unable to start for `START_PATIENCE_SECONDS`.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +24,12 @@ class ThreadHealth:
 
     def __init__(self, part: str, start: Callable[[], object] = lambda: None) -> None:
         """`part` names the thread in messages. `start` starts it unless it is running, and must be thread-safe."""
-        self.on_trouble: Callable[[], None] = lambda: None
+        self.on_trouble: Callable[[], None] = lambda: None  # The worker process sets this, to wake its main thread.
         self._part = part
         self._start = start
         self._fatal_error: BaseException | None = None
         self._start_error: tuple[float, Exception] | None = None  # the first in a row, with its monotonic time
-        self._refused_until = 0.0
+        self._refused_until = 0.0  # the monotonic time until which the worker's status shows a failed start
 
     def run(self, target: Callable[..., None], *args: Any) -> None:
         """Call the thread's main function, and record any exception that ends it."""
@@ -42,8 +47,14 @@ class ThreadHealth:
             self.on_trouble()
 
     def start_failed(self, error: Exception, *, is_needed: bool = True) -> None:
-        """Record that the thread could not start. The caller reports the error."""
+        """
+        Record that the thread could not start. The caller reports the error.
+
+        `is_needed` is False if the pool has other threads and so can go on. The failure then only shows in the status.
+        """
         self._refused_until = time.monotonic() + shortages.SHOW_SECONDS
+
+        # Keep the first error in a row, because its time decides when the process gives up.
         if is_needed and self._start_error is None:
             self._start_error = time.monotonic(), error
             self.on_trouble()
@@ -56,7 +67,7 @@ class ThreadHealth:
     def retry_start(self) -> None:
         """Repeat a failed start. The next job would do that too, but other workers may get all the jobs."""
         if self._start_error is not None:
-            with contextlib.suppress(Exception):
+            with contextlib.suppress(Exception):  # `start` records its own failure.
                 self._start()
 
     @property
@@ -79,8 +90,10 @@ class ThreadHealth:
         """Return why the process must be replaced, or None."""
         if self._fatal_error is not None:
             return f"the {self._part} failed with {self._fatal_error!r}"
-        if (start_error := self._start_error) is not None:
-            since, error = start_error
-            if time.monotonic() - since >= START_PATIENCE_SECONDS:
+
+        start_error = self._start_error  # Read it once, because another thread may clear it.
+        if start_error is not None:
+            failing_since, error = start_error
+            if time.monotonic() - failing_since >= START_PATIENCE_SECONDS:
                 return f"the {self._part} could not start because of {error!r}"
         return None
