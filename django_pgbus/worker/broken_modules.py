@@ -1,4 +1,10 @@
-"""Keep a worker process from being ready if it cannot import a module that held tasks of its queues."""
+"""
+Keep a worker process from being ready if it cannot import a module that held tasks of its queues.
+
+Say a deploy brings a syntax error into `shop/tasks.py`. The new workers must fail their readiness probe, so that the old
+ones are kept. A module that cannot be imported does not tell which queues its tasks use, so the process looks that up in
+what earlier releases of the project have stored.
+"""
 
 from __future__ import annotations
 
@@ -18,25 +24,35 @@ class BrokenModules:
     def __init__(self, plan: ProcessPlan, import_errors: Mapping[str, BaseException]) -> None:
         self._plan = plan
         self._unchecked = import_errors  # They count as broken until the stored releases show otherwise.
-        self.names: set[str] = set()
+        self.names: set[str] = set()  # the modules that are known to be broken
         self.unrun_jobs = 0  # how often this process has left a job waiting for the repair of its module
-        self._broken_at_start: set[str] = set()  # Only a restart declares their schedules and rules.
+        # These count as broken for good, because only a restart would declare their schedules and rules.
+        self._broken_at_start: set[str] = set()
 
     def check(self) -> None:
         """Find the task modules that the failed imports affect. If none has failed, this runs no statement."""
         if not self._unchecked:
             return
-        apps = [module.rpartition(".")[0] for module in self._unchecked]
+
+        affected_apps = [module.rpartition(".")[0] for module in self._unchecked]  # `shop` for `shop.tasks`
         for module, queues in task_modules.queues_by_module().items():
-            is_needed = is_in_apps(module, apps) and any(self._plan.serves(queue) for queue in queues)
-            # An app's `tasks` may only import the modules that have the tasks.
-            if is_needed and (error := self._unchecked.get(module) or _import_error(module)):
+            is_needed = is_in_apps(module, affected_apps) and any(self._plan.serves(queue) for queue in queues)
+            if not is_needed:
+                continue
+
+            # Say `shop.tasks` has failed, but only imports the modules that have the tasks. Then try each of those.
+            error = self._unchecked.get(module) or _import_error(module)
+            if error:
                 self._broken_at_start.add(module)
                 self._add(module, describe_import_error(error))
         self._unchecked = {}
 
     def note(self, need: Need | None) -> None:
-        """Learn from a job that waits. Its module may be imported only on first use, or its caller chose the queue."""
+        """
+        Record the broken module, if any, for which a job was parked. `need` describes the code that the job lacks.
+
+        `check()` misses a module that is imported only on first use, and a job whose caller has chosen another queue.
+        """
         if need is not None and need.broken_module:
             self.unrun_jobs += 1
             self._add(need.broken_module, need.import_error)
@@ -62,7 +78,9 @@ def _import_error(module: str) -> BaseException | None:
     try:
         import_module(module)
     except ModuleNotFoundError as error:
-        return None if f"{module}.".startswith(f"{error.name}.") else error
+        # If the missing module is neither this one nor a package above it, this one exists and has a broken import.
+        was_deleted = f"{module}.".startswith(f"{error.name}.")
+        return None if was_deleted else error
     except (Exception, SystemExit) as error:  # Importing runs the project's code, which may raise anything.
         return error
     return None

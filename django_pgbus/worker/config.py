@@ -9,6 +9,9 @@ A worker's configuration, and the parsers for `--queues`, `--streams` and `--inb
 A queue group claims from its queues in the order listed. Queues that match the same pattern take turns, and so do `*` and
 `@*` when they are adjacent. A queue whose name starts with @ holds events, and `*` does not match it. Queue groups are
 independent: if two of them match a queue, both serve it. The queues of `-Q` form one group, in which they all take turns.
+
+`make_plan()` turns the options of `runworker` and the settings into a `WorkerPlan` for the supervisor, which holds the
+`ProcessPlan` of each worker process. `ANY` is the wildcard `*`, and `EVENT_QUEUE` is the prefix `@`.
 """
 
 from __future__ import annotations
@@ -32,19 +35,27 @@ from django_pgbus.worker.cpus import usable_cpus
 from django_pgbus.worker.django_setup import Project
 
 MAX_THREADS: Final = 1000
-MAX_TIME_LIMIT: Final = 366 * 86400
-TOLERATED_STALL_SECONDS: Final = 5.0  # of a heartbeat, if the lease is long enough
+MAX_TIME_LIMIT: Final = 366 * 86400  # seconds
+MAX_NAME_LENGTH: Final = 63
+# How long the database may stall without failing a heartbeat, if the lease is long enough.
+TOLERATED_STALL_SECONDS: Final = 5.0
+# Celery's names for `--pool`, and the pool that each selects here.
 CELERY_POOLS: Final = {"prefork": PROCESS, "processes": PROCESS, "solo": PROCESS, "threads": THREAD}
+# The lowest value that each of these fields of `ProcessPlan` may have.
 MINIMUMS: Final = {"lease": 0.1, "beat": 0.01, "poll": 0.01, "grace": 0, "max_jobs": 1, "max_memory": 1, "max_age": 0.1}
 
 
 class PoolDefaults(NamedTuple):
-    """What a feature's `planning.pool_defaults(pool)` asks of the process pool. The options of `runworker` override it."""
+    """
+    What a feature's `planning.pool_defaults(pool)` asks of the process pool. The options of `runworker` override it.
 
-    tasks: frozenset[str] = frozenset()
+    For example, the Celery integration passes on Celery's settings for the worker's concurrency and its children.
+    """
+
+    tasks: frozenset[str] = frozenset()  # the tasks that run in children
     children: int | None = None  # in all worker processes together
     max_jobs: int | None = None  # of each child
-    max_memory: int | None = None
+    max_memory: int | None = None  # of each child, in bytes
     threads: int | None = None  # in all worker processes together
 
 
@@ -57,7 +68,8 @@ class QueueGroupSpec:
     excluded: tuple[str, ...] = ()
     children: int = field(default=1, compare=False)  # the size of the group's process pool, if it has one
     takes_turns: bool = False  # whether all its queues have the same rank
-    # False for a group that is written with ": 1", because a job that is given back goes to the end of its queue.
+    # Whether the group may claim jobs before a thread is free for them. It is False for a group that is written with
+    # ": 1", whose user expects the jobs in order: a prefetched job that is requeued would go to the end of its queue.
     prefetches: bool = field(default=True, compare=False)
 
     def __post_init__(self) -> None:
@@ -71,18 +83,24 @@ class QueueGroupSpec:
             )
 
     def __str__(self) -> str:
-        return f"{','.join([*self.queues, *(f'!{pattern}' for pattern in self.excluded)])}: {self.threads}"
+        exclusions = [f"!{pattern}" for pattern in self.excluded]
+        return f"{','.join([*self.queues, *exclusions])}: {self.threads}"
 
     def rank(self, queue: str) -> int | None:
         """Return the position of `queue` in this group's claim order, or None if the group does not serve it."""
         if any(_matches(pattern, queue) for pattern in self.excluded):
             return None
+
         rank = next((rank for rank, pattern in enumerate(self.queues) if _matches(pattern, queue)), None)
-        if rank and self.takes_turns:
+        if rank is None or rank == 0:
+            return rank
+
+        # Queues of equal rank take turns. With `-Q` that is all of them.
+        if self.takes_turns:
             return 0
-        if rank and {self.queues[rank], self.queues[rank - 1]} == {ANY, ANY_EVENT_QUEUE}:
-            return rank - 1
-        return rank
+        # In `*, @*` the two wildcards share a rank, so that a backlog of tasks does not starve the events.
+        follows_other_wildcard = {self.queues[rank], self.queues[rank - 1]} == {ANY, ANY_EVENT_QUEUE}
+        return rank - 1 if follows_other_wildcard else rank
 
     def serves(self, queue: str) -> bool:
         """Return whether this group serves `queue`."""
@@ -90,8 +108,9 @@ class QueueGroupSpec:
 
     def choose(self, known: Iterable[str]) -> list[str]:
         """Return the queues in `known` that this group serves, sorted by claim order and then by name."""
-        ranks = ((self.rank(queue), queue) for queue in set(known))
-        return [queue for _, queue in sorted((rank, queue) for rank, queue in ranks if rank is not None)]
+        ranked_queues = ((self.rank(queue), queue) for queue in set(known))
+        served_queues = sorted((rank, queue) for rank, queue in ranked_queues if rank is not None)
+        return [queue for _, queue in served_queues]
 
     @property
     def is_serial(self) -> bool:
@@ -109,45 +128,51 @@ class ProcessPlan:
     """The configuration of one worker process. Times are in seconds and memory is in bytes. It must be picklable."""
 
     queue_groups: tuple[QueueGroupSpec, ...]
-    database: str
-    lease: float
-    beat: float
-    poll: float
-    grace: float
+    database: str  # the alias
+    lease: float  # VISIBILITY_TIMEOUT
+    beat: float  # the time between two heartbeats
+    poll: float  # the time between two polls of an idle process
+    grace: float  # how long running jobs may take to finish in a shutdown
     is_grace_given: bool = False  # by `--grace` or SHUTDOWN_GRACE
-    burst: bool = False
-    reload: bool = False
+    burst: bool = False  # exit when no job is left
+    reload: bool = False  # restart when the code changes
     pool: str = THREAD  # for the sync jobs whose task does not choose
     given_pool: str | None = None  # `--pool`, if it was given
     process_tasks: frozenset[str] = frozenset()  # tasks that are known to choose the process pool
     starts_children: bool = False  # whether to start the children before the first job needs one
+    # The process is replaced by a new one when it reaches one of these three limits.
     max_jobs: int | None = None
     max_memory: int | None = None
     max_age: float | None = None
     child_max_jobs: int | None = None  # for each child, unless `max_jobs` is set
-    child_max_memory: int | None = None
-    log_level: int | None = None
+    child_max_memory: int | None = None  # for each child, unless `max_memory` is set
+    log_level: int | None = None  # of the `django_pgbus` logger, unless the project has set one
     given_log_level: int | None = None  # `-l`, which is also the level of the loggers that Celery sets up
     streams: tuple[str, ...] = ()  # patterns of STREAM/GROUP
-    known_groups: tuple[tuple[str, str], ...] = ()  # (STREAM/GROUP, module) of those that the supervisor has imported
+    # The consumer groups that the supervisor has imported, as (STREAM/GROUP, module).
+    known_groups: tuple[tuple[str, str], ...] = ()
     inboxes: tuple[str, ...] = ()  # keys of the INBOXES setting
     declares: bool = True  # whether the process restores the subscriptions that an operator has removed
     project: Project | None = None  # how to set up Django; None uses only the settings module
-    tickets: dict[str, Connection] | None = None  # see `stages.once_per_worker()`
+    # Pipes that let only the first process do a start-up step that is needed once; see `stages.once_per_worker()`.
+    tickets: dict[str, Connection] | None = None
 
     def __post_init__(self) -> None:
-        for name, low in MINIMUMS.items():
+        for name, minimum in MINIMUMS.items():
             value = getattr(self, name)
-            if value is not None and not low <= value < math.inf:
+            if value is not None and not minimum <= value < math.inf:
                 raise ValueError(
-                    f"{name.replace('_', ' ')} must be a finite number of at least {low:g}, got {value!r}."
+                    f"{name.replace('_', ' ')} must be a finite number of at least {minimum:g}, got {value!r}."
                 )
+
         if not self.queue_groups and not self.streams:
             raise ValueError("A worker needs at least one queue or stream. Use '*' for all task queues.")
         if self.pool not in POOLS:
             raise ValueError(f"--pool must be {' or '.join(POOLS)}, got {self.pool!r}.")
         if self.burst and self.reload:
             raise ValueError("--burst and --reload cannot be combined: drop --burst or --reload.")
+
+        # A job must keep its lease although one heartbeat fails. The small margin absorbs rounding errors.
         if self.beat > self.lease / 3 + 1e-9:
             raise ValueError(
                 f"The heartbeat interval ({self.beat:g} s) must not be more than a third of the lease ({self.lease:g} s)."
@@ -160,8 +185,11 @@ class ProcessPlan:
 
     @property
     def renewal_timeout(self) -> float:
-        """Return the seconds that a heartbeat's statement may take. Frequent heartbeats must not fail at a short stall."""
-        return max(self.beat / 2, min(TOLERATED_STALL_SECONDS, self.lease / 6))
+        """Return the seconds that a heartbeat's statement may take."""
+        # The limit is normally half the interval. But with a heartbeat every 0.2 s, a stall of 100 ms would then fail it.
+        # So allow a longer stall, as long as it uses only a small part of the lease.
+        tolerated_stall = min(TOLERATED_STALL_SECONDS, self.lease / 6)
+        return max(self.beat / 2, tolerated_stall)
 
     @property
     def pool_sizes(self) -> list[int]:
@@ -186,20 +214,18 @@ class ProcessPlan:
 
     def unmatched(self, names: Collection[str]) -> list[str]:
         """Return the `--streams` patterns that match none of these consumer groups. A plain `*` is never returned."""
+        specific_patterns = [pattern for pattern in self.streams if pattern not in {ANY, f"{ANY}/{ANY}"}]
         return [
-            pattern.removesuffix(f"/{ANY}")
-            for pattern in self.streams
-            if pattern not in {ANY, f"{ANY}/{ANY}"} and not any(fnmatchcase(name, pattern) for name in names)
+            pattern.removesuffix(f"/{ANY}")  # The user has written `ledger` for the pattern `ledger/*`.
+            for pattern in specific_patterns
+            if not any(fnmatchcase(name, pattern) for name in names)
         ]
 
     def unmatched_queues(self, queues: Collection[str]) -> list[str]:
         """Return the served or excluded patterns that match none of these queues. `*` and `@*` are never returned."""
-        patterns = dict.fromkeys(one for group in self.queue_groups for one in (*group.queues, *group.excluded))
-        return [
-            pattern
-            for pattern in patterns
-            if pattern not in {ANY, ANY_EVENT_QUEUE} and not any(_matches(pattern, queue) for queue in queues)
-        ]
+        patterns = dict.fromkeys(pattern for group in self.queue_groups for pattern in (*group.queues, *group.excluded))
+        specific_patterns = [pattern for pattern in patterns if pattern not in {ANY, ANY_EVENT_QUEUE}]
+        return [pattern for pattern in specific_patterns if not any(_matches(pattern, queue) for queue in queues)]
 
     def serves(self, queue: str) -> bool:
         """Return whether any queue group serves `queue`."""
@@ -214,9 +240,9 @@ class WorkerPlan:
     name: str
     processes: int = 1
     preload: bool = False  # whether to fork the processes after the project is imported
-    # The queue groups of each process. Their sizes differ if a total cannot be divided evenly.
+    # The queue groups of each process. They can differ: `-c 5` on two processes gives one three threads, and the other two.
     shares: tuple[tuple[QueueGroupSpec, ...], ...] = ()
-    health: tuple[str, int] | None = None  # host and port
+    health: tuple[str, int] | None = None  # the host and port of the health endpoint
     time_limit: float | None = None  # seconds after which a burst stops as it does on SIGTERM
     # True if `runworker` was started from a shell, so that rerunning this program with the same arguments starts it again.
     from_command_line: bool = False
@@ -228,6 +254,7 @@ class WorkerPlan:
             raise ValueError("--reload supports only one process: drop --processes or --reload.")
         if self.process.reload and self.preload:
             raise ValueError("--preload and --reload cannot be combined: drop --preload or --reload.")
+
         if self.time_limit is not None and not self.process.burst:
             raise ValueError(
                 "--time-limit applies only to --burst: add --burst, or recycle processes with --max-age. "
@@ -235,8 +262,9 @@ class WorkerPlan:
             )
         if self.time_limit is not None and not 0 < self.time_limit <= MAX_TIME_LIMIT:
             raise ValueError(f"--time-limit must be above 0 and at most {MAX_TIME_LIMIT} s, got {self.time_limit!r}.")
-        if not 0 < len(self.name) < 64:
-            raise ValueError(f"A worker name must have 1 to 63 characters, got {len(self.name)}.")
+
+        if not 0 < len(self.name) <= MAX_NAME_LENGTH:
+            raise ValueError(f"A worker name must have 1 to {MAX_NAME_LENGTH} characters, got {len(self.name)}.")
 
     def of_process(self, number: int) -> ProcessPlan:
         """Return the configuration of one worker process. They are numbered from 0."""
@@ -281,17 +309,22 @@ def make_plan(
     of 0 turns off that of the settings. `pool_defaults` are those of a feature that is not installed yet.
     """
     settings = get_settings()
-    if pool == "solo":  # As in Celery, it overrides -c.
-        threads, concurrency, processes = 1, None, processes or 1
+
+    # How many processes there are, and what Celery's options mean.
+    if pool == "solo":  # As in Celery, this pool runs one job at a time, and overrides -c.
+        threads = 1
+        concurrency = None
+        processes = processes or 1
     if processes is None:
         processes = 1 if reload else settings.PROCESSES
     if equal_queues is not None:
         if queues is not None:
             raise ValueError("-Q and --queues cannot be combined: use -Q to take turns, or --queues for a ranking.")
-        if not (queues := ",".join(dict.fromkeys(map(_celery_queue, _names(equal_queues))))):
-            raise ValueError("-Q must name at least one queue. Drop it to serve all queues.")
+        queues = _queue_group_from_celery_names(equal_queues)
     if concurrency is not None:
         _check_concurrency(concurrency, threads, processes, settings.QUEUES if queues is None else queues)
+
+    # What the worker serves.
     streams_only = streams is not None and queues is None and not events
     if events:
         queues = ANY_EVENT_QUEUE if queues is None else f"{queues}; {ANY_EVENT_QUEUE}"
@@ -299,31 +332,47 @@ def make_plan(
         streams = settings.STREAMS if queues is None else ""
     elif not any(_names(streams)):
         raise ValueError("--streams must name at least one consumer group. Use STREAM/GROUP, STREAM or '*'.")
+
     if health is None and settings.HEALTH_PORT is not None:
-        health = ("", settings.HEALTH_PORT)
+        health = ("", settings.HEALTH_PORT)  # The empty host listens on every address.
+
+    # A THREADS that the project has set counts as `--threads`, and so overrides the sizes that a feature asks for.
     if threads is None and concurrency is None and is_given("THREADS"):
         threads = settings.THREADS
-    # The reloader has no children, and its first process must survive a task module that cannot be imported.
-    hooks = () if reload or streams_only else features.attributes("planning", "pool_defaults")
-    wanted = next(filter(None, (hook(pool) for hook in hooks)), pool_defaults or PoolDefaults())
-    pool = pool and CELERY_POOLS.get(pool, pool)
 
-    def share(number: int) -> tuple[QueueGroupSpec, ...]:
-        total = concurrency or wanted.threads or wanted.children
-        own = max(1, len(range(number, total, processes))) if total else math.ceil(usable_cpus() / processes)
+    # Asking the features imports the project's tasks. The reloader has no children, and its first process must survive a
+    # task module that cannot be imported.
+    hooks = () if reload or streams_only else features.attributes("planning", "pool_defaults")
+    defaults = next(filter(None, (hook(pool) for hook in hooks)), pool_defaults or PoolDefaults())
+    if pool:
+        pool = CELERY_POOLS.get(pool, pool)
+
+    def queue_groups_of(process_number: int) -> tuple[QueueGroupSpec, ...]:
+        """Return the queue groups of one process, with the sizes for groups that have no count of their own."""
+        share = _share_of_process(concurrency or defaults.threads or defaults.children, process_number, processes)
+        if threads is not None:
+            group_threads = group_children = threads
+        else:
+            has_total_of_threads = concurrency or defaults.threads
+            group_threads = share if has_total_of_threads else settings.THREADS
+            group_children = share
+
         groups = parse_queues(
             settings.QUEUES if queues is None else queues,
-            threads=(own if concurrency or wanted.threads else settings.THREADS) if threads is None else threads,
-            children=own if threads is None else threads,
+            threads=group_threads,
+            children=group_children,
             excluded=excluded or "",
         )
         return tuple(replace(group, takes_turns=equal_queues is not None) for group in groups)
 
     if processes < 1:
         raise ValueError(f"A worker needs at least one process, got {processes}.")
-    shares = () if streams_only else tuple(map(share, range(processes)))
-    has_tasks = any(not name.startswith(EVENT_QUEUE) for own in shares for group in own for name in group.queues)
-    forks_tasks = has_tasks and bool(wanted.tasks)
+    shares = () if streams_only else tuple(map(queue_groups_of, range(processes)))
+
+    patterns = [pattern for groups in shares for group in groups for pattern in group.queues]
+    serves_task_queues = any(not pattern.startswith(EVENT_QUEUE) for pattern in patterns)
+    forks_tasks = serves_task_queues and bool(defaults.tasks)
+
     process = ProcessPlan(
         queue_groups=shares[0] if shares else (),
         streams=parse_streams(streams),
@@ -338,26 +387,43 @@ def make_plan(
         reload=reload,
         pool=pool or settings.POOL,
         given_pool=pool,
-        process_tasks=wanted.tasks.union(process_paths),
+        process_tasks=defaults.tasks.union(process_paths),
         starts_children=(pool or settings.POOL) == PROCESS or forks_tasks,
-        child_max_jobs=wanted.max_jobs if child_max_jobs is None else child_max_jobs or None,
-        child_max_memory=wanted.max_memory if child_max_memory is None else child_max_memory or None,
+        child_max_jobs=_child_limit(child_max_jobs, defaults.max_jobs),
+        child_max_memory=_child_limit(child_max_memory, defaults.max_memory),
         max_jobs=max_jobs,
         max_memory=max_memory,
         max_age=max_age,
         log_level=log_level,
         given_log_level=given_log_level,
     )
-    name = name or socket.gethostname()[:63]
+
+    if preload is None:
+        preload = not reload and _preloads_by_default(forks_tasks=forks_tasks)
     return WorkerPlan(
         process=process,
-        name=name,
+        name=name or socket.gethostname()[:MAX_NAME_LENGTH],
         processes=processes,
-        preload=(not reload and _preloads_by_default(forks_tasks=forks_tasks)) if preload is None else preload,
+        preload=preload,
         shares=shares,
         health=health,
         time_limit=time_limit,
     )
+
+
+def _share_of_process(total: int | None, process_number: int, processes: int) -> int:
+    """Return one process's share of `total` threads or children. Without a total, the processes share the CPUs."""
+    if not total:
+        return math.ceil(usable_cpus() / processes)
+    # Deal them out in turn: of 5, the first of two processes gets the numbers 0, 2 and 4.
+    return max(1, len(range(process_number, total, processes)))
+
+
+def _child_limit(given: int | None, default: int | None) -> int | None:
+    """Return a limit for each child, or None for no limit. An option of 0 turns the default off."""
+    if given is None:
+        return default
+    return given or None
 
 
 def _preloads_by_default(*, forks_tasks: bool) -> bool:
@@ -368,6 +434,14 @@ def _preloads_by_default(*, forks_tasks: bool) -> bool:
     return forks_tasks and settings.POOL_START_METHOD == "fork" and sys.platform == "linux"
 
 
+def _queue_group_from_celery_names(text: str) -> str:
+    """Return the `--queues` value for the names in `-Q`, each of them once."""
+    queues = dict.fromkeys(_celery_queue(name) for name in _names(text))
+    if not queues:
+        raise ValueError("-Q must name at least one queue. Drop it to serve all queues.")
+    return ",".join(queues)
+
+
 def _celery_queue(name: str) -> str:
     """Return the queue that a name in `-Q` stands for. The Celery transport escapes some characters."""
     for translate in features.attributes("planning", "queue_name"):
@@ -376,6 +450,7 @@ def _celery_queue(name: str) -> str:
 
 
 def _check_concurrency(concurrency: int, threads: int | None, processes: int, queues: str) -> None:
+    """Raise ValueError unless `-c`, which is a total for the whole worker, can be divided among its processes."""
     if threads is not None:
         raise ValueError("-c and --threads cannot be combined: -c is the total, and --threads is for each process.")
     if ":" in queues or ";" in queues:
@@ -391,37 +466,46 @@ def parse_queues(text: str, *, threads: int, children: int = 1, excluded: str = 
     `threads` and `children` apply to groups without a count. The queues in `excluded` are excluded from every group.
     """
     always_excluded = tuple(_pattern(name) for name in _names(excluded))
-    queue_groups = []
-    for part in text.split(";"):
-        if not part.strip():
-            continue
-        names, colon, number = part.partition(":")
-        queues: list[str] = []
-        exclusions = list(always_excluded)
-        for name in _names(names):
-            chosen = exclusions if name.startswith("!") else queues
-            pattern = _pattern(name.removeprefix("!"))
-            if pattern in chosen and chosen is queues:
-                raise ValueError(f"Queue {pattern!r} is listed twice in {part.strip()!r}.")
-            chosen.append(pattern)
-        if not queues:
-            raise ValueError(f"Queue group {part.strip()!r} names no queue. Use '*' for all task queues.")
-        count = _threads(number, part) if colon else None
-        queue_groups.append(
-            QueueGroupSpec(
-                queues=tuple(queues),
-                threads=threads if count is None else count,
-                children=children if count is None else count,
-                prefetches=count != 1,
-                excluded=tuple(dict.fromkeys(exclusions)),
-            )
-        )
+    queue_groups = [
+        _parse_queue_group(part, threads=threads, children=children, always_excluded=always_excluded)
+        for part in text.split(";")
+        if part.strip()
+    ]
     if not queue_groups:
         raise ValueError("Expected at least one queue name. Use '*' for all task queues.")
+
     for group in queue_groups:
-        if any(all(_covers(exclusion, pattern) for pattern in group.queues) for exclusion in group.excluded):
-            raise ValueError(f"Queue group {str(group)!r} excludes every queue that it names.")
+        for exclusion in group.excluded:
+            if all(_covers(exclusion, pattern) for pattern in group.queues):
+                raise ValueError(f"Queue group {str(group)!r} excludes every queue that it names.")
     return tuple(queue_groups)
+
+
+def _parse_queue_group(part: str, *, threads: int, children: int, always_excluded: tuple[str, ...]) -> QueueGroupSpec:
+    """Parse one part of a `--queues` value, such as `mail_*, !mail_bulk: 20`."""
+    names, colon, count_text = part.partition(":")
+
+    queues: list[str] = []
+    exclusions = list(always_excluded)
+    for name in _names(names):
+        pattern = _pattern(name.removeprefix("!"))
+        if name.startswith("!"):
+            exclusions.append(pattern)
+        elif pattern in queues:
+            raise ValueError(f"Queue {pattern!r} is listed twice in {part.strip()!r}.")
+        else:
+            queues.append(pattern)
+    if not queues:
+        raise ValueError(f"Queue group {part.strip()!r} names no queue. Use '*' for all task queues.")
+
+    count = _threads(count_text, part) if colon else None
+    return QueueGroupSpec(
+        queues=tuple(queues),
+        threads=threads if count is None else count,
+        children=children if count is None else count,
+        prefetches=count != 1,  # With ": 1", the jobs must start in their order.
+        excluded=tuple(dict.fromkeys(exclusions)),
+    )
 
 
 def parse_streams(text: str) -> tuple[str, ...]:
@@ -429,7 +513,8 @@ def parse_streams(text: str) -> tuple[str, ...]:
     patterns = []
     for name in _names(text):
         stream, slash, group = name.partition("/")
-        if not stream or (slash and not group) or "/" in group:
+        has_empty_part = not stream or (slash and not group)
+        if has_empty_part or "/" in group:
             raise ValueError(f"Invalid consumer group {name!r}: expected STREAM/GROUP, or STREAM for all its groups.")
         patterns.append(f"{stream}/{group or ANY}")
     return tuple(patterns)
@@ -437,7 +522,8 @@ def parse_streams(text: str) -> tuple[str, ...]:
 
 def parse_inboxes(text: str) -> tuple[str, ...]:
     """Parse an `--inboxes` value into names of inboxes, or raise ValueError. `*` means all, and "" none."""
-    known, names = get_config().inboxes, tuple(dict.fromkeys(_names(text)))
+    known = get_config().inboxes
+    names = tuple(dict.fromkeys(_names(text)))
     for name in names:
         if name != ANY and name not in known:
             raise ValueError(f"PGBUS['INBOXES'] has no inbox {name!r}. Configured: {', '.join(known) or 'none'}.")
@@ -445,13 +531,17 @@ def parse_inboxes(text: str) -> tuple[str, ...]:
 
 
 def _names(text: str) -> Iterator[str]:
+    """Return the items of a comma-separated list, without spaces and empty items."""
     return (name for raw in text.split(",") if (name := raw.strip()))
 
 
 def _pattern(name: str) -> str:
+    """Return `name` if it is a valid queue name or a prefix with `*`, and raise ValueError if not."""
     if ANY in name[:-1]:
         raise ValueError(f"Invalid queue pattern {name!r}: '*' is allowed only at the end.")
-    if name.removeprefix(EVENT_QUEUE) != ANY:
+
+    is_bare_wildcard = name.removeprefix(EVENT_QUEUE) == ANY  # `*` or `@*`
+    if not is_bare_wildcard:
         plain = check_name(name.removeprefix(EVENT_QUEUE).removesuffix(ANY))
         if plain.startswith(EVENT_QUEUE):
             raise ValueError(f"Invalid queue name {name!r}: it begins with more than one {EVENT_QUEUE}.")
@@ -466,15 +556,18 @@ def _threads(number: str, part: str) -> int:
 
 
 def _matches(pattern: str, queue: str) -> bool:
-    if pattern == ANY:
+    if pattern == ANY:  # A bare `*` stands for the task queues only.
         return not queue.startswith(EVENT_QUEUE)
-    return queue.startswith(pattern[:-1]) if pattern.endswith(ANY) else queue == pattern
+    if pattern.endswith(ANY):
+        return queue.startswith(pattern.removesuffix(ANY))
+    return queue == pattern
 
 
 def _covers(exclusion: str, pattern: str) -> bool:
     """Return whether `exclusion` matches every queue that `pattern` matches."""
-    if pattern.endswith(ANY):
-        if exclusion == ANY:
-            return not pattern.startswith(EVENT_QUEUE)
-        return exclusion.endswith(ANY) and pattern[:-1].startswith(exclusion[:-1])
-    return _matches(exclusion, pattern)
+    if not pattern.endswith(ANY):  # The pattern is one queue's name.
+        return _matches(exclusion, pattern)
+    if exclusion == ANY:  # A bare `*` stands for the task queues only.
+        return not pattern.startswith(EVENT_QUEUE)
+    # Only a shorter or equal prefix covers a prefix: `mail*` covers `mail_bulk*`.
+    return exclusion.endswith(ANY) and pattern.removesuffix(ANY).startswith(exclusion.removesuffix(ANY))

@@ -25,10 +25,14 @@ class ConnectionBudget:
 
     @property
     def groups(self) -> int:
-        """Return how many groups have a handler thread. Routed groups have none; those unknown to this code count."""
-        routed = [one.name for one in consumers.values() if one.route_to is not None]
-        # A name may contain commas, but has exactly one slash.
-        return self.streams.count("/") - sum(f", {name}, " in f", {self.streams}, " for name in routed)
+        """Return how many consumer groups have a handler thread. A group that this code does not declare is counted."""
+        # `streams` looks like "ledger/totals, orders/mail". A name may contain commas, but has exactly one slash.
+        all_groups = self.streams.count("/")
+
+        # A routed group turns its entries into jobs, and so needs no thread of its own.
+        routed_names = [consumer.name for consumer in consumers.values() if consumer.route_to is not None]
+        routed_groups = sum(f", {name}, " in f", {self.streams}, " for name in routed_names)
+        return all_groups - routed_groups
 
     @property
     def for_handlers(self) -> int:
@@ -38,6 +42,7 @@ class ConnectionBudget:
     @property
     def total(self) -> int:
         """Return all connections, including the worker's own."""
+        # Schedules, inboxes and streams each have a background thread with one connection.
         optional_loops = sum([self.has_schedules, self.has_inboxes, bool(self.streams)])
         return EXTRA_CONNECTIONS_PER_WORKER + optional_loops + self.for_handlers
 
@@ -48,5 +53,5 @@ def default_streams() -> str:
         patterns = parse_streams(get_settings().STREAMS)
     except ValueError:  # `runworker` reports it.
         return ""
-    names = [one.name for one in consumers.values()]
+    names = [consumer.name for consumer in consumers.values()]
     return ", ".join(name for name in names if any(fnmatchcase(name, pattern) for pattern in patterns))

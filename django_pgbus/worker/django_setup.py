@@ -8,6 +8,8 @@ A spawned process imports the settings module again, which misses three things:
 - The arguments of `settings.configure()` in any other program. The supervisor sends them to the process.
 - Changes made by a test runner. The supervisor always sends its database names, so that both processes use the same
   databases. In a test, it also sends the overridden settings.
+
+The supervisor collects all this in a `Project` with `describe()`, and the worker process applies it with `set_up()`.
 """
 
 from __future__ import annotations
@@ -35,6 +37,7 @@ MEMORY_MAIL: Final = "django.core.mail.backends.locmem.EmailBackend"
 # them from the settings, because credentials may have been rotated.
 ADDRESS: Final = ("HOST", "PORT", "USER", "PASSWORD")
 
+# True while `set_up()` reruns the entry point: `manage.py`, or whichever script or module has started `runworker`.
 _running_entry_point = False
 
 
@@ -44,11 +47,11 @@ class Project:
 
     script: str | None = None  # path of the script that started the worker, usually manage.py
     module: str | None = None  # name of the module instead, if the worker was started with `python -m`
-    databases: dict[str, dict[str, Any]] = field(default_factory=dict, repr=False)
+    databases: dict[str, dict[str, Any]] = field(default_factory=dict, repr=False)  # parts of DATABASES, by alias
     forbidden: tuple[str, ...] = ()  # database aliases that the process must not connect to
     # Each setting is pickled separately, because unpickling a value may import code that needs the settings.
-    configured: dict[str, bytes] = field(default_factory=dict, repr=False)
-    overridden: dict[str, bytes] = field(default_factory=dict, repr=False)
+    configured: dict[str, bytes] = field(default_factory=dict, repr=False)  # from `settings.configure()`
+    overridden: dict[str, bytes] = field(default_factory=dict, repr=False)  # from `override_settings()`
 
 
 class _EntryPointReached(BaseException):
@@ -57,52 +60,68 @@ class _EntryPointReached(BaseException):
 
 def describe(*, from_command_line: bool) -> Project:
     """Collect this process's configuration for its worker processes. May raise ImproperlyConfigured."""
-    in_test = under_test.is_test_run()
-    if in_test:
+    # A test either starts the worker in its own process, or runs `runworker` as a subprocess.
+    is_test_process = under_test.is_test_run()
+    if is_test_process:
         under_test.check_test_can_start_worker()
-    for_test = under_test.adopt_test_databases() or in_test
-    script, module = _entry_point() if from_command_line and not in_test else (None, None)
-    configured, overridden = _set_in_code()
-    keys = ("NAME", *ADDRESS) if for_test else ("NAME",)
+    is_subprocess_of_test = under_test.adopt_test_databases()
+    for_test = is_subprocess_of_test or is_test_process
+
+    # Rerunning a test runner, or a program that has used `call_command()`, would do more than load the settings.
+    can_rerun_entry_point = from_command_line and not is_test_process
+    script, module = _entry_point() if can_rerun_entry_point else (None, None)
+
+    configured, overridden = _settings_set_in_code()
+    database_keys = ("NAME", *ADDRESS) if for_test else ("NAME",)
     return Project(
         script=script,
         module=module,
-        databases={alias: {key: connections[alias].settings_dict[key] for key in keys} for alias in connections},
+        databases={
+            alias: {key: connections[alias].settings_dict[key] for key in database_keys} for alias in connections
+        },
         forbidden=tuple(under_test.real_aliases()) if for_test else (),
-        configured={} if script or module else _pickled(configured),
+        configured={} if script or module else _pickled(configured),  # The entry point configures them again.
         overridden=_pickled({**_test_mail(), **overridden}) if for_test else {},
     )
 
 
 def _entry_point() -> tuple[str | None, str | None]:
+    """Return the path of the script and the name of the module that this process runs. At most one of them is set."""
     main = sys.modules["__main__"]
-    if spec := getattr(main, "__spec__", None):
+    if spec := getattr(main, "__spec__", None):  # started with `python -m`
         return None, spec.name
     return getattr(main, "__file__", None), None
 
 
-def _set_in_code() -> tuple[dict[str, Any], dict[str, Any]]:
+def _settings_set_in_code() -> tuple[dict[str, Any], dict[str, Any]]:
     """Return the settings from `settings.configure()`, and those from `override_settings()`."""
+    # Each of these calls puts a `UserSettingsHolder` around the settings. Collect the layers from the outside in.
     layers: list[Any] = [vars(settings)["_wrapped"]]
     while isinstance(layers[-1], UserSettingsHolder):
         layers.append(layers[-1].default_settings)
     base = layers.pop()
+
+    # Without a settings module, the base is the `default_settings` of `configure()`, and the next layer its arguments.
     configured = {}
     if not getattr(base, "SETTINGS_MODULE", None):
         defaults = {} if base is global_settings else {name: getattr(base, name) for name in dir(base)}
         configured = {**defaults, **vars(layers.pop())}
+
+    # The remaining layers are overrides, of which the outermost wins.
     overridden = {name: value for layer in reversed(layers) for name, value in vars(layer).items()}
     return configured, overridden
 
 
 def _test_mail() -> dict[str, Any]:
     """Return the settings that Django's test runner uses to stop emails from being sent."""
-    if django.VERSION >= (6, 1) and (mailers := getattr(settings, "MAILERS", None)) is not None:
+    mailers = getattr(settings, "MAILERS", None) if django.VERSION >= (6, 1) else None
+    if mailers is not None:
         return {"MAILERS": {alias: {"BACKEND": MEMORY_MAIL} for alias in mailers}}
     return {"EMAIL_BACKEND": MEMORY_MAIL}
 
 
 def _pickled(values: dict[str, Any]) -> dict[str, bytes]:
+    """Pickle each setting in `values`, and leave out the names that are not in upper case and so are no settings."""
     pickled = {}
     for name in filter(str.isupper, values):
         try:
@@ -120,30 +139,44 @@ def set_up(project: Project | None) -> None:
     project = project or Project()
     if not settings.configured:
         _load_settings(project)
+
     for name, pickled in project.overridden.items():
         value = pickle.loads(pickled)  # noqa: S301  (from our own supervisor)
         setattr(settings, name, value)
         setting_changed.send(set_up, setting=name, value=value, enter=True)
+
     for alias, values in project.databases.items():
-        entry = settings.DATABASES.get(alias)
-        if entry is not None and any(entry.get(key, "") != value for key, value in values.items()):
-            entry.update(values)
-            for connection in connections.all(initialized_only=True):  # manage.py may already have connected.
-                connection.close()
-                if hasattr(connection, "close_pool"):
-                    connection.close_pool()
+        _use_supervisors_database(alias, values)
     under_test.forbid(project.forbidden)
-    if not apps.ready:
+
+    if not apps.ready:  # A rerun of `manage.py` has set Django up already.
         django.setup()
 
 
+def _use_supervisors_database(alias: str, values: dict[str, Any]) -> None:
+    """Update an entry of DATABASES with the supervisor's values, if a test runner has changed them there."""
+    entry = settings.DATABASES.get(alias)
+    if entry is None or all(entry.get(key, "") == value for key, value in values.items()):
+        return
+    entry.update(values)
+
+    # `manage.py` may already have connected to the database that the settings named before.
+    for connection in connections.all(initialized_only=True):
+        connection.close()
+        if hasattr(connection, "close_pool"):
+            connection.close_pool()
+
+
 def _load_settings(project: Project) -> None:
+    """Load the settings from the supervisor's values, else from the settings module, else by rerunning `manage.py`."""
     if project.configured:
         settings.configure(**{name: pickle.loads(value) for name, value in project.configured.items()})  # noqa: S301
         return
+
     try:
-        settings.INSTALLED_APPS  # noqa: B018
+        settings.INSTALLED_APPS  # noqa: B018  (reading any setting imports the settings module)
     except Exception:
+        # The module may need something that only `manage.py` does, such as reading a `.env` file.
         if not _run_entry_point(project):
             raise
 
@@ -157,7 +190,7 @@ def _run_entry_point(project: Project) -> bool:
             runpy.run_module(project.module, run_name="__main__", alter_sys=True)
         elif project.script:
             runpy.run_path(project.script, run_name="__main__")
-    except _EntryPointReached:
+    except _EntryPointReached:  # `runworker` has called `leave_entry_point()`.
         return True
     except SystemExit:  # Django exits if the settings fail to load. The caller re-raises the original error.
         return False

@@ -27,30 +27,41 @@ MAX_ROWS: Final = 10_000  # read from each table to learn which queues are in us
 
 
 def announce_code() -> None:
-    """Send the `code_loaded` signal."""
+    """Send the `code_loaded` signal, with a one-line description of each task, handler and schedule."""
     tasks = {path: f"queue {queue}" for path, queue in _task_queues().items()}
-    for describe in features.attributes("inventory", "tasks"):
-        tasks |= describe()
-    of_events = {
-        one.stored_name: f"topics {', '.join(one.patterns) or 'none'}; queue {one.queue}" for one in handlers.values()
+    for describe_tasks in features.attributes("inventory", "tasks"):  # Celery's tasks, for example
+        tasks |= describe_tasks()
+
+    event_handlers = {
+        handler.stored_name: f"topics {', '.join(handler.patterns) or 'none'}; queue {handler.queue}"
+        for handler in handlers.values()
     }
-    of_streams = {one.name: f"stream handler {one.path}" for one in consumers.values()}
-    schedules = {one.name: f"{one.timing}; task {one.target.path}" for one in registry.definitions()}
-    signals.code_loaded.send_robust(sender=None, tasks=tasks, handlers=of_events | of_streams, schedules=schedules)
+    stream_handlers = {consumer.name: f"stream handler {consumer.path}" for consumer in consumers.values()}
+    schedules = {
+        schedule.name: f"{schedule.timing}; task {schedule.target.path}" for schedule in registry.definitions()
+    }
+
+    signals.code_loaded.send_robust(
+        sender=None, tasks=tasks, handlers=event_handlers | stream_handlers, schedules=schedules
+    )
 
 
 def report_unused_queues(plan: ProcessPlan) -> None:
     """Send `queue_unused` for each name or prefix in `--queues` that neither the code nor the database knows."""
-    if not plan.unmatched_queues(()):  # It has only `*` and `@*`.
+    has_only_wildcards = not plan.unmatched_queues(())
+    if has_only_wildcards:
         return
+
+    # Ask the database only about names that the code does not explain. Its queues may be chosen at run time.
     used = _queues_in_code()
     if not plan.unmatched_queues(used):
         return
     try:
         used.update(stats.names(MAX_ROWS))
-        used.update(row.queue for row in sql.AWAITED_QUEUES.rows(most=MAX_ROWS))
+        used.update(row.queue for row in sql.AWAITED_QUEUES.rows(max_rows=MAX_ROWS))
     except DatabaseError:  # The warning could be wrong, and the worker's threads report an outage themselves.
         return
+
     for pattern in plan.unmatched_queues(used):
         signals.queue_unused.send_robust(sender=None, queue=pattern, nearest=_nearest(pattern, used))
 
@@ -60,7 +71,9 @@ def _task_queues() -> dict[str, str]:
     queues = {}
     for path, module in list(task_modules.items()):
         # A module whose import failed halfway has registered tasks too. Looking them up would run it again.
-        if module not in sys.modules or module.startswith("django_pgbus."):
+        if module not in sys.modules:
+            continue
+        if module.startswith("django_pgbus."):  # The operator did not write these.
             continue
         if (task := task_at(path)) is not None:
             queues[path] = task.queue_name
@@ -70,20 +83,24 @@ def _task_queues() -> dict[str, str]:
 def _queues_in_code() -> set[str]:
     """Return the queues that the code and the settings name."""
     queues = set(_task_queues().values())
-    queues.update(one.queue for one in list(handlers.values()))
-    queues.update(one.target.queue for one in registry.definitions() if one.target.queue)
+    queues.update(handler.queue for handler in list(handlers.values()))
+    queues.update(schedule.target.queue for schedule in registry.definitions() if schedule.target.queue)
+
+    # A routed consumer group turns entries into jobs. If a function chooses their queue, only the fallback is known.
     for consumer in list(consumers.values()):
         if consumer.route_to is not None:
             queues.add(consumer.route_to if isinstance(consumer.route_to, str) else FALLBACK_QUEUE)
+
     for backend in task_backends.all():
         if isinstance(backend, PgbusBackend):
             queues.update(backend.queues)
-    for named in features.attributes("inventory", "queues"):
-        queues.update(named())
+    for queues_of_feature in features.attributes("inventory", "queues"):
+        queues.update(queues_of_feature())
     return queues
 
 
 def _nearest(pattern: str, queues: Collection[str]) -> str | None:
+    """Return the queue whose name is most like `pattern`, to suggest it in case of a typing error."""
     by_folded_name = {queue.casefold(): queue for queue in sorted(queues)}
     matches = get_close_matches(pattern.removesuffix(ANY_QUEUE).casefold(), by_folded_name, n=1, cutoff=0)
     return by_folded_name[matches[0]] if matches else None

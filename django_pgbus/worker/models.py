@@ -25,6 +25,7 @@ class Worker(models.Model):
     capacity = models.IntegerField(_("threads"))
     running = models.IntegerField(_("running jobs"), db_default=0)
     superseded = models.IntegerField(_("superseded runs"), db_default=0)
+    # Such as "running" or "draining". A running worker that lacks a resource stores a `Shortage` instead.
     state = models.CharField(_("state"), max_length=20)
     listening = models.BooleanField(_("receives notifications"), null=True)
     lease = models.DurationField(_("lease duration"))
@@ -45,8 +46,8 @@ class Election(models.Model):
     """The elected leader for a duty that only one process may perform. The `office` field names the duty."""
 
     office = models.CharField(max_length=50, primary_key=True)
-    worker = models.UUIDField()
-    until = models.DateTimeField()
+    worker = models.UUIDField()  # the leader's id
+    until = models.DateTimeField()  # the end of its term, which it keeps extending
 
     class Meta:
         db_table = "pgbus_election"

@@ -7,6 +7,8 @@ import, and it exits if `django.setup()` fails in any command but `runserver`.
 
 In the child, Django's autoreloader watches all other files, such as libraries and templates. It owns the main thread and
 the signal handlers, so the worker runs in another thread, without a supervisor or a health endpoint.
+
+In this module, *the child* always means that second process. It has nothing to do with the process pool.
 """
 
 from __future__ import annotations
@@ -43,9 +45,10 @@ from django_pgbus.worker.supervisor.worker_process import MAIN
 
 WORKER_VARIABLE: Final = "PGBUS_RELOADED_WORKER"  # the child's worker id
 RELOAD_CODE: Final = 3  # the exit code with which Django's autoreloader asks for a restart
-WATCH_SECONDS: Final = 0.5
+WATCH_SECONDS: Final = 0.5  # the time between two searches for changed files
 DRAIN_SECONDS: Final = 2.0  # how long running jobs may take to finish before a restart
 CANCEL_SECONDS: Final = 1.0  # how long async jobs then have to react to their cancellation
+# How long the first process waits for a stopping child: its two waits above, and the time to flush its output.
 KILL_AFTER_SECONDS: Final = DRAIN_SECONDS + CANCEL_SECONDS + 2.0
 
 
@@ -58,10 +61,13 @@ def work(plan: WorkerPlan) -> int:
     """Run the worker until it is stopped, and return the exit code."""
     if is_child():
         return _work_as_child(plan, uuid.UUID(os.environ[WORKER_VARIABLE]))
+
     with contextlib.closing(ShutdownRequests()) as shutdown:
         shutdown.install()
-        while shutdown.level == ShutdownStage.RUN and _run_child(shutdown):
-            pass
+        while shutdown.level == ShutdownStage.RUN:
+            needs_restart = _run_child(shutdown)
+            if not needs_restart:
+                break
     return 0
 
 
@@ -70,19 +76,22 @@ def source_files() -> dict[Path, int]:
     libraries = [Path(path).resolve() for path in (sysconfig.get_path("stdlib"), *site.getsitepackages())]
     libraries.append(Path(site.getusersitepackages()).resolve())
 
-    def own(paths: list[str]) -> set[Path]:
+    def outside_libraries(paths: list[str]) -> set[Path]:
         resolved = {Path(path).resolve() for path in paths}
         return {path for path in resolved if not any(map(path.is_relative_to, libraries))}
 
     # Search only packages and apps, because a project's folder can also hold uploads or a virtual environment.
-    roots = own(sys.path)
+    roots = outside_libraries(sys.path)
     packages = {file.parent for root in roots for file in root.glob("*/__init__.py")}
-    packages |= own([config.path for config in apps.get_app_configs()])
+    packages |= outside_libraries([config.path for config in apps.get_app_configs()])
     files = {file for root in roots for file in root.glob("*.py")}
+
     for package in packages:
         for folder, subfolders, names in os.walk(package):
+            # Do not descend into folders that cannot be imported, or that are large and hold no code of the project.
             subfolders[:] = [name for name in subfolders if name.isidentifier() and name != "node_modules"]
             files.update(Path(folder, name) for name in names if name.endswith(".py"))
+
     times = {}
     for file in files:
         with contextlib.suppress(OSError):  # An editor's lock file can be a broken link.
@@ -95,30 +104,38 @@ def source_files() -> dict[Path, int]:
 
 def _run_child(shutdown: ShutdownRequests) -> bool:
     """Run one child, and return whether to start another. If the child fails, wait for a change first."""
-    before, worker = source_files(), uuid.uuid4()  # Read the times first, to notice a change while the child starts.
-    environment = {**os.environ, autoreload.DJANGO_AUTORELOAD_ENV: "true", WORKER_VARIABLE: str(worker)}
+    times_at_start = source_files()  # Read them first, to notice a change while the child starts.
+    worker_id = uuid.uuid4()
+    environment = {**os.environ, autoreload.DJANGO_AUTORELOAD_ENV: "true", WORKER_VARIABLE: str(worker_id)}
     child = subprocess.Popen(autoreload.get_child_arguments(), env=environment, close_fds=False)
+
     try:
-        while (code := child.poll()) is None:
-            if _wait_for_change(before, shutdown):
+        while (exit_code := child.poll()) is None:
+            if _wait_for_change(times_at_start, shutdown):
                 return True
     finally:
         _stop(child)
-        _requeue(worker)
-    if code not in {0, RELOAD_CODE} and shutdown.level == ShutdownStage.RUN:
-        sys.stderr.write(f"The worker exited with code {code}. It restarts when you save a Python file.\n")
-        while not _wait_for_change(before, shutdown):
+        _requeue(worker_id)
+
+    # The child has exited by itself. After a syntax error, for example, a restart is useless until a file is saved.
+    has_failed = exit_code not in {0, RELOAD_CODE}
+    if has_failed and shutdown.level == ShutdownStage.RUN:
+        sys.stderr.write(f"The worker exited with code {exit_code}. It restarts when you save a Python file.\n")
+        while not _wait_for_change(times_at_start, shutdown):
             pass
-    return code != 0
+    return exit_code != 0  # 0 means that the child was told to stop.
 
 
-def _wait_for_change(before: dict[Path, int], shutdown: ShutdownRequests) -> bool:
+def _wait_for_change(times_at_start: dict[Path, int], shutdown: ShutdownRequests) -> bool:
     """Wait briefly, and return whether a source file has changed or a stop was requested."""
     if shutdown.wait(WATCH_SECONDS) > ShutdownStage.RUN:
         return True
-    if changed := before.items() ^ source_files().items():
-        sys.stderr.write(f"{min(changed)[0]} changed, reloading.\n")
-    return bool(changed)
+
+    differences = times_at_start.items() ^ source_files().items()  # files that were added, removed or saved
+    if differences:
+        changed_file, _ = min(differences)
+        sys.stderr.write(f"{changed_file} changed, reloading.\n")
+    return bool(differences)
 
 
 def _stop(child: subprocess.Popen[bytes]) -> None:
@@ -135,6 +152,7 @@ def _requeue(worker: uuid.UUID) -> None:
     """Requeue the jobs of a child that has exited, without counting an attempt."""
     repairs = DatabaseRepairs()
     try:
+        # This process does not know which jobs the child held, so the repair finds them by the worker's id.
         Repair(ending=ExitReason.STOPPED, worker=worker, held=[]).make(repairs)
     except Error as error:  # No job is lost: the leases will expire.
         if sqlstate(error) not in UNDEFINED_OBJECT:  # Before `migrate`, there are no jobs to requeue.
@@ -148,39 +166,46 @@ def _requeue(worker: uuid.UUID) -> None:
 
 def _work_as_child(plan: WorkerPlan, worker: uuid.UUID) -> int:
     """Run the worker under Django's autoreloader, which raises SystemExit on a change or SIGTERM and returns on Ctrl-C."""
-    parent, watched_by_parent = os.getppid(), source_files()
-    serving: list[threading.Thread] = []
+    parent_pid = os.getppid()
+    watched_by_parent = source_files()
+    worker_threads: list[threading.Thread] = []  # Django starts the one thread, which adds itself here.
 
-    def ignore(*, file_path: Path, **kwargs: Any) -> bool:
+    def leave_to_parent(*, file_path: Path, **kwargs: Any) -> bool:
+        """Tell Django's autoreloader not to restart for a file whose change the first process notices too."""
         return file_path in watched_by_parent
 
-    def serve() -> None:
-        serving.append(threading.current_thread())
-        threading.Thread(target=_stop_with, args=[parent], name="pgbus-orphan-watch", daemon=True).start()
+    def run_worker() -> None:
+        worker_threads.append(threading.current_thread())
+        threading.Thread(target=_stop_with, args=[parent_pid], name="pgbus-orphan-watch", daemon=True).start()
+
         shutdown = shutdown_requests()
-        with contextlib.suppress(Error):  # The worker's threads report it, and keep trying.
+        with contextlib.suppress(Error):  # The worker's threads report a database error, and keep trying.
             wait_for_migrations(shutdown, seconds=math.inf)
         if shutdown.level == ShutdownStage.RUN:
+            # `MAIN` is the main function of a worker process. The two Nones say that there is no supervisor.
             code = import_string(MAIN)(plan.process, worker, None, None, plan.name)
             if code == THREAD_FAILED:  # Django's autoreloader would keep the process alive without a worker.
                 console.exit_now(code)
 
     console.write_whole_lines()
     console.announce_start(plan)
-    autoreload.file_changed.connect(ignore)
+    autoreload.file_changed.connect(leave_to_parent)
     # A terminal sends SIGHUP to both processes. This one waits for the parent's SIGTERM, for which Django has a handler.
     if signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:
         signal.signal(signal.SIGHUP, lambda number, frame: None)
+
     code = 0
     try:
-        autoreload.run_with_reloader(serve)
+        autoreload.run_with_reloader(run_worker)
     except SystemExit as request:
         code = RELOAD_CODE if request.code == RELOAD_CODE else 0
-    for number in STOP_SIGNALS:  # After Ctrl-C, the parent sends SIGTERM too.
+
+    for number in STOP_SIGNALS:  # After Ctrl-C, the parent sends SIGTERM too, which must not cut the drain short.
         signal.signal(number, signal.SIG_IGN)
     console.discard_hung_up_output()
+
     # Stop the worker before the interpreter shuts down, because no thread can be started after that.
-    for thread in serving:
+    for thread in worker_threads:
         shutdown_requests().ask(ShutdownStage.DRAIN)
         thread.join(DRAIN_SECONDS)
         if thread.is_alive():
