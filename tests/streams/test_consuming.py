@@ -1193,7 +1193,11 @@ def test_a_burst_runs_jobs_that_it_routed_after_its_last_poll(monkeypatch):
     with a_worker("@mail", streams=("*",), burst=True, poll=60.0) as worker:
         consumer = worker.process._consumer
         until(
-            lambda: worker.process._listener.is_receiving is not None and not consumer._finder.unread and consumer.idle
+            lambda: (
+                worker.process._listener.is_receiving is not None
+                and not consumer._finder.unread_notifications
+                and consumer.idle
+            )
         )
         line_was_empty.set()
         until(lambda: worker.process._stream_loop.catch_up() or worker.code is not None)

@@ -1,4 +1,10 @@
-"""Find out which of this process's jobs were cancelled, sooner than the next heartbeat would."""
+"""
+Find out which of this process's jobs were cancelled, sooner than the next heartbeat would.
+
+A cancel request is stored in the database, and a notification says that there is one. Notifications can be lost and do not
+pass through a transaction pooler, so this module also polls for requests while the process holds jobs. A *forced* request
+(`force=True`) also interrupts the job's code. The consumer calls `check_if_due()` in every round, on its own connection.
+"""
 
 from __future__ import annotations
 
@@ -10,54 +16,66 @@ from django_pgbus.queues import operation_sql
 from django_pgbus.queues.leases import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 
-# The interval for polling the database for cancel requests. Notifications alone are not enough, because they can be lost
-# and do not pass through a transaction pooler. A request goes unnoticed for at most POLL_SECONDS + MIN_AGE_SECONDS.
+# The interval between polls for cancel requests. A request goes unnoticed for at most POLL_SECONDS + MIN_AGE_SECONDS.
 POLL_SECONDS: Final = 0.6
-# Do not poll for cancel requests for a job that was claimed less than this long ago. Short jobs then cost no extra query.
+# Do not poll for a job that was claimed less than this long ago. Short jobs then cost no extra query.
 MIN_AGE_SECONDS: Final = 0.2
 
 
 class Cancellations:
-    """Reads the cancel requests for this process's jobs. It runs in the thread that claims jobs, on its connection."""
+    """Reads the cancel requests for the jobs that this process holds."""
 
     def __init__(
         self, held: HeldDeliveries, on_cancelled: Callable[[Delivery], None], on_forced: Callable[[Delivery], None]
     ) -> None:
+        """`on_cancelled` is called once for each cancelled job. If the request is forced, `on_forced` is called too."""
         self._held = held
         self._on_cancelled = on_cancelled
         self._on_forced = on_forced
-        self._next_poll = 0.0
-        self.notified = False  # Any thread may set this to have all claimed jobs checked for cancel requests.
+        self._next_poll_at = 0.0  # a monotonic time
+        self.notified = False  # Any thread may set this to have all held jobs checked in the next round.
 
     def seconds_until_due(self) -> float:
-        """Return the seconds until the next check for cancel requests, or infinity if this process holds no job."""
-        return max(0.0, self._next_poll - time.monotonic()) if self._held else float("inf")
+        """Return the seconds until the next poll for cancel requests, or infinity if this process holds no job."""
+        if not self._held:
+            return float("inf")
+        return max(0.0, self._next_poll_at - time.monotonic())
 
     def check_if_due(self) -> None:
-        """Read the cancel requests if a notification arrived or a poll is due, and pass on each new request once."""
+        """Read the cancel requests if a notification has arrived or a poll is due, and pass on each new request once."""
         now = time.monotonic()
-        if not self.notified and now < self._next_poll:
+        if not self.notified and now < self._next_poll_at:
             return
+
+        # A notification does not say which job was cancelled, so check them all. A poll skips the youngest jobs, so that
+        # short jobs cost no extra query.
         claimed_before = float("inf") if self.notified else now - MIN_AGE_SECONDS
         self.notified = False
-        self._next_poll = now + POLL_SECONDS
-        # `job.discard` records a cancel request, and `job.interrupt` a forced one. Keep checking a cancelled job, because a
-        # forced request may follow.
-        # `job.token` identifies one claim of a job: (id, delivery number, claim time).
-        jobs = {
-            job.token: job
-            for job in self._held.all()
-            if job.held_since < claimed_before and not (job.ended or job.interrupt)
+        self._next_poll_at = now + POLL_SECONDS
+
+        # A job's `token` identifies one claim of it: (id, delivery number, claim time).
+        jobs_by_claim = {
+            job.token: job for job in self._held.all() if job.held_since < claimed_before and _may_need_stopping(job)
         }
-        if not jobs:
+        if not jobs_by_claim:
             return
-        for request in operation_sql.DISCARD_REQUESTS.rows(ids=[job.id for job in jobs.values()]):
-            job = jobs.get((request.id, request.delivery, request.claimed_at))
+
+        for request in operation_sql.DISCARD_REQUESTS.rows(ids=[job.id for job in jobs_by_claim.values()]):
+            job = jobs_by_claim.get((request.id, request.delivery, request.claimed_at))
             if job is None:
                 continue  # The job has been claimed again since, and the cancel request is for that run.
-            if not job.discard:
+            if not job.discard:  # This flag means that this process knows of the cancellation.
                 job.discard = True
                 self._on_cancelled(job)
-            if request.interrupt_requested:
+            if request.interrupt_requested:  # The request is forced.
                 job.interrupt = True
                 self._on_forced(job)
+
+
+def _may_need_stopping(job: Delivery) -> bool:
+    """
+    Return whether a cancel request could still change anything for this job.
+
+    That is so even if the job is already cancelled, because a forced request may follow. `interrupt` records that one has.
+    """
+    return not job.ended and not job.interrupt

@@ -1,4 +1,16 @@
-"""Track when the next delayed job of each queue is due."""
+"""
+Track when the next delayed job of each queue is due, so that the consumer can sleep until then.
+
+A delayed job waits in its own table until a worker moves it to its queue. The consumer learns the due times from polls,
+from notifications and from its own retries, and keeps only the earliest of each queue. After a move it must therefore read
+that queue's next one from the database.
+
+Normally all processes know a due time, and each lets the idle processes ahead of it move the job. A queue is *unannounced*
+while the others may not know of its due jobs, for example because this process has delayed one since their last poll.
+This process then moves the jobs at once.
+
+Only the consumer's thread uses this module. All times are monotonic, and infinity means never.
+"""
 
 from __future__ import annotations
 
@@ -9,62 +21,65 @@ from django_pgbus.worker.sql import NEXT_DUE
 
 
 class DueTimes:
-    """The monotonic time at which each queue's next delayed job is due, as far as this process knows."""
+    """The time at which each queue's next delayed job is due, as far as this process knows."""
 
     def __init__(self) -> None:
-        self._due_at: dict[str, float] = {}
-        self.soonest = float("inf")
+        self._due_at: dict[str, float] = {}  # by queue
+        self.soonest = float("inf")  # the earliest time in `_due_at`
         self._queues_to_read: set[str] = set()  # the queues whose due times must be read from the database
         self.read_at = float("inf")  # when to read them
-        # {queue: the time until which other processes may not know of its due jobs}.
-        self._unannounced_until: dict[str, float] = {}
+        self._unannounced_until: dict[str, float] = {}  # by queue; the first poll after that time removes the entry
 
     def add(self, queue: str, seconds: float) -> None:
-        """Record that a job is due in `seconds`."""
-        at = time.monotonic() + seconds
-        self._due_at[queue] = min(at, self._due_at.get(queue, at))
-        self.soonest = min(at, self.soonest)
+        """Record that a job of this queue is due in `seconds`, unless an earlier one is known."""
+        due_at = time.monotonic() + seconds
+        self._due_at[queue] = min(due_at, self._due_at.get(queue, due_at))
+        self.soonest = min(due_at, self.soonest)
 
     def replace(self, due_in: dict[str, float]) -> None:
         """Replace all due times with the result of a poll: {queue: seconds until its next delayed job is due}."""
         now = time.monotonic()
         self._due_at = {queue: now + seconds for queue, seconds in due_in.items()}
         self.soonest = min(self._due_at.values(), default=float("inf"))
+
+        # Once its time has passed, a queue stops being unannounced, because the other processes have polled too.
         self._unannounced_until = {queue: until for queue, until in self._unannounced_until.items() if until > now}
 
     def mark_unannounced(self, queue: str, seconds: float) -> None:
-        """
-        Record that other processes may not know of a queue's due jobs, until the first poll after `seconds` have passed.
-
-        Normally a process lets the idle processes ahead of it move a due job. They cannot if they do not know of the job,
-        for example because this process has delayed it since their last poll.
-        """
-        self._unannounced_until[queue] = max(time.monotonic() + seconds, self._unannounced_until.get(queue, 0.0))
+        """Record that other processes may not know of a queue's due jobs, until the first poll after `seconds`."""
+        until = time.monotonic() + seconds
+        self._unannounced_until[queue] = max(until, self._unannounced_until.get(queue, 0.0))
 
     def is_unannounced(self, queue: str) -> bool:
         """Return whether this process must move a queue's due jobs at once, because other processes may not know of them."""
         return queue in self._unannounced_until
 
     def schedule_read(self, queues: Iterable[str], seconds: float) -> None:
-        """Have `take()` read these queues' next due times from the database, in `seconds` at the latest."""
+        """Have `take_due()` read these queues' next due times from the database, in `seconds` at the latest."""
         self._queues_to_read.update(queues)
         self.read_at = min(self.read_at, time.monotonic() + seconds)
 
-    def _read(self) -> None:
+    def _read_from_database(self) -> None:
         """Read the due times that `schedule_read()` has asked for."""
         queues = sorted(self._queues_to_read)
         self._queues_to_read = set()
         self.read_at = float("inf")
+
         for queue, seconds in NEXT_DUE.tuples(queues=queues):
             self.add(queue, seconds)
 
-    def take(self) -> dict[str, float]:
-        """Remove and return {queue: due time} for the queues that have a due job."""
-        if time.monotonic() >= self.read_at:
-            self._read()
-        if (now := time.monotonic()) < self.soonest:
+    def take_due(self) -> dict[str, float]:
+        """Remove and return {queue: due time} for the queues that have a due job. The caller must see to its move."""
+        if (
+            time.monotonic() >= self.read_at
+        ):  # Jobs were moved a moment ago, and their queues' next due times are unknown.
+            self._read_from_database()
+
+        now = time.monotonic()
+        if now < self.soonest:
             return {}
-        due = {queue: at for queue, at in self._due_at.items() if at <= now}
+
+        due = {queue: due_at for queue, due_at in self._due_at.items() if due_at <= now}
         for queue in due:
             del self._due_at[queue]
         self.soonest = min(self._due_at.values(), default=float("inf"))

@@ -1,13 +1,15 @@
 """
 Decide how often a worker claims after a notification.
 
-A producer marks its notification as *calm* if it will announce its next job too. One claim is then enough. After any other
-(*busy*) notification, the producer skips its next ones. The worker therefore keeps claiming for a short period, the
-*fast-poll window*. `queues/wake.py` has the producer's side.
+A producer marks its notification as *calm* if it will announce its next job too. One claim is then enough, and
+`NotifiedJobs` tracks it. After any other (*busy*) notification, the producer skips its next ones. The worker therefore keeps
+claiming for a short period, the *fast-poll window*, which `FastPoll` tracks. `queues/wake.py` has the producer's side.
 
 There are two exceptions after a calm notification. If the claim fills the worker's capacity, the worker treats the
-notification as busy. If the claim misses the job, the worker claims once more later, because the row may only have been
-locked.
+notification as busy. If the claim misses the job, the worker claims once more later (a *recheck*), because the row may only
+have been locked.
+
+Only the consumer's thread uses these classes. A *round* is one pass of its loop, and all times are monotonic.
 """
 
 from __future__ import annotations
@@ -32,90 +34,105 @@ PAUSE_WHILE_BUSY_SECONDS: Final = 0.015
 # has no row there. Keep claiming from that queue and priority for this long. Producers write the row at least once a
 # minute.
 LEVEL_TTL_SECONDS: Final = 120.0
+NO_PARTICULAR_JOB: Final = 0  # in place of a queue position, if a claim is not expected to find one particular job
 
 
 class NotifiedJobs:
-    """The levels (queue and priority) that notifications have named, and the jobs that still need a claim."""
+    """The levels that notifications have named, and the jobs that still need a claim."""
 
     def __init__(self) -> None:
-        # The levels to claim from next, each with the queue position of the notified job, or 0 if none is expected.
+        # The levels to claim from next, each with the queue position of the notified job, or NO_PARTICULAR_JOB.
         self.pending: dict[Level, int] = {}
         self._forget_at: dict[Level, float] = {}  # when to forget that a notification named the level
         self._recheck_at: dict[Level, float] = {}  # when to claim again, because a claim missed the notified job
 
     def remember(self, level: Level) -> None:
-        """Record that a notification named this level."""
+        """Record that a notification named this level, so that it is not dropped just because a poll does not list it."""
         self._forget_at[level] = time.monotonic() + LEVEL_TTL_SECONDS
 
     def recent_levels(self, now: float) -> list[Level]:
-        """Return the levels that were named within LEVEL_TTL_SECONDS."""
-        self._forget_at = {level: at for level, at in self._forget_at.items() if at > now}
+        """Return the levels that notifications have named within LEVEL_TTL_SECONDS, and forget the others."""
+        self._forget_at = {level: forget_at for level, forget_at in self._forget_at.items() if forget_at > now}
         return list(self._forget_at)
+
+    def add(self, level: Level, position: int = NO_PARTICULAR_JOB) -> None:
+        """Make the next claim read a level. If it misses the job at `position`, one more claim follows."""
+        if position == NO_PARTICULAR_JOB:
+            self.pending.setdefault(level, NO_PARTICULAR_JOB)  # Keep expecting a job that an earlier call has named.
+        else:
+            self.pending[level] = position
 
     def end_claim(self, has_claimed: Callable[[Level, int], bool]) -> None:
         """
-        Clear the pending jobs, and schedule one more claim (a *recheck*) for those that this process did not get.
+        Clear the pending jobs after a claim, and schedule a recheck for those that this process did not get.
 
         Usually another worker has them. But a claim also skips a row that a transaction has locked for a moment.
         """
         for level, position in self.pending.items():
-            if position and not has_claimed(level, position):
+            has_missed_job = position != NO_PARTICULAR_JOB and not has_claimed(level, position)
+            if has_missed_job:
                 self._recheck_at[level] = time.monotonic() + FAST_POLL_SECONDS
         self.pending.clear()
 
     @property
     def next_recheck(self) -> float:
-        """Return the monotonic time of the next claim that `end_claim` scheduled, or infinity."""
+        """Return the time of the next recheck, or infinity if none is scheduled."""
         return min(self._recheck_at.values()) if self._recheck_at else float("inf")
-
-    def add(self, level: Level, position: int = 0) -> None:
-        """Make the next claim read a level. If it misses the job at `position`, one more claim follows."""
-        self.pending[level] = position or self.pending.get(level, 0)
 
     def add_due_rechecks(self) -> None:
         """Make the next claim read the levels in which a notified job was missed, if their recheck is due."""
         now = time.monotonic()
-        due = [level for level, at in self._recheck_at.items() if at <= now]
-        for level in due:
+        due_levels = [level for level, recheck_at in self._recheck_at.items() if recheck_at <= now]
+        for level in due_levels:
             del self._recheck_at[level]
-            self.add(level)
+            self.add(level)  # This names no position, so a second miss causes no further recheck.
 
 
 class FastPoll:
     """Decides how long after a notification the worker keeps claiming, and how long it pauses in between."""
 
     def __init__(self) -> None:
-        self._until = 0.0  # when the fast-poll window ends
+        self._window_ends_at = 0.0
         self.levels: dict[Level, float] = {}  # the levels to claim from, each with the end of its own window
-        self._last_claim_at = 0.0  # when the last claim started
-        self._last_claimed: list[Delivery] = []  # the jobs of the last claim that was not empty
-        self._round_found_jobs = False
+        self._last_claim_started_at = 0.0
+
+        # These decide the length of the pauses.
+        self._last_claimed_jobs: list[Delivery] = []  # the jobs of the last claim that was not empty
+        self._round_found_jobs = False  # A claim of this round was not empty.
         self._idle_at = 0.0  # when a queue group was last seen idle, or all jobs of the last claim had ended
         self._busy_seconds = 0.0  # the time from `_idle_at` to the start of this round
 
     def open(self, level: Level | None = None) -> None:
-        """Start or extend the fast-poll window, in which the worker claims repeatedly, from `level` if one is given."""
-        self._until = time.monotonic() + FAST_POLL_SECONDS
+        """
+        Start or extend the fast-poll window, in which the worker claims repeatedly from `level`.
+
+        The caller gives no level if a queue group had no room for a notified job. That group reads all its levels anyway.
+        """
+        self._window_ends_at = time.monotonic() + FAST_POLL_SECONDS
         if level is not None:
-            self.levels[level] = self._until
+            self.levels[level] = self._window_ends_at
 
     @property
     def is_open(self) -> bool:
-        """Return whether to keep claiming. This stays True until one claim has started after the window ended."""
-        return self._last_claim_at < self._until
+        """
+        Return whether to keep claiming.
+
+        The producer may enqueue an unannounced job at the very end of the window, so one claim must start after that end.
+        """
+        return self._last_claim_started_at < self._window_ends_at
 
     def start_round(self, groups: Sequence[QueueGroup]) -> None:
-        """Before each round of claims, measure how long the queue groups have been busy. `pause()` grows with that time."""
+        """Before each round's claim, measure how long the queue groups have been busy. The pauses grow with that time."""
         self._round_found_jobs = False
         now = time.monotonic()
-        # A group's *sibling* serves the same queues with the other pool (threads or child processes).
-        all_are_busy = all(group.running or (group.sibling and group.sibling.running) for group in groups)
+        all_groups_are_busy = all(map(_is_running_jobs, groups))
+
         # Count as idle once the most recently claimed jobs have ended, even if an older job is still running. Otherwise one
         # long job would lengthen the pauses for the short jobs that run beside it.
-        last_claimed_have_ended = all(delivery.ended for delivery in self._last_claimed)
-        if last_claimed_have_ended or not all_are_busy:
+        last_claimed_have_ended = all(job.ended for job in self._last_claimed_jobs)
+        if last_claimed_have_ended or not all_groups_are_busy:
             self._idle_at = now
-            self._last_claimed = []
+            self._last_claimed_jobs = []
         self._busy_seconds = now - self._idle_at
 
     def start_claim(self) -> None:
@@ -125,29 +142,37 @@ class FastPoll:
         After a notification, a producer may enqueue jobs without announcing them, until the level's fast-poll window ends.
         Only a claim that starts after that end can see them all, so a level is kept until it has had such a claim.
         """
-        previous_claim_at = self._last_claim_at
+        previous_claim_at = self._last_claim_started_at
         self.levels = {level: window_end for level, window_end in self.levels.items() if previous_claim_at < window_end}
-        self._last_claim_at = time.monotonic()
+        self._last_claim_started_at = time.monotonic()
 
     def on_claimed(self, deliveries: list[Delivery]) -> None:
-        """Record that a claim was not empty. `deliveries` are the jobs that went to the queue group."""
+        """Record that a claim was not empty, which shortens the next pause. `deliveries` are the jobs that may run."""
         self._round_found_jobs = True
-        self._last_claimed = deliveries
+        self._last_claimed_jobs = deliveries
 
     @property
     def is_busy(self) -> bool:
-        """Return whether all queue groups have been running jobs for longer than FAST_POLL_PAUSE_SECONDS."""
+        """Return whether all queue groups have been running jobs for longer than the pause after an empty claim."""
         return self._busy_seconds > FAST_POLL_PAUSE_SECONDS
 
     def pause(self, processes_ahead: int) -> float:
         """
-        Return the seconds to wait before the next claim.
+        Return the seconds to wait before the next claim in the fast-poll window.
 
-        The pause grows while the queue groups stay busy. It also grows with `processes_ahead`, the number of idle processes
-        that act on a notification before this one does.
+        `processes_ahead` is the number of idle processes that act on a notification before this one does.
         """
-        if processes_ahead:
+        if processes_ahead > 0:  # Those processes are claiming too, and will get most jobs first.
             return min(processes_ahead * PAUSE_WHILE_BUSY_SECONDS, FAST_POLL_SECONDS)
-        if self.is_busy:
+        if self.is_busy:  # The longer the groups stay busy, the less often to claim, as most claims would find nothing.
             return min(self._busy_seconds, PAUSE_WHILE_BUSY_SECONDS)
-        return PAUSE_AFTER_CLAIM_SECONDS if self._round_found_jobs else FAST_POLL_PAUSE_SECONDS
+        if self._round_found_jobs:  # The producer may be enqueueing in a loop, so expect its next job very soon.
+            return PAUSE_AFTER_CLAIM_SECONDS
+        return FAST_POLL_PAUSE_SECONDS
+
+
+def _is_running_jobs(group: QueueGroup) -> bool:
+    """Return whether a job is running in a group or in its sibling, which serves the same queues with the other pool."""
+    if group.running:
+        return True
+    return group.sibling is not None and bool(group.sibling.running)

@@ -1,41 +1,53 @@
 """
 Recognize a backlog that waits behind a concurrency or rate limit.
 
-Such jobs are parked and become ready one by one, so every claim leaves their queue empty. Only their age shows the backlog.
+After a job has failed, a process pauses before each claim so that others can go first. If nobody else is working on a
+backlog, it skips the pauses. `turns.py` decides that, in the consumer's thread, and so must know when there is a backlog.
+
+An ordinary backlog shows in a claim that leaves jobs behind. But the jobs behind a limit are parked and become ready one by
+one, so every claim leaves their queue empty. Only their age shows the backlog. Each `now` here is a monotonic time.
 """
 
 from __future__ import annotations
 
+from typing import Final
+
 from django_pgbus.plugins import stepping_back
 from django_pgbus.queues.message import Delivery
 
+MICROSECONDS_PER_SECOND: Final = 1_000_000
+
 
 def _has_waited_behind_limit(job: Delivery) -> bool:
-    """Return whether a job has a limit, and has waited for longer than any head start lasts."""
+    """Return whether a job has constraints, such as a limit, and was enqueued long before its claim."""
     if job.constraints is None:
         return False
-    waited = job.claimed_at / 1_000_000 - job.enqueued_at.timestamp()
-    return waited >= stepping_back.MAX_HEAD_START_SECONDS
+    seconds_waited = job.claimed_at / MICROSECONDS_PER_SECOND - job.enqueued_at.timestamp()
+    # A shorter wait proves nothing, because this process's own pause after a failure can last this long.
+    return seconds_waited >= stepping_back.MAX_HEAD_START_SECONDS
 
 
 class LimitedBacklog:
-    """Remembers the queue from which this process has lately claimed such a job. Times are monotonic."""
+    """Remembers the queue of the last claimed job that had waited behind a limit."""
 
     def __init__(self) -> None:
-        self._queue: str | None = None
-        self._claimed_at = 0.0
+        self._queue: str | None = None  # that job's queue, or None if no backlog is known
+        self._claimed_at = 0.0  # when that job was claimed
 
     def on_claimed(self, deliveries: list[Delivery], now: float) -> None:
-        """Record the jobs of a claim."""
-        if job := next(filter(_has_waited_behind_limit, deliveries), None):
-            self._queue = job.queue
-            self._claimed_at = now
+        """Record a backlog if one of these newly claimed jobs has waited behind a limit."""
+        for job in deliveries:
+            if _has_waited_behind_limit(job):
+                self._queue = job.queue
+                self._claimed_at = now
+                return
 
     def queue(self, now: float) -> str | None:
-        """Return the queue that has the backlog, or None."""
+        """Return the queue that has a backlog behind a limit, or None if no recent claim has shown one."""
+        # Believe in the backlog for as long as a failing process would leave it to others without seeing them work.
         is_recent = now < self._claimed_at + stepping_back.AWAIT_OTHERS_SECONDS
         return self._queue if is_recent else None
 
     def forget(self) -> None:
-        """Assume that there is no backlog, until the next such job is claimed."""
+        """Assume that there is no backlog, until another job that has waited behind a limit is claimed."""
         self._queue = None
