@@ -2,12 +2,13 @@
 The background threads of a worker process.
 
 - `consumer.py` claims jobs, moves due jobs to their queues, and rescans.
-- `completer.py` stores outcomes, progress, logs and run statistics. Claims pause while it is far behind.
-- `heartbeat.py` renews leases, stores the stacks of long jobs, updates the worker's row, and takes part in the election
-  of the dispatcher.
+- `completer.py` stores outcomes, progress, logs and run statistics. Claims pause while it is far behind. It uses
+  `handover.py` to pass on concurrency slots, and `delayed_successes.py` to retry the successes that it could not store.
+- `heartbeat.py` renews the leases of jobs, concurrency slots and event claims. It also stores the stacks of long jobs,
+  updates the worker's row, and takes part in the election of the dispatcher.
 - `listener.py` receives notifications, and tests once a minute that they arrive.
-- `dispatcher.py` runs the sweeps, in the one elected process. A worker that supports more features takes the role from
-  an older one.
+- `dispatcher.py` runs the sweeps that `sweeps.py` lists, in the one elected process. A worker that supports more
+  features takes the role from an older one.
 - `deadlines.py` interrupts sync jobs that time out or have lost their lease.
 
 Other folders have threads too:
