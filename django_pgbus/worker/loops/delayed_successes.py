@@ -1,4 +1,13 @@
-"""The successes that the completer has set aside after a temporary error, so that other outcomes can pass them."""
+"""
+The successes that the completer has set aside after a temporary error, so that other outcomes can pass them.
+
+Say a transaction has locked a finished job's row, and each write of its success times out. The job must not run again, so
+the completer keeps trying, one success at a time and with a backoff. Meanwhile the job stays held, and the heartbeat goes
+on renewing its lease where it can.
+
+If other successes are stored in between, the problem lies with that job, and its retries *yield*: they pause for longer,
+to leave the completer to the others. If none is stored, the failure is *general*, as with a full disk.
+"""
 
 from __future__ import annotations
 
@@ -14,15 +23,16 @@ from django_pgbus.queues.leases import is_overdue
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.run_state import LOCAL, RunState
 
-# A try occupies the completer until it times out. While other successes can be stored, they get this many times as long.
+# A failing write occupies the completer until it times out. A retry that yields pauses this many times as long as the
+# last write took, so that other outcomes get nine tenths of the completer's time.
 YIELD_FACTOR: Final = 9
 MAX_YIELD_SECONDS: Final = 300.0
 
 
 class _Delay(RunState):
-    """The monotonic time at which the write of a job's success first failed."""
+    """Attached to a job whose success has been set aside."""
 
-    since: float = field(default=math.inf, metadata=LOCAL)
+    first_failed_at: float = field(default=math.inf, metadata=LOCAL)  # monotonic time of the first failed write
 
 
 def was_delayed(delivery: Delivery) -> bool:
@@ -31,15 +41,18 @@ def was_delayed(delivery: Delivery) -> bool:
 
 
 class DelayedSuccesses:
-    """Successes that take turns at being written again. Their jobs stay held, so their leases are renewed."""
+    """The successes that wait to be written again, in rotation. All times are monotonic."""
 
     def __init__(self) -> None:
-        self._waiting: dict[Delivery, Success] = {}
-        self._since = math.inf
-        self._stored_at = -math.inf
-        self._retry_at = 0.0
-        self._yield_until = 0.0
-        self._tries = 0
+        self._waiting: dict[Delivery, Success] = {}  # the one that was tried longest ago comes first
+        self._last_stored_at = -math.inf  # when the completer last stored any success
+
+        # These two describe the present trouble, which ends when a success is stored and none is left waiting.
+        self._failing_since = math.inf
+        self._failed_writes = 0
+
+        self._retry_at = 0.0  # the end of the backoff
+        self._yield_until = 0.0  # the end of the longer pause that leaves the completer to other outcomes
         self.general_failures = 0  # consecutive failures without a sign that other successes can be stored
 
     def __len__(self) -> int:
@@ -52,33 +65,46 @@ class DelayedSuccesses:
         """Set aside a success whose write began at the monotonic time `tried_at`, and has just failed."""
         now = time.monotonic()
         delay = _Delay.of(success.delivery)
-        delay.since = min(delay.since, now)
+        delay.first_failed_at = min(delay.first_failed_at, now)
         self._waiting[success.delivery] = success
-        self._since = min(self._since, tried_at)
-        self._tries += 1
-        self._retry_at = now + backoff(self._tries, first=FIRST_BACKOFF_SECONDS, longest=MAX_BACKOFF_SECONDS)
-        if self._stored_at > delay.since:
-            self._yield_until = now + min(YIELD_FACTOR * (now - tried_at), MAX_YIELD_SECONDS)
+
+        self._failing_since = min(self._failing_since, tried_at)
+        self._failed_writes += 1
+        self._retry_at = now + backoff(self._failed_writes, first=FIRST_BACKOFF_SECONDS, longest=MAX_BACKOFF_SECONDS)
+
+        others_were_stored_since = self._last_stored_at > delay.first_failed_at
+        if others_were_stored_since:
+            write_seconds = now - tried_at
+            self._yield_until = now + min(YIELD_FACTOR * write_seconds, MAX_YIELD_SECONDS)
         else:
-            self.general_failures += 1
+            self.general_failures += 1  # If this repeats, the worker's readiness probe fails.
 
     def note_stored(self) -> None:
-        """Record that some job's success has been settled."""
-        self._stored_at = time.monotonic()
+        """Record that some job's success has been settled, which shows that the database accepts writes."""
+        self._last_stored_at = time.monotonic()
         self.general_failures = 0
         if not self._waiting:
-            self._since = math.inf
-            self._tries = 0
+            self._failing_since = math.inf
+            self._failed_writes = 0
 
     def due_in(self, *, is_urgent: bool) -> float:
-        """Return the seconds until the caller should ask again, or 0 if the next success is due."""
+        """
+        Return the seconds until the caller should ask again, or 0 if the next success is due.
+
+        is_urgent: the process is waiting to exit, so the retry must not yield.
+        """
         if not self._waiting:
             return math.inf
-        job = next(iter(self._waiting))
-        # The lease of a locked row is not renewed, so the job could be requeued as soon as the lock is released.
-        may_yield = not is_urgent and not is_overdue(job.confirmed_at, job.lease)
+
+        # Nor must it yield once the job's lease has expired. The lease of a locked row is not renewed, so the job could be
+        # requeued as soon as the lock is released.
+        next_job = next(iter(self._waiting))
+        may_yield = not is_urgent and not is_overdue(next_job.confirmed_at, next_job.lease)
         due_at = max(self._retry_at, self._yield_until) if may_yield else self._retry_at
-        return min(max(due_at - time.monotonic(), 0.0), MAX_BACKOFF_SECONDS)
+
+        # Have the caller ask again during a long pause, because `may_yield` can change.
+        seconds_left = max(due_at - time.monotonic(), 0.0)
+        return min(seconds_left, MAX_BACKOFF_SECONDS)
 
     def take(self) -> Success:
         """Remove and return the success that was tried longest ago."""
@@ -86,5 +112,5 @@ class DelayedSuccesses:
 
     @property
     def is_lasting(self) -> bool:
-        """Return whether successes have been waiting for long enough to show it. Thread-safe."""
-        return time.monotonic() - self._since >= shortages.LASTING_SECONDS
+        """Return whether writes have been failing for so long that the worker's status should say so. Thread-safe."""
+        return time.monotonic() - self._failing_since >= shortages.LASTING_SECONDS

@@ -160,7 +160,7 @@ def test_a_job_that_cannot_be_settled_is_not_renewed_for_ever(completer, monkeyp
         raise RuntimeError("no")
 
     monkeypatch.setattr(completer, "_write", broken)
-    monkeypatch.setattr(completer, "_one_by_one", broken)
+    monkeypatch.setattr(completer, "_write_one_by_one", broken)
     completer.settle(success(delivery))
     assert state(delivery.id) == "running"
     assert len(completer.held) == 0
@@ -204,7 +204,7 @@ def test_flush_sees_a_batch_that_is_being_written(completer):
 
     class Watched(type(completer._outcomes)):
         def popleft(self):
-            seen.append(completer._busy)
+            seen.append(completer._is_writing)
             return super().popleft()
 
     completer._outcomes = Watched()

@@ -90,7 +90,7 @@ def test_a_worker_whose_results_cannot_be_written_stops_claiming_and_goes_on_aft
         with a_worker(threads=2, poll=60.0) as running:
             try:
                 consumer = running.process._consumer
-                until(lambda: running.process._completer._busy)
+                until(lambda: running.process._completer._is_writing)
                 ids = put(2000)
                 consumer.catch_up()
                 until(lambda: consumer._waits_for_completer or len(running.process._held) > len(ids))
