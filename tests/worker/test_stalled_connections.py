@@ -124,7 +124,7 @@ def test_every_loop_replaces_an_unresponsive_connection_and_no_job_runs_twice(pr
             for link in proxy.named(part):
                 # The completer's statement takes effect, and only its answer is lost.
                 link.drops_answers, link.drops_requests = True, part != "completer"
-        worker.process._dispatcher._due = dict.fromkeys(worker.process._dispatcher._due, 0.0)
+        worker.process._dispatcher._due_at = dict.fromkeys(worker.process._dispatcher._due_at, 0.0)
         worker.process._dispatcher.wake()
         job = counted.enqueue("once")
 

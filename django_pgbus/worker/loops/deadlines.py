@@ -1,4 +1,10 @@
-"""The thread that interrupts jobs and stream handlers when they time out."""
+"""
+The thread that interrupts jobs and stream handlers when they time out or lose their lease.
+
+`TimeoutWatch` in `execution/timeouts.py` knows the deadlines, and this loop calls it when one is due. The loop also does
+two periodic chores for threads that may be blocked: it checks that the heartbeat renews the leases, and it keeps the server
+from ending a transaction in which slow code runs.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +19,7 @@ from django_pgbus.postgres import idle_transactions
 # If the loop wakes up late by this many seconds, the whole process was stalled: either a C call held the GIL or the
 # process was suspended.
 STALLED_AFTER_SECONDS: Final = 1.0
+MIN_WAIT_SECONDS: Final = 0.05  # between steps, so that a deadline in the past does not make the loop spin
 
 
 class DeadlineLoop(Loop):
@@ -26,20 +33,28 @@ class DeadlineLoop(Loop):
         self._watch = watch
         self._on_stuck = on_stuck
         self._check_leases = check_leases
-        self._next_check = 0.0
-        self._next_step = float("inf")
+        self._next_check_at = 0.0  # the monotonic time at which to check the leases again
+        self._next_step_at = float("inf")  # the monotonic time by which this loop expects to run again
 
     def step(self) -> float:
         """Interrupt the jobs and stream handlers that have timed out, and return the seconds until the next deadline."""
         # Check for expired leases at fixed intervals, not on every step. Steps can be very frequent, because each job
         # that starts with a timeout wakes this thread.
-        if time.monotonic() >= self._next_check:
-            self._next_check = time.monotonic() + self._check_leases()
+        if time.monotonic() >= self._next_check_at:
+            self._next_check_at = time.monotonic() + self._check_leases()
             idle_transactions.keep_alive()
+
+        # If this step is very late, the whole process was stalled, and its jobs could not react to their timeouts. Give
+        # them more time to stop before they count as stuck.
         now = time.monotonic()
-        if now > self._next_step + STALLED_AFTER_SECONDS:
+        was_stalled = now > self._next_step_at + STALLED_AFTER_SECONDS
+        if was_stalled:
             self._watch.reprieve(now)
-        if self._watch.interrupt(now):
+
+        stuck_runs = self._watch.interrupt(now)  # those that only the end of the process can stop
+        if stuck_runs:
             self._on_stuck()
-        self._next_step = max(now + 0.05, min(self._watch.next_deadline(), self._next_check))
-        return max(0.05, self._next_step - time.monotonic())
+
+        next_due_at = min(self._watch.next_deadline(), self._next_check_at)
+        self._next_step_at = max(now + MIN_WAIT_SECONDS, next_due_at)
+        return max(MIN_WAIT_SECONDS, self._next_step_at - time.monotonic())

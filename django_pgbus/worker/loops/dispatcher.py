@@ -1,4 +1,9 @@
-"""The loop that runs the maintenance sweeps. Only the elected leader among all workers runs them and holds a connection."""
+"""
+The thread that runs the sweeps: periodic maintenance, such as deleting old results. `sweeps.py` lists them.
+
+Every worker process has this thread, but only the one that the heartbeat has elected as the dispatcher runs the sweeps and
+holds a connection for them. A sweep works in batches of rows, so that a large one does not hold up the others.
+"""
 
 from __future__ import annotations
 
@@ -20,82 +25,102 @@ from django_pgbus.worker.loops.sweeps import SWEEPS
 
 # Seconds between checks of whether this process has been elected to run the maintenance.
 ELECTION_CHECK_SECONDS: Final = 5.0
+BATCH_PAUSE_SECONDS: Final = 0.1  # before the next batch of a sweep that has more rows to process
 
 
 class Dispatcher(ConnectedLoop):
-    """Runs each sweep (a periodic maintenance task) at its interval. A failing sweep does not stop the others."""
+    """Runs each sweep at its interval. A failing sweep does not stop the others."""
 
     part = "dispatcher"
 
     def __init__(self, is_elected: Callable[[], bool], sweeps: Sequence[Sweep] = SWEEPS) -> None:
         super().__init__()
         self._is_elected = is_elected
+        # A sweep that `resumes` gets a bookmark, in which each run notes where the next one is to continue.
         self._sweeps = [
             sweep._replace(function=partial(sweep.function, Bookmark())) if sweep.resumes else sweep for sweep in sweeps
         ]
         self._began = time.monotonic()
-        self._due = {sweep.name: 0.0 for sweep in sweeps}
-        self._unfinished = set(self._due)
-        self.swept_at: float | None = None  # monotonic time at which every sweep had once run out of rows
+        self._due_at = {sweep.name: 0.0 for sweep in sweeps}  # Every sweep is due at the start.
+
+        # With `--burst`, the dispatcher exits only after every sweep has once run out of rows, or failed.
+        self._never_finished = set(self._due_at)  # the names of the sweeps that have not
+        self.swept_at: float | None = None  # the monotonic time at which the last of them did
 
     def step(self) -> float:
-        """Run the due maintenance tasks if this process is the elected leader. Otherwise close the connection."""
+        """Run the due sweeps if this process is the dispatcher. Otherwise close the connection."""
         if not self._is_elected():
             self.disconnect()
+            # This loop will not reconnect, so the report that an outage is over must not wait for it.
             self.outage.leave(self)
             return ELECTION_CHECK_SECONDS
-        return super().step()
+        return super().step()  # This connects and calls `work()`.
 
     def connected(self) -> None:
         """Make the planner use indexes regardless of table statistics."""
         BY_INDEX.hold()
 
     def work(self) -> float:
-        """Run the maintenance tasks that are due, and return the seconds until the next one."""
+        """Run one batch of each sweep that is due, and return the seconds until the next one is."""
         now = time.monotonic()
-        due = [sweep for sweep in self._sweeps if self._due[sweep.name] <= now]
-        unused = self._unused() if any(sweep.needs for sweep in due) else set()
-        for sweep in due:
+        due_sweeps = [sweep for sweep in self._sweeps if self._due_at[sweep.name] <= now]
+
+        # A sweep that `needs` a feature is skipped while the project does not use that feature.
+        any_needs_feature = any(sweep.needs for sweep in due_sweeps)
+        unused_features = self._unused_features() if any_needs_feature else set()
+
+        for sweep in due_sweeps:
             if self.stopping or not self._is_elected():
                 return 0.0
-            more = self._sweep(sweep, is_needed=sweep.needs not in unused)
-            self._due[sweep.name] = time.monotonic() + 0.1 if more else self._next_run_at(sweep)
-            if not more:
-                self._unfinished.discard(sweep.name)
-        if self.swept_at is None and not self._unfinished:
-            self.swept_at = time.monotonic()
-        return max(0.0, min(self._due.values()) - time.monotonic())
+            has_more_rows = self._run_sweep(sweep, is_needed=sweep.needs not in unused_features)
+            if has_more_rows:
+                self._due_at[sweep.name] = time.monotonic() + BATCH_PAUSE_SECONDS
+            else:
+                self._due_at[sweep.name] = self._next_run_at(sweep)
+                self._never_finished.discard(sweep.name)
+
+        if self.swept_at is None and not self._never_finished:
+            self.swept_at = time.monotonic()  # A worker with `--burst` waits for this before it exits.
+        return max(0.0, min(self._due_at.values()) - time.monotonic())
 
     def _next_run_at(self, sweep: Sweep) -> float:
         """
-        Return when a maintenance task runs next.
+        Return the monotonic time at which a sweep runs next.
 
-        The time is a multiple of the task's interval. Tasks then tend to be due together, and can share one query for the
-        features in use (`IN_USE`).
+        The time is a multiple of the sweep's interval, counted from this loop's start. Sweeps then tend to be due together,
+        and can share one query for the features in use (`IN_USE`).
         """
-        return self._began + ((time.monotonic() - self._began) // sweep.interval + 1) * sweep.interval
+        intervals_passed = (time.monotonic() - self._began) // sweep.interval
+        return self._began + (intervals_passed + 1) * sweep.interval
 
-    def _unused(self) -> set[str]:
+    def _unused_features(self) -> set[str]:
         """
-        Return the pgbus features that the project does not use, so that their maintenance tasks can be skipped.
+        Return the pgbus features that the project does not use, so that their sweeps can be skipped.
 
         If the query fails, return an empty set. All sweeps then run and report their own errors.
         """
         try:
-            return {feature for feature, is_used in sql.IN_USE.row()._asdict().items() if not is_used}
+            is_used_by_feature = sql.IN_USE.row()._asdict()
+            return {feature for feature, is_used in is_used_by_feature.items() if not is_used}
         except DatabaseError as error:
-            if self.is_loss(error):
+            if self.is_loss(error):  # The connection is lost, so no sweep could run either.
                 raise
             return set()
 
-    def _sweep(self, sweep: Sweep, *, is_needed: bool) -> bool:
-        """Run one maintenance task and return whether it has more rows to process."""
+    def _run_sweep(self, sweep: Sweep, *, is_needed: bool) -> bool:
+        """
+        Run one batch of a sweep, and return whether it may have more rows to process.
+
+        A sweep that is not needed is only reported as done, with no rows. One that fails waits for its next interval.
+        """
         try:
-            count = retrying(sweep.function) if is_needed else 0
+            row_count = retrying(sweep.function) if is_needed else 0
         except Exception as error:
-            if self.is_loss(error):
+            if self.is_loss(error):  # The connection is lost, which is not this sweep's fault.
                 raise
             signals.sweep_failed.send_robust(sender=type(self), name=sweep.name, exception=error)
             return False
-        signals.sweep_done.send_robust(sender=type(self), name=sweep.name, count=count)
-        return bool(sweep.batch) and count >= sweep.batch
+
+        signals.sweep_done.send_robust(sender=type(self), name=sweep.name, count=row_count)
+        works_in_batches = bool(sweep.batch)  # `batch` is the most rows that one run processes, or 0.
+        return works_in_batches and row_count >= sweep.batch

@@ -1,4 +1,10 @@
-"""The thread that receives PostgreSQL notifications, on a dedicated connection."""
+"""
+The thread that receives PostgreSQL notifications, on a dedicated connection.
+
+A connection can be open and yet receive nothing, for example behind a pooler in transaction mode. The listener therefore
+sends itself a test notification after each connect, and then once a minute. While the test fails, the worker finds its
+jobs by polling. Web processes use this loop too, in `live/hub.py`.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +20,7 @@ from django_pgbus.plugins.loops import Loop
 from django_pgbus.postgres.listen import Listener as Session
 
 SELF_TEST_INTERVAL_SECONDS: Final = 60.0  # between test notifications that the listener sends to itself
-MAX_WAIT_SECONDS: Final = 3600.0
+MAX_WAIT_SECONDS: Final = 3600.0  # the longest single wait for notifications
 
 
 class ListenLoop(Loop):
@@ -31,31 +37,37 @@ class ListenLoop(Loop):
         self._session = Session()
         self._on_notifications = on_notifications
         self._on_connected = on_connected
-        # stop() shuts down one socket to end the wait for notifications. Windows could not wait for a pipe.
-        self._interrupt, self._interrupter = socket.socketpair()
-        for end in (self._interrupt, self._interrupter):
-            weakref.finalize(self, end.close).atexit = False  # A web process creates many listeners over time.
-        self._next_test = 0.0
+        self._next_test_at = 0.0  # monotonic time
+        # Whether the last test notification has arrived. None until the present connection has been tested.
         self.is_receiving: bool | None = None
 
+        # The wait for notifications also watches `_stop_receiver`, so `stop()` can end it by shutting down `_stop_sender`.
+        # These are sockets because Windows could not wait for a pipe.
+        self._stop_receiver, self._stop_sender = socket.socketpair()
+        for stop_socket in (self._stop_receiver, self._stop_sender):
+            # Close the socket when this loop is garbage collected, because a web process creates many listeners over time.
+            finalizer = weakref.finalize(self, stop_socket.close)
+            finalizer.atexit = False
+
     def step(self) -> float:
-        """Wait for notifications, and test periodically that they still arrive."""
+        """Wait for notifications, and test periodically that they still arrive. Return 0, as the step itself waits."""
         if not self._session.connected:
-            self.is_receiving = None
+            self.is_receiving = None  # unknown until the test below
             self._session.open()
             self._on_connected()
-            self._next_test = 0.0
+            self._next_test_at = 0.0
+
         now = time.monotonic()
-        if now >= self._next_test:
+        if now >= self._next_test_at:
             self._self_test()
-            self._next_test = now + SELF_TEST_INTERVAL_SECONDS
+            self._next_test_at = now + SELF_TEST_INTERVAL_SECONDS
             # Return before waiting for notifications. After a reconnect, `Loop.run()` records that the database is back
             # only when step() returns, and the wait would delay that until the next notification.
             return 0.0
-        messages = self._session.wait(
-            min(MAX_WAIT_SECONDS, self._next_test - time.monotonic()), self._interrupt.fileno()
-        )
-        self._deliver(messages)
+
+        timeout = min(MAX_WAIT_SECONDS, self._next_test_at - time.monotonic())
+        notifications = self._session.wait(timeout, self._stop_receiver.fileno())
+        self._deliver(notifications)
         return 0.0
 
     def on_error(self, error: BaseException) -> float:
@@ -68,7 +80,7 @@ class ListenLoop(Loop):
         """Stop the loop and interrupt its wait for notifications."""
         super().stop()
         with contextlib.suppress(OSError):  # It may have been shut down before.
-            self._interrupter.shutdown(socket.SHUT_WR)
+            self._stop_sender.shutdown(socket.SHUT_WR)
 
     def run(self) -> None:
         """Listen until `stop()` is called, then close the connection in the thread that owns it."""
@@ -78,14 +90,17 @@ class ListenLoop(Loop):
             self._session.close()
 
     def _self_test(self) -> None:
-        received, others = self._session.self_test()
-        self._deliver(others)
-        if received and self.is_receiving is False:
-            signals.listener_hears.send_robust(sender=type(self))
-        elif not received and self.is_receiving is not False:
-            signals.listener_deaf.send_robust(sender=type(self))
-        self.is_receiving = received
+        """Send a test notification, and report it if the listener has stopped or resumed receiving."""
+        has_arrived, other_notifications = self._session.self_test()
+        self._deliver(other_notifications)
 
-    def _deliver(self, messages: list[Any]) -> None:
-        if messages:
-            self._on_notifications(messages)
+        previous_test_failed = self.is_receiving is False  # None means that this is the connection's first test.
+        if has_arrived and previous_test_failed:
+            signals.listener_hears.send_robust(sender=type(self))
+        elif not has_arrived and not previous_test_failed:
+            signals.listener_deaf.send_robust(sender=type(self))
+        self.is_receiving = has_arrived
+
+    def _deliver(self, notifications: list[Any]) -> None:
+        if notifications:
+            self._on_notifications(notifications)

@@ -1,4 +1,10 @@
-"""The sweeps (periodic maintenance) that one elected worker process runs: the core's, and each feature's `SWEEPS`."""
+"""
+List the sweeps (periodic maintenance) that the dispatcher runs: the engine's own, and each feature's `SWEEPS`.
+
+A `Sweep` takes a name, an interval in seconds, a function that returns how many rows it has processed, and optionally a
+batch size. After a full batch, the sweep runs again without waiting for its interval. With `resumes`, it continues where
+its last run stopped, instead of at the oldest row.
+"""
 
 from __future__ import annotations
 
