@@ -2,11 +2,15 @@
 Track the order in which idle worker processes get the chance to claim a notified job.
 
 Each process *announces* which of its queue groups are idle, in a `turn` notification, and so becomes the first in the order.
-A process whose last job has failed becomes the last instead. PostgreSQL delivers the announcements to everyone in the same
-sequence, so all processes agree. `turns.py` sends them, and decides how long to wait for the processes ahead.
+A process whose last job has failed, or that is stopping, *goes last* instead. PostgreSQL delivers the announcements to
+everyone in the same sequence, so all processes agree. `turns.py` sends them, and decides how long to wait for the processes
+ahead.
 
-Rare jobs thus stay in one process, so that the others can close their job threads' sessions. The order applies to
-calm notifications, due jobs and new rate-limited jobs. After a busy notification, processes further back claim less
+An announcement names a queue group by its *number*, which is its index among the groups of its process. A *peer* is a live
+worker process, and a *queue peer* is another process that shares a queue with this one. Heartbeats read the list of peers.
+
+The order makes rare jobs stay in one process, so that the others can close their job threads' sessions. It applies
+to calm notifications, due jobs and new rate-limited jobs. After a busy notification, processes further back claim less
 often. Workers with `--burst` or without notifications ignore the order.
 """
 
@@ -18,29 +22,31 @@ from typing import Final, NamedTuple
 
 from django_pgbus.worker.config import QueueGroupSpec, parse_queues
 
-MAX_PEERS: Final = 1000
-MAX_CACHED_QUEUES: Final = 10_000
+MAX_PEERS: Final = 1000  # the most processes whose announcements are kept; a heartbeat lists no more either
+MAX_CACHED_QUEUES: Final = 10_000  # the most queues for which the processes ahead are cached
 
 
 class Peer(NamedTuple):
     """A live worker process."""
 
-    supervisor: str | None
-    groups: tuple[QueueGroupSpec, ...]
+    supervisor: str | None  # the id of its supervisor, if it has one
+    groups: tuple[QueueGroupSpec, ...]  # its queue groups, by number
 
 
 @lru_cache(MAX_PEERS)
 def _parse_groups(queues: str) -> tuple[QueueGroupSpec, ...]:
     """Parse the `--queues` text of a process. Return no groups if the text is not valid here."""
     try:
-        return parse_queues(queues, threads=1)
+        return parse_queues(queues, threads=1)  # Only the queues matter, so any number of threads will do.
     except ValueError:  # The process only consumes streams, or a newer pgbus version has written the text.
         return ()
 
 
-def _overlap(one: QueueGroupSpec, other: QueueGroupSpec) -> bool:
+def _overlap(first: QueueGroupSpec, second: QueueGroupSpec) -> bool:
     """Return whether two queue groups have a queue in common."""
-    return any(one.serves(pattern) and other.serves(pattern) for pattern in (*one.queues, *other.queues))
+    # Try each group's patterns as if they were queue names. For the groups "*" and "mail", both serve the name "mail".
+    patterns = (*first.queues, *second.queues)
+    return any(first.serves(pattern) and second.serves(pattern) for pattern in patterns)
 
 
 def _is_covered(own: QueueGroupSpec, others: list[QueueGroupSpec]) -> bool:
@@ -49,24 +55,22 @@ def _is_covered(own: QueueGroupSpec, others: list[QueueGroupSpec]) -> bool:
 
 
 class IdleOrder:
-    """
-    Knows which idle processes act on a notification before this one. The latest to announce itself acts first.
-
-    An announcement names a queue group by its *number*, which is its index among the groups of its process.
-    """
+    """Knows which idle processes act on a notification before this one. The latest to announce itself acts first."""
 
     def __init__(self, own_id: str, own_groups: Sequence[QueueGroupSpec], find_peers: Callable[[], None]) -> None:
         """`find_peers` requests the list of live processes, which later arrives through `set_peers()`."""
         self._own_id = own_id
         self._own_groups = own_groups
         self._find_peers = find_peers
+
         self._peers: dict[str, Peer] = {}  # all live processes, by id
         self.queue_peers: set[str] = set()  # the other processes that share a queue with this one
         # {process id: the numbers of its idle groups}, from the last in the order to the first.
         self._announcements: dict[str, list[int]] = {}
-        self._stepped_back: set[str] = set()  # the processes whose newest announcement put them last
+        self._going_last: set[str] = set()  # the processes whose newest announcement put them last
         self.announced_idle: list[int] = []  # the numbers of the groups that this process last announced as idle
-        # Every method that changes a field above must clear this cache.
+
+        # `processes_ahead(queue)` caches its results. Every method that changes a field above must clear the cache.
         self.processes_ahead = lru_cache(MAX_CACHED_QUEUES)(self._find_processes_ahead)
 
     def set_peers(self, rows: Iterable[Sequence[str]]) -> None:
@@ -74,9 +78,12 @@ class IdleOrder:
         peers = {id: Peer(supervisor, _parse_groups(queues)) for id, supervisor, queues in rows}
         if peers == self._peers:
             return
+
+        # Forget what the processes that have gone had announced.
         for id in self._peers.keys() - peers.keys():
             self._announcements.pop(id, None)
-        self._stepped_back &= self._announcements.keys()
+        self._going_last &= self._announcements.keys()
+
         self._peers = peers
         self.queue_peers = {id for id, peer in peers.items() if id != self._own_id and self._shares_queue_with(peer)}
         self.processes_ahead.cache_clear()
@@ -85,24 +92,28 @@ class IdleOrder:
         """Return whether another process serves any queue of this one."""
         return any(_overlap(spec, own) for spec in peer.groups for own in self._own_groups)
 
-    def put(self, id: str, idle_group_numbers: list[int], *, steps_back: bool) -> None:
-        """Store a process's announcement of its idle groups, which makes it the first to act, or else the last."""
+    def put(self, id: str, idle_group_numbers: list[int], *, goes_last: bool) -> None:
+        """Store a process's announcement of its idle groups. It becomes the first to act, or the last if `goes_last`."""
         if id not in self._announcements and id not in self._peers:
             self._find_peers()  # The process is new, so its queues are not known yet.
-        self._announcements.pop(id, None)  # Otherwise the entry would keep its old place in the dict.
-        if steps_back:
+
+        # The dict runs from the last in the order to the first. Remove the old entry, or it would keep its place.
+        self._announcements.pop(id, None)
+        if goes_last:
             self._announcements = {id: idle_group_numbers, **self._announcements}
-            self._stepped_back.add(id)
+            self._going_last.add(id)
         else:
             self._announcements[id] = idle_group_numbers
-            self._stepped_back.discard(id)
+            self._going_last.discard(id)
+
         if len(self._announcements) > MAX_PEERS:
-            oldest_id = next(iter(self._announcements))
-            del self._announcements[oldest_id]
+            last_id = next(iter(self._announcements))
+            del self._announcements[last_id]
         self.processes_ahead.cache_clear()
 
     def mark_busy(self, ids: list[str]) -> None:
         """Treat these processes as having no idle group, until their next announcement."""
+        # Each keeps its place in the order. A process that has announced nothing gets no entry.
         self._announcements.update({id: [] for id in self._announcements if id in ids})
         self.processes_ahead.cache_clear()
 
@@ -114,7 +125,7 @@ class IdleOrder:
     def clear(self) -> None:
         """Forget all announcements received."""
         self._announcements.clear()
-        self._stepped_back.clear()
+        self._going_last.clear()
         self.processes_ahead.cache_clear()
 
     def unannounced_peers(self) -> set[str]:
@@ -122,26 +133,28 @@ class IdleOrder:
         return self.queue_peers - self._announcements.keys()
 
     def has_peer_to_go_first(self) -> bool:
-        """Return whether another process shares a queue with this one, and is not known to have stepped back."""
-        return not self.queue_peers <= self._stepped_back
+        """Return whether another process shares a queue with this one, and has not announced that it goes last."""
+        all_go_last = self.queue_peers <= self._going_last
+        return not all_go_last
 
-    def has_peer_that_stepped_back(self) -> bool:
-        """Return whether a process that shares a queue with this one has stepped back."""
-        return not self.queue_peers.isdisjoint(self._stepped_back)
+    def has_peer_going_last(self) -> bool:
+        """Return whether a process that shares a queue with this one has announced that it goes last."""
+        return not self.queue_peers.isdisjoint(self._going_last)
 
-    def is_substitute(self, id: str) -> bool:
+    def serves_all_own_queues(self, id: str) -> bool:
         """Return whether another process serves every queue of this one."""
-        return id in self.queue_peers and self._any_serves(list(self._peers[id].groups), None)
+        return id in self.queue_peers and self._any_serves(list(self._peers[id].groups), queue=None)
 
     def peers_serving(self, queue: str) -> set[str]:
-        """Return the other processes that serve one of this process's queues."""
+        """Return the other processes that serve `queue`, which must be one of this process's queues."""
         return {id for id in self.queue_peers if any(spec.serves(queue) for spec in self._peers[id].groups)}
 
     def _find_processes_ahead(self, queue: str | None) -> list[str]:
         """
         Return the processes that have an idle group for a queue, and act on its notifications before this one.
 
-        The latest process to announce acts first, so read the announcements from the newest back to this process's own.
+        The latest process to announce acts first, so read the announcements from the newest back to this process's own. If
+        this process has no idle group for the queue, it has no place in the order, and the search goes on to the end.
         """
         ahead = []
         for id, idle_group_numbers in reversed(self._announcements.items()):
@@ -153,7 +166,10 @@ class IdleOrder:
                 idle_groups = [self._own_groups[number] for number in last_sent if number in last_received]
                 if self._any_serves(idle_groups, queue):
                     break  # The remaining processes act after this one.
-            elif id in self.queue_peers and (id not in self._stepped_back or self._own_id in self._stepped_back):
+            elif id in self.queue_peers:
+                # A process whose last job has failed is never ahead of a healthy one, even if that one is busy.
+                if id in self._going_last and self._own_id not in self._going_last:
+                    continue
                 peer_groups = self._peers[id].groups
                 idle_groups = [spec for number, spec in enumerate(peer_groups) if number in idle_group_numbers]
                 if self._any_serves(idle_groups, queue):
@@ -161,13 +177,20 @@ class IdleOrder:
         return ahead
 
     def _any_serves(self, specs: list[QueueGroupSpec], queue: str | None) -> bool:
-        """Return whether one of these groups serves `queue`. For None, they must serve every queue of this process."""
+        """
+        Return whether one of these groups serves `queue`.
+
+        None stands for a notification that names no queue. It may concern any queue of this process, so the groups must
+        serve them all.
+        """
         if queue is not None:
             return any(spec.serves(queue) for spec in specs)
         return all(_is_covered(own, specs) for own in self._own_groups)
 
     def is_behind_one_other_supervisor(self, queue: str | None) -> bool:
         """Return whether all processes ahead of this one belong to a single other supervisor."""
-        supervisors = {self._peers[id].supervisor for id in self.processes_ahead(queue)}
-        own = self._peers.get(self._own_id)
-        return len(supervisors) == 1 and own is not None and own.supervisor not in supervisors
+        supervisors_ahead = {self._peers[id].supervisor for id in self.processes_ahead(queue)}
+        this_process = self._peers.get(self._own_id)
+        if this_process is None:  # No heartbeat has listed it yet, so its supervisor is not known here.
+            return False
+        return len(supervisors_ahead) == 1 and this_process.supervisor not in supervisors_ahead
