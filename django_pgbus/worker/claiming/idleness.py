@@ -1,4 +1,10 @@
-"""Track whether this process has run out of jobs, which ends a worker that runs with `--burst`."""
+"""
+Track whether this process has run out of jobs, which ends a worker that runs with `--burst`.
+
+The consumer records its polls and claims here, and the main thread reads the result. The main thread also checks that the
+process holds no job. But a job counts as held only after its claim has returned, so the process must not look idle while a
+claim is under way.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +20,13 @@ class Idleness:
         self._lease_seconds = lease_seconds
         # The last poll found no claimed, ready or due job. A thread that reschedules a job also clears this.
         self.found_nothing = False
-        self.empty_at = 0.0 if has_queues else float("inf")  # start of the last poll that found nothing
+        # The monotonic time at which the last poll that found nothing began. If any work has ended since then, the main
+        # thread asks for another poll. A process without queues never polls, so infinity spares it that.
+        self.empty_at = 0.0 if has_queues else float("inf")
         # A statement that claims jobs may raise an error and still have committed, which leases jobs that this process
         # does not know about. This is the monotonic time at which those leases expire.
         self.in_doubt_until = 0.0
-        self._is_claiming = False
+        self._is_claiming = False  # a claim has been sent, and its jobs do not count as held yet
 
     @property
     def is_idle(self) -> bool:
@@ -32,6 +40,8 @@ class Idleness:
         try:
             yield
         except BaseException:
+            # The claim may have committed all the same. Until its leases have expired, an empty poll does not prove that
+            # no work is left.
             self.in_doubt_until = time.monotonic() + self._lease_seconds
             raise
 
@@ -42,6 +52,6 @@ class Idleness:
     def on_poll(self, began: float, *, found_nothing: bool) -> None:
         """Record the conclusion of a poll that started at the monotonic time `began`."""
         self.found_nothing = found_nothing
-        self._is_claiming = False
+        self._is_claiming = False  # A claim that has raised an error never reaches `end_claim()`.
         if found_nothing:
             self.empty_at = began

@@ -1,4 +1,16 @@
-"""Decide when to claim the jobs that are parked until their rate limit lets them start."""
+"""
+Decide when to claim the jobs that are parked until their rate limit lets them start.
+
+The consumer claims such jobs straight from the parked jobs, shortly before their tokens are due. Its thread calls this
+module, except where noted. The parts are in `limits/rate/`:
+
+- A queue group's `Backlog` lists the heads in its queues. A *head* is the first parked job of a rate key in one queue.
+- The `Scanner` fills the backlogs from the database.
+- `PacedJobs` keeps the claimed jobs until their tokens are due, and then passes them to a thread.
+
+A queue group also *prefetches* ordinary jobs: it claims more than it has free threads, and buffers the rest. Rate-limited
+jobs must start on time, so they have a buffer of their own, which the threads empty first.
+"""
 
 from __future__ import annotations
 
@@ -25,9 +37,15 @@ class RatePacer:
     def __init__(
         self, groups: Sequence[QueueGroup], reserved: Callable[[QueueGroup], int], on_capacity: Callable[[], None]
     ) -> None:
-        """`reserved` counts the jobs that were claimed for a queue group and have not been passed to it yet."""
+        """
+        Start with empty backlogs.
+
+        reserved: counts the jobs that were claimed for a queue group and have not been passed to it yet.
+        on_capacity: wakes the consumer to claim again.
+        """
         self._reserved = reserved
-        # A group's *backlog* is what this process knows of the parked, rate-limited jobs in the group's queues.
+        # A backlog orders its heads as the group orders its queues (`rank`, `lead`), and skips the tasks that belong to
+        # the group's other pool (`accepts`).
         self._backlogs = {group: Backlog(group.spec.rank, group.lead, group.accepts) for group in groups}
         # {group: {level: id of its first ready job}}. `choose()` compares these ids to detect ready jobs that are stuck.
         self._previous_ready_ids: dict[QueueGroup, dict[Level, int]] = {}
@@ -37,12 +55,15 @@ class RatePacer:
 
     def refresh(self) -> None:
         """Give back unspent tokens, read the backlogs if it is time, and prepare the groups for jobs that are due soon."""
-        if self.paced.give_back():
+        has_returned_tokens = self.paced.give_back()
+        if has_returned_tokens:
             self.scanner.on_parked()  # The returned tokens may let parked jobs start sooner, so read those again.
         self.scanner.read_if_due()
+
         for group, backlog in self._backlogs.items():
             # A group that is *pacing* limits its prefetching, so that ordinary jobs do not delay a rate-limited one.
             group.is_pacing = backlog.next_due() < time.monotonic() + PREPARE_SECONDS
+
         # Make Python switch threads more often while rate-limited jobs are about to start, so that they start on time.
         has_unspent_tokens = bool(self.paced.purses)  # A purse holds the unspent tokens of one key.
         expects_start = has_unspent_tokens or any(group.is_pacing for group in self._backlogs)
@@ -53,7 +74,7 @@ class RatePacer:
         switch_interval.shorten(self, wanted=False)
 
     def reread(self, keys: list[str]) -> None:
-        """Read the first parked jobs of these rate keys again."""
+        """Read the heads of these rate keys again, because a claim or an override has changed them."""
         self.scanner.update(pacing.heads(keys))
 
     def next_claim_at(self) -> float:
@@ -71,7 +92,10 @@ class RatePacer:
         """Return whether a rate-limited job needs the next free thread of `group`. Any thread may call this."""
         if self._backlogs[group].has_due:  # A parked job could be claimed now.
             return True
-        waiting_for_token = self.paced.count(group)  # These jobs are claimed, and each will need a thread.
+
+        # Each claimed job that waits for its token will need a thread. If there is such a job, a free thread is spare only
+        # if the group has more free threads than such jobs.
+        waiting_for_token = self.paced.count(group)
         return waiting_for_token >= max(1, group.free_threads())
 
     def rate_limited_to_claim(self, group: QueueGroup) -> int:
@@ -85,17 +109,21 @@ class RatePacer:
         backlog = self._backlogs[group]
         if backlog.next_due() != CLAIMABLE_NOW:
             return 0
+
         first_prefetched, room_to_overtake = group.threads.overtakable()
         if first_prefetched and not backlog.precedes(first_prefetched):
             return 0  # A rate-limited job would overtake a prefetched job that should start first.
+
         free_places = group.capacity()
         if not group.has_children:  # In the process pool, a rate-limited job is claimed only for a free child.
             free_places = max(free_places, room_to_overtake)
+
         # To save statements, refill the buffer of rate-limited jobs in batches, once at least half of it is free.
         used_places = group.threads.buffered_first
         is_over_half_full = used_places > free_places
         if is_over_half_full:
             return 0
+
         claimed_but_not_buffered = self._reserved(group)  # These jobs wait for a rate token or a row lock.
         return max(0, free_places - claimed_but_not_buffered)
 
@@ -107,16 +135,20 @@ class RatePacer:
 
         The claim takes that job and the key's next ones, but must not overtake an older ready job. Each head therefore maps
         to the id of the first ready job in its level, or to None. The search for ready jobs starts at `floors`.
+        `limit` is the most jobs to claim, and `paused` names the queues to skip.
         """
         backlog = self._backlogs[group]
         first_ready_ids = pacing.first_queued(floors) if floors else {}
-        if chosen := backlog.choose(limit, first_ready_ids, paused):
+        chosen = backlog.choose(limit, first_ready_ids, paused)
+        if chosen:
             return chosen
-        is_unchanged = first_ready_ids == self._previous_ready_ids.get(group)
+
+        # No head may go before the ready jobs. Say those were also first last time, and are still unclaimed although the
+        # group has room. Then another transaction must have locked them, so choose as if no job were ready.
+        ready_jobs_are_unchanged = first_ready_ids == self._previous_ready_ids.get(group)
         self._previous_ready_ids[group] = first_ready_ids
-        if group.capacity() > self._reserved(group) and is_unchanged:
-            # The same ready jobs were first last time, and are still unclaimed although the group has room. Another
-            # transaction must have locked them, so choose as if no job were ready.
+        has_room = group.capacity() > self._reserved(group)
+        if has_room and ready_jobs_are_unchanged:
             return backlog.choose(limit, {}, paused)
         return {}
 
