@@ -1,10 +1,18 @@
 """
 Fork the worker processes from a template of the supervisor, so that they share the imported project (`--preload`).
 
-The template's child forks once more and exits, and the supervisor adopts the orphan. A worker process is thus the
-supervisor's own child, as a spawned one is: its signals, its exit code and its life do not depend on the template.
+The *template* is a fork of the supervisor, made after the project was imported and before the supervisor started its
+threads. It only waits for requests. The supervisor's main loop starts a worker process in three steps:
 
-Where a fork would be unsafe, or once the template is lost, the supervisor spawns its processes. That costs only memory.
+1. It passes the template one end of a new socket pair, the *channel*. The template forks an *intermediate* process.
+2. That process forks once more and exits, and the supervisor adopts the orphan. A worker process thus has the supervisor
+   as its parent, as a spawned one does: its signals, its exit code and its life do not depend on the template.
+3. The new process sends its pid through the channel, and receives the function to run (the *target*).
+
+The channel then stays open, so that each side notices when the other exits.
+
+Where a fork would be unsafe, or once the template is lost, the supervisor *abandons* preloading and spawns its processes.
+That costs only memory.
 """
 
 from __future__ import annotations
@@ -33,27 +41,30 @@ from django_pgbus.worker.shared_memory import SharedArray
 from django_pgbus.worker.shutdown import STOP_SIGNALS, shutdown_requests
 from django_pgbus.worker.supervisor import process_group
 
-ANSWER_SECONDS: Final = (
-    5.0  # The supervisor's main loop waits for each fork, so this is shorter than in the process pool.
-)
-MAX_DESCRIPTORS: Final = 64  # among the arguments of a worker process
+# How long the template has to fork a process. The supervisor's main loop waits for each fork, so this is shorter than in
+# the process pool.
+ANSWER_SECONDS: Final = 5.0
+POLL_SECONDS: Final = 0.002  # the time between checks for the exit of the intermediate process
+MAX_DESCRIPTORS: Final = 64  # the most pipes and shared arrays among the arguments of a worker process
 
 
 class Adopted:
     """A forked worker process, with the attributes of `multiprocessing.Process` that the supervisor uses."""
 
     def __init__(self, pid: int, channel: Connection) -> None:
-        self.pid, self._channel = pid, channel
-        self.sentinel = channel.fileno()
-        self._code: int | None = None
+        self.pid = pid
+        self._channel = channel
+        self.sentinel = channel.fileno()  # This becomes readable when the process exits.
+        self._exit_code: int | None = None
 
     @property
     def exitcode(self) -> int | None:
         """Return the exit code, which is negative for a signal, or None if the process is running."""
-        if self._code is None:
-            pid, status = os.waitpid(self.pid, os.WNOHANG)
-            self._code = os.waitstatus_to_exitcode(status) if pid else None
-        return self._code
+        if self._exit_code is None:  # The system gives the exit code only once, so keep it.
+            exited_pid, status = os.waitpid(self.pid, os.WNOHANG)
+            if exited_pid:  # It is 0 while the process is running.
+                self._exit_code = os.waitstatus_to_exitcode(status)
+        return self._exit_code
 
     def close(self) -> None:
         """Release the handle. A process that is still running takes this for the end of its supervisor."""
@@ -66,32 +77,47 @@ class Preloader:
     def __init__(self) -> None:
         self._template = TemplateProcess(_run_forked, answer_seconds=ANSWER_SECONDS, orphans=True)
         self._is_abandoned = False
-        if peers := self._template.inherited.addresses:
-            self._abandon(f"the project connected to {', '.join(peers)} on import; connect on first use instead")
+
+        # Several processes cannot share one connection, so a fork could not use those that the project has opened.
+        if addresses := self._template.inherited.addresses:
+            self._abandon(f"the project connected to {', '.join(addresses)} on import; connect on first use instead")
 
     def check(self) -> None:
-        """Report a lost template."""
+        """Abandon preloading if the template has ended. The main loop calls this, so the loss is logged at once."""
         if not self._is_abandoned and self._template.is_lost:
             self._abandon("the template process has ended; restart the worker to get a new one")
 
     def start(self, target: Callable[[], None], name: str) -> Adopted | None:
-        """Fork a process that calls `target`. Return None if the caller must spawn it instead. Raises OSError."""
+        """
+        Fork a process that calls `target`. Return None if the caller must spawn it instead.
+
+        Raise OSError if this start has failed, but the template can be used again.
+        """
         if self._is_abandoned:
             return None
-        channel, theirs = multiprocessing.Pipe()
+
+        channel, their_channel = multiprocessing.Pipe()
         with contextlib.ExitStack() as unless_started:
-            unless_started.enter_context(channel)  # A process that gets no target exits.
+            # Close the channel on every way out but the last. A process that was forked then gets no target, and exits.
+            unless_started.enter_context(channel)
             try:
-                pid, threads = self._fork(channel, theirs)
+                pid, thread_names = self._fork(channel, their_channel)
             except EOFError:
+                # With EAGAIN, the supervisor takes this for a shortage of resources, which may pass.
                 raise OSError(errno.EAGAIN, "The forked process ended before it started") from None
             except (ConnectionError, TimeoutError):
                 self._abandon("the template process does not answer; restart the worker to get a new one")
                 return None
-            if lost := ", ".join(self._template.inherited.lost_threads(threads)):
-                self._abandon(f"a fork lacks threads that the project started on import ({lost}); start them later")
+
+            # A fork copies no threads. Some libraries restart theirs, so only a real fork shows which ones are missing.
+            lost_threads = ", ".join(self._template.inherited.lost_threads(thread_names))
+            if lost_threads:
+                self._abandon(
+                    f"a fork lacks threads that the project started on import ({lost_threads}); start them later"
+                )
                 return None
-            _send(channel, (target, name, os.getpid()))
+
+            _send(channel, (target, name, os.getpid()))  # `_run_forked()` receives this.
             unless_started.pop_all()
         return Adopted(pid, channel)
 
@@ -101,23 +127,28 @@ class Preloader:
             self._is_abandoned = True
             self._template.close()
 
-    def _fork(self, channel: Connection, theirs: Connection) -> tuple[int, Counter[str]]:
-        """Return the pid and the thread names of a new process, once this process is its parent."""
+    def _fork(self, channel: Connection, their_channel: Connection) -> tuple[int, Counter[str]]:
+        """Return the pid and the thread names of a new process, once the supervisor is its parent."""
         deadline = time.monotonic() + ANSWER_SECONDS
-        with theirs:
-            first_parent = self._template.start(theirs)
-        while first_parent.exitcode is None:
+        with their_channel:  # The template gets a copy of this end, so close ours.
+            intermediate = self._template.start(their_channel)
+
+        # The supervisor adopts the new process only when the intermediate process exits. It could not ask for the new
+        # process's exit code before that.
+        while intermediate.exitcode is None:
             if self._template.is_lost or time.monotonic() > deadline:
                 raise TimeoutError
-            time.sleep(0.002)
+            time.sleep(POLL_SECONDS)
+
         if not channel.poll(max(0.0, deadline - time.monotonic())):
             raise TimeoutError
-        pid, threads = channel.recv()
-        return pid, threads
+        pid, thread_names = channel.recv()
+        return pid, thread_names
 
     def _abandon(self, reason: str) -> None:
+        """End the template and log why. All later processes are spawned."""
         self.close()
-        _report(reason)
+        _report_abandoned(reason)
 
 
 @contextlib.contextmanager
@@ -128,28 +159,37 @@ def preloaded(plan: WorkerPlan) -> Iterator[Preloader | None]:
         if plan.preload and not under_test.is_test_run():  # A fork would inherit the test's mocks.
             try:
                 stack.enter_context(process_group.adopting_orphans())
+                # Import the worker's code and the project before the template is forked, so that all processes share them.
                 import_module("django_pgbus.worker.process")
                 stages.preload_project(plan.name, plan.process)
                 preloader = stack.enter_context(contextlib.closing(Preloader()))
             except OSError as error:
-                _report(f"this system cannot fork them ({error})")
+                _report_abandoned(f"this system cannot fork them ({error})")
         yield preloader
 
 
-def _report(reason: str) -> None:
+def _report_abandoned(reason: str) -> None:
     signals.preload_abandoned.send_robust(Preloader, reason=reason)
 
 
 def _run_forked(channel: Connection) -> None:
+    """The entry point of a forked worker process: introduce it to the supervisor, then receive the target and call it."""
     os.set_inheritable(channel.fileno(), False)
     try:
         channel.send((os.getpid(), forking.thread_names()))
-        target, multiprocessing.current_process().name, supervisor = _receive(channel)
-    except (EOFError, ConnectionError):
+        target, name, supervisor_pid = _receive(channel)
+        multiprocessing.current_process().name = name
+    except (EOFError, ConnectionError):  # The supervisor has rejected this fork, or has died.
         os._exit(0)
-    reports.Adoption.parent = reports.Parent(channel.fileno(), supervisor)
+
+    # A worker process stops when its parent exits. `multiprocessing` takes the template for the parent, so name the
+    # supervisor instead.
+    reports.Adoption.parent = reports.Parent(sentinel=channel.fileno(), pid=supervisor_pid)
+    # The fork may have copied the supervisor's `ShutdownRequests` with its pipe, and this process needs its own.
     shutdown_requests.cache_clear()
+    # The template blocks the stop signals, and its forks inherit that.
     signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)
+
     try:
         target()
     finally:
@@ -161,10 +201,17 @@ def _run_forked(channel: Connection) -> None:
 
 
 def _send(channel: Connection, value: object) -> None:
+    """
+    Send a value that may contain pipes and shared arrays to the process that calls `_receive()`.
+
+    A file descriptor cannot be pickled. The pickle therefore only describes each pipe or array, and the descriptors go
+    ahead of it through the socket, in the same order.
+    """
     descriptors: list[int] = []
 
     class Pickler(pickle.Pickler):
-        def persistent_id(self, part: Any) -> Any:
+        def persistent_id(self, part: object) -> tuple[object, ...] | None:
+            """Return the description to pickle in place of a pipe or a shared array, or None for any other object."""
             if not isinstance(part, Connection | SharedArray):
                 return None
             descriptors.append(part.fileno())
@@ -172,25 +219,35 @@ def _send(channel: Connection, value: object) -> None:
                 return "array", part.view.format, len(part)
             return "pipe", part.readable, part.writable
 
-    Pickler(pickled := io.BytesIO()).dump(value)
+    pickled = io.BytesIO()
+    Pickler(pickled).dump(value)
+
     with _as_socket(channel) as carrier:
-        socket.send_fds(carrier, [b"."], descriptors)
+        socket.send_fds(carrier, [b"."], descriptors)  # Descriptors can only be sent along with at least one byte.
     channel.send_bytes(pickled.getvalue())
 
 
 def _receive(channel: Connection) -> Any:
+    """Return the value that `_send()` has sent: first its file descriptors, with one byte, and then its pickle."""
     with _as_socket(channel) as carrier:
-        descriptors = socket.recv_fds(carrier, 1, MAX_DESCRIPTORS)[1]
+        _byte, descriptors, _flags, _address = socket.recv_fds(carrier, 1, MAX_DESCRIPTORS)
 
     class Unpickler(pickle.Unpickler):
-        def persistent_load(self, saved: Any) -> Any:
-            (kind, first, second), descriptor = saved, descriptors.pop(0)
-            return SharedArray(first, second, descriptor) if kind == "array" else Connection(descriptor, first, second)
+        def persistent_load(self, description: Any) -> SharedArray | Connection:
+            """Rebuild a shared array or a pipe from its description and the next descriptor."""
+            kind, *details = description
+            descriptor = descriptors.pop(0)
+            if kind == "array":
+                type_code, length = details
+                return SharedArray(type_code, length, descriptor)
+            readable, writable = details
+            return Connection(descriptor, readable, writable)
 
     return Unpickler(io.BytesIO(channel.recv_bytes())).load()
 
 
 def _as_socket(channel: Connection) -> socket.socket:
+    """Return the channel as a socket, which can pass descriptors. Closing that socket leaves the channel open."""
     carrier = socket.socket(fileno=os.dup(channel.fileno()))
     carrier.settimeout(None)  # The project may have set a default timeout.
     return carrier
