@@ -91,7 +91,7 @@ class Running:
 
     @property
     def children(self):
-        return [child for slot in self.supervisor.slots if (child := slot.supervised) is not None]
+        return [child for slot in self.supervisor.process_slots if (child := slot.supervised) is not None]
 
     def child(self, phase="running"):
         """Return the first child, once it works."""

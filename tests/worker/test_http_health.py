@@ -51,7 +51,7 @@ def ask(server, path, method="GET"):
 
 
 def status(*slots, level=ShutdownStage.RUN, turned=0.0, lost=0):
-    return SupervisorStatus.of(slots, level=level, turned=NOW - turned, lost=lost)
+    return SupervisorStatus.of(slots, stage=level, last_iteration_at=NOW - turned, jobs_to_requeue=lost)
 
 
 @pytest.mark.parametrize("stalled", [False, True])

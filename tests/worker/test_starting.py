@@ -248,6 +248,9 @@ def test_an_ipv6_address_without_a_port_is_refused(text):
 
 def test_a_process_with_a_stuck_loop_is_not_ready():
     status = SupervisorStatus.of(
-        [slot({"state": "running", "troubles": ["stuck"]})], level=ShutdownStage.RUN, turned=float("inf"), lost=0
+        [slot({"state": "running", "troubles": ["stuck"]})],
+        stage=ShutdownStage.RUN,
+        last_iteration_at=float("inf"),
+        jobs_to_requeue=0,
     )
     assert (len(status.not_ready), status.not_live) == (1, [])

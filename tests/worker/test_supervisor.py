@@ -83,7 +83,7 @@ def test_the_second_shutdown_request_stops_at_once():
     with running("busy", grace=600.0) as run:
         until(lambda: run.child().reported.running == [1])
         run.wishes.ask(ShutdownStage.DRAIN)
-        until(lambda: run.supervisor.level == ShutdownStage.DRAIN)
+        until(lambda: run.supervisor.stage == ShutdownStage.DRAIN)
         assert run.stop(ShutdownStage.NOW) == 0
 
     assert [end["ending"] for end in run.ends] == ["stopped"]
@@ -159,7 +159,7 @@ def test_a_recycled_process_is_replaced_without_delay():
 
 def test_processes_drain_beside_their_replacements_up_to_a_limit_and_stay_supervised():
     with running("drains") as run:
-        (slot,) = run.supervisor.slots
+        (slot,) = run.supervisor.process_slots
         until(lambda: len(run.starts) == 3 and slot.supervised.reported.is_recycling)
         for _ in range(2):  # Let the supervisor act on that report.
             last = run.supervisor._last_iteration_at
@@ -342,7 +342,7 @@ def test_an_unresponsive_process_is_named_with_its_running_jobs_and_not_killed(m
         monkeypatch.setattr(watchdog, "STACK_DUMP_SECONDS", 0.0)
         run.wishes.poke()
         until(lambda: run.stalls)
-        assert child.ended() is None
+        assert child.exit_code() is None
         assert run.stop() == 0
 
     (stall,) = run.stalls
@@ -358,13 +358,13 @@ def test_a_suspended_process_is_named_and_lives_on():
         child = run.child()
         os.kill(child.pid, signal.SIGSTOP)
         until(lambda: child.is_suspended)
-        run.supervisor.slots[0].watchdog._lease = 0.0  # Only now, or the process might still send its stacks.
+        run.supervisor.process_slots[0].watchdog._lease = 0.0  # Only now, or the process might still send its stacks.
         until(lambda: run.stalls)
         suspended = child.is_suspended
         pending = pending_signals(child.pid)
         os.kill(child.pid, signal.SIGCONT)
         until(lambda: "a_job_in_python" in child.stacks.decode())
-        assert child.ended() is None
+        assert child.exit_code() is None
         assert run.stop() == 0
 
     assert suspended

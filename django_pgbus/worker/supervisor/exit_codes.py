@@ -1,8 +1,11 @@
 """
-Work out why a worker process exited.
+Work out why a worker process exited, and whether `runworker` should stop restarting it.
 
 The exit code alone is not enough, because a job can call os._exit() with any number. A pgbus exit code is trusted only
 if other evidence agrees: the process holds no jobs, it reported the reason, or the supervisor asked it to stop.
+
+The supervisor's main loop calls `exit_reason()` after each exit. It also tells `StartFailures`, which ends `runworker`
+with an error if the worker processes keep exiting before they have started, for example because of a broken import.
 """
 
 from __future__ import annotations
@@ -13,7 +16,7 @@ import signal
 from collections import Counter
 from collections.abc import Callable, Iterator
 from enum import StrEnum
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.retrying import is_login_failure
@@ -21,12 +24,13 @@ from django_pgbus.worker.reports import Reports
 from django_pgbus.worker.shutdown import ShutdownStage
 from django_pgbus.worker.supervisor.reported_state import ReportedState
 
+# The exit codes of a worker process.
 DONE: Final = 0  # all running jobs finished before a shutdown, or a --burst worker found its queues empty
 SOME_FAILED: Final = 1  # a --burst worker found its queues empty, but jobs had failed or wait for a broken module
 HELD_AT_STOP: Final = 64  # sync jobs were still running when the grace period ended
-HARD_TIMEOUT: Final = 65
-RECYCLE: Final = 66
-THREAD_FAILED: Final = 67
+HARD_TIMEOUT: Final = 65  # a job or stream handler did not stop after its timeout
+RECYCLE: Final = 66  # the process wants to be replaced, for example because it has reached `--max-jobs`
+THREAD_FAILED: Final = 67  # a thread that the process needs has died or could not start
 
 
 class ExitReason(StrEnum):
@@ -47,7 +51,7 @@ class ExitReason(StrEnum):
 
 
 def exit_reason(
-    code: int, *, asked: ShutdownStage, killed: bool, leaving: int | None, holds: bool, timed_out: bool
+    code: int, *, asked: ShutdownStage, killed: bool, leaving: int | None, holds_jobs: bool, timed_out: bool
 ) -> ExitReason:
     """
     Return why a worker process exited.
@@ -56,54 +60,67 @@ def exit_reason(
     asked: the shutdown stage that the supervisor requested.
     killed: the supervisor sent SIGKILL to shut the process down.
     leaving: the code with which the process said it would exit, if it did. It tells a planned exit from a crash.
-    holds: the process still held jobs.
+    holds_jobs: the process still held jobs.
     timed_out: the process or the supervisor found a run that exceeded its hard timeout.
     """
-    ours = {
-        -signal.SIGTERM: asked >= ShutdownStage.DRAIN,  # SIGTERM arrived before the process had installed its handler.
+    # For each code that a requested stop can produce: whether there is evidence of such a stop.
+    is_requested_stop = {
+        # The signal arrived before the process had installed its handlers.
+        -signal.SIGTERM: asked >= ShutdownStage.DRAIN,
         -signal.SIGHUP: asked >= ShutdownStage.DRAIN,
         -signal.SIGQUIT: asked >= ShutdownStage.NOW,
+        # A job that has timed out must fail, even if the supervisor was also shutting the process down.
         -signal.SIGKILL: killed and not timed_out,
+        # `leaving` covers a stop signal that somebody else has sent straight to the worker process.
         HELD_AT_STOP: asked >= ShutdownStage.DRAIN or leaving == HELD_AT_STOP,
     }
-    if ours.get(code):
+    if is_requested_stop.get(code):
         return ExitReason.STOPPED
+
+    # After a hard timeout, either the process exits by itself or the supervisor kills it.
     if code in {HARD_TIMEOUT, -signal.SIGKILL} and timed_out:
         return ExitReason.TIMED_OUT
     if code == leaving == THREAD_FAILED:
         return ExitReason.FAILED
-    if holds:
+
+    # The remaining codes promise that no job is left. If one is, a job has probably called `os._exit()`.
+    if holds_jobs:
         return ExitReason.DIED
     if code == RECYCLE:
         return ExitReason.RECYCLED
-    if code == DONE or (code == SOME_FAILED and leaving == SOME_FAILED):
+    # Python exits with 1 after an uncaught exception too, so `SOME_FAILED` counts only if the process announced it.
+    if code == DONE or code == leaving == SOME_FAILED:
         return ExitReason.DONE
     return ExitReason.DIED
 
 
 # --- Make `runworker` exit with an error when its worker processes cannot start, instead of restarting them forever
 
-MAX_FAILED_STARTS: Final = 5
-MAX_CAUSE_CHARACTERS: Final = 1000
-_SHORTAGES: Final = {errno.EAGAIN, errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.ENOSPC}
-_KILLS: Final = {-signal.SIGKILL, -signal.SIGTERM, -signal.SIGINT, -signal.SIGQUIT, -signal.SIGHUP}
+MAX_FAILED_STARTS: Final = 5  # in a row, under one process name
+MAX_CAUSE_CHARACTERS: Final = 1000  # A longer description of a failure is cut off before it is reported.
+# The errors with which the system refuses a new process for lack of processes, memory, file descriptors or disk space.
+_SHORTAGE_ERRNOS: Final = {errno.EAGAIN, errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.ENOSPC}
+# The exit codes of a process that was killed from outside, for example by an operator or for lack of memory.
+_KILLED_CODES: Final = {-signal.SIGKILL, -signal.SIGTERM, -signal.SIGINT, -signal.SIGQUIT, -signal.SIGHUP}
 
 
 class StartError(NamedTuple):
-    """The exception that ended a worker process."""
+    """The exception that ended a worker process, as `reporting_errors()` has reported it."""
 
-    cause: str
-    database_unreachable: bool
+    cause: str  # the exception's class and message
+    database_unreachable: bool  # the error is an outage, which a later start may not meet
 
 
 @contextlib.contextmanager
 def reporting_errors(reports: Reports) -> Iterator[None]:
-    """Report to the supervisor any exception that ends this process."""
+    """In a worker process, report to the supervisor any exception that ends the process."""
     try:
         yield
     except (Exception, SystemExit) as error:
         cause = f"{type(error).__name__}: {error}"[:MAX_CAUSE_CHARACTERS]
-        reports.send(("start_error", (cause, is_connection_loss(error) and not is_login_failure(error))))
+        # A refused login is a connection error too, but waiting does not mend it.
+        database_unreachable = is_connection_loss(error) and not is_login_failure(error)
+        reports.send(("start_error", (cause, database_unreachable)))  # the fields of a `StartError`
         raise
 
 
@@ -118,40 +135,56 @@ class StartFailures:
     - If code queries an unreachable database on import, the start is retried for as long as the outage lasts.
     """
 
-    def __init__(self, give_up: Callable[[], Any]) -> None:
-        self.failure: str | None = None
-        self._give_up = give_up
-        self._failed: Counter[str] = Counter()
-        self._one_started = False
+    def __init__(self, give_up: Callable[[], object]) -> None:
+        """`give_up` asks the supervisor to shut down."""
+        self.failure: str | None = None  # the error with which `runworker` exits, once it has given up
+        self._request_shutdown = give_up
+        self._failures_in_a_row: Counter[str] = Counter()  # by process name
+        self._any_has_started = False  # some process has started, which shows that the project can be loaded
 
     def ended(self, name: str, reported: ReportedState, code: int, others: list[ReportedState]) -> None:
         """Record that a process exited without being asked to. `others` are the states of the processes still running."""
-        self._one_started |= any(map(_has_started, [reported, *others]))
-        error = reported.start_error and StartError(*reported.start_error)
-        is_temporary = error.database_unreachable if error else self._one_started and code in _KILLS
+        self._any_has_started |= any(map(_has_started, [reported, *others]))
         if _has_started(reported):
-            del self._failed[name]
-        elif not is_temporary:
-            cause = error.cause if error else f"it ended with exit code {code} before its first heartbeat."
-            self._count(name, cause, at_once=bool(error) and not self._one_started)
+            del self._failures_in_a_row[name]  # A `Counter` ignores a missing key.
+            return
+
+        if reported.start_error:
+            # The process raised an exception. An outage of the database may pass, so it does not count. Any other error
+            # is taken for a fault in the project, and is retried only if some process has been able to start.
+            error = StartError(*reported.start_error)
+            if not error.database_unreachable:
+                self._count_failure(name, error.cause, give_up_at_once=not self._any_has_started)
+            return
+
+        # The process crashed or was killed. If the project is known to start, a kill from outside may not happen again.
+        is_temporary = self._any_has_started and code in _KILLED_CODES
+        if not is_temporary:
+            cause = f"it ended with exit code {code} before its first heartbeat."
+            self._count_failure(name, cause, give_up_at_once=False)
 
     def not_created(self, name: str, error: OSError, others: list[ReportedState]) -> None:
-        """Record that the system could not create a process."""
-        self._one_started |= any(map(_has_started, others))
-        if not (self._one_started and error.errno in _SHORTAGES):
-            self._count(name, f"{type(error).__name__}: {error}", at_once=False)
+        """Record that the system could not create a process. `others` are the states of the running processes."""
+        self._any_has_started |= any(map(_has_started, others))
 
-    def _count(self, name: str, cause: str, *, at_once: bool) -> None:
-        self._failed[name] += 1
-        if at_once or self._failed[name] >= MAX_FAILED_STARTS:
+        # If there were enough resources for a process before, a shortage of them may pass.
+        is_temporary = self._any_has_started and error.errno in _SHORTAGE_ERRNOS
+        if not is_temporary:
+            self._count_failure(name, f"{type(error).__name__}: {error}", give_up_at_once=False)
+
+    def _count_failure(self, name: str, cause: str, *, give_up_at_once: bool) -> None:
+        self._failures_in_a_row[name] += 1
+        if give_up_at_once or self._failures_in_a_row[name] >= MAX_FAILED_STARTS:
             self.give_up(f"Worker process {name} cannot start: {cause}")
 
     def give_up(self, message: str) -> None:
         """Make `runworker` stop and exit with this error, unless it already has one."""
         self.failure = self.failure or message
-        self._give_up()
+        self._request_shutdown()
 
 
 def _has_started(reported: ReportedState) -> bool:
-    has_worked = bool(reported.done or len(reported) or reported.ranges)
-    return reported.phase != "starting" or reported.leaving is not None or has_worked
+    """Return whether a worker process got through its start-up."""
+    # The phase changes only with a heartbeat's report. A process may claim work, or finish and announce its exit
+    # (`leaving`), before it has sent one.
+    return reported.phase != "starting" or reported.leaving is not None or reported.has_had_work

@@ -1,15 +1,25 @@
 """
 The supervisor's record of one worker process, built from the reports that the process sends.
 
-It is updated for every job, so it stores plain tuples and ids. `HeldJob` objects are built only on request.
+`worker/reports.py` lists the reports. The supervisor's main loop reads them and updates the record, so that it can renew
+the leases of a process that is too busy to do so, and requeue the jobs of one that has crashed.
+
+A process *holds* a job from its claim until it has settled or requeued the job. Whether a held job has started is known
+from two sources. The reports say so with a delay. The *scoreboard*, which is memory shared with the process, lists the
+running jobs without delay, but forgets a job as soon as its run ends.
+
+The record is updated for every job, so it stores plain tuples and ids. `HeldJob` objects are built only on request.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from django_pgbus.worker.reports import ClaimedJob, ClaimReport
+
+if TYPE_CHECKING:
+    from django_pgbus.streams.consuming.leases import LeaseId
 
 STREAM_HANDLER_ID: Final = 0  # stands for a stream handler where a job id is expected; no job has the id 0
 
@@ -19,19 +29,18 @@ class HeldJob(NamedTuple):
 
     id: int
     delivery: int
-    started: bool
-    suspect: bool
-    # Whether the scoreboard (memory shared with the process) lists the job as running. None if the scoreboard is not
-    # reliable.
+    started: bool  # the run has begun, and may have ended since
+    suspect: bool  # the job was running during an earlier crash
+    # Whether the scoreboard lists the job as running. None if the scoreboard is not reliable.
     running: bool | None = None
     claimed_at: int | None = None  # tells this claim from earlier claims of the same job; see `Token`
     # What may have to be renewed along with the job's lease: "slot" for a concurrency slot, or "event" for an
-    # idempotent handler's claim on its event. It is "mark" if the claim has also recorded the job's start.
+    # idempotent handler's claim on its event. It is "mark" if the claim has also written a start mark.
     constraint: str | None = None
 
     @property
-    def unstarted(self) -> bool:
-        """Return whether the job's claim has recorded a start that has not happened."""
+    def is_marked_but_not_started(self) -> bool:
+        """Return whether the claim has written a start mark for a run that never began. A requeue must undo the mark."""
         return self.constraint == "mark" and not self.started
 
 
@@ -39,9 +48,9 @@ class TimedOut(NamedTuple):
     """The job or stream handler that did not stop after its timeout, so that its worker process had to be ended."""
 
     id: int  # the job's id, or STREAM_HANDLER_ID
-    max_attempts: int | None = None
-    ran_for: float = 0.0
-    claimed_at: int | None = None
+    max_attempts: int | None = None  # None if the task's own limit is not known
+    ran_for: float = 0.0  # in seconds
+    claimed_at: int | None = None  # tells this claim from earlier claims of the same job
 
     def is_of(self, held: HeldJob) -> bool:
         """Return whether it was this claim of the job (`held`) that timed out, and not an earlier claim of the same job."""
@@ -52,23 +61,33 @@ class ReportedState:
     """The jobs, stream leases and status that one worker process has reported."""
 
     def __init__(self) -> None:
-        self.state: dict[str, Any] = {}
-        self.states = 0
-        self.done = 0
+        # The process's status, which it sends once on starting and then with each heartbeat.
+        self.state: dict[str, Any] = {}  # the latest "state" report; `reports.STATE` lists its keys
+        self.state_report_count = 0
+
+        # Its work.
+        self._claims: dict[int, tuple[int | None, ClaimedJob]] = {}  # the held jobs, as id: (claimed_at, job)
+        self._started: set[int] = set()  # the ids of the held jobs whose start was reported
+        # The ids of the running jobs, as last read from the scoreboard. None if it is unread or not reliable.
+        self.ran: frozenset[int] | None = None
+        self.done = 0  # how many jobs the process has settled or requeued
         self.last_claimed_at = 0  # the time of the latest claim that was reported
-        self.timed_out: TimedOut | None = None
-        self.leaving: int | None = None
+        # The leases on stream entries that the process last reported, by consumer group. Some may have ended since.
+        self.ranges: dict[str, list[LeaseId]] = {}
+
+        # Why it exits.
         self.is_recycling = False  # the process only finishes its running jobs, and has asked to be replaced
-        self.start_error: tuple[str, bool] | None = None  # the exception that ended the process; see exit_codes.py
-        self.failure: str | None = None  # why the process cannot run jobs
+        self.leaving: int | None = None  # the exit code, if the process has announced that it exits deliberately
+        self.timed_out: TimedOut | None = None  # the run whose hard timeout ends the process
+        self.start_error: tuple[str, bool] | None = None  # the exception that ended it; see `exit_codes.StartError`
+        self.failure: str | None = None  # why the process cannot run jobs, such as a thread that has died
         self.suspects: set[int] = set()  # the ids of the jobs that were running on an event loop when it died
+
+        # What the supervisor passes on to later processes.
         self.declared = False  # the process has written its event subscriptions
         self.process_tasks: set[str] = set()  # the tasks for which the process lacked a process pool
-        self.ran: frozenset[int] | None = None  # the running job ids, as last read from shared memory
-        # The leases on stream entries that the process last reported, by consumer group. Some may have ended since.
-        self.ranges: dict[str, list[Any]] = {}
-        self._claims: dict[int, tuple[int | None, ClaimedJob]] = {}  # job id: (claimed_at, job)
-        self._started: set[int] = set()
+
+        # For each kind of report, the function that takes its content.
         self._handlers: dict[str, Callable[[Any], None]] = {
             "claimed": self._on_claimed,
             "started": self._on_started,
@@ -95,43 +114,67 @@ class ReportedState:
     @property
     def phase(self) -> str:
         """Return the phase that the process last reported: starting, running, draining or stopping."""
-        phase = str(self.state.get("state", "running")) if self.states else "starting"
-        return "draining" if (self.is_recycling or self.failure) and phase != "stopping" else phase
+        phase = str(self.state.get("state", "running")) if self.state_report_count else "starting"
+
+        # A process announces at once that it is recycling or has failed, but its phase arrives only with a heartbeat.
+        is_on_its_way_out = self.is_recycling or self.failure
+        if is_on_its_way_out and phase != "stopping":
+            return "draining"
+        return phase
 
     @property
     def running(self) -> list[int]:
-        """Return the ids of the jobs that have started, oldest claim first."""
-        return [id for id in self._claims if id in self._started or id in (self.ran or ())]
+        """Return the ids of the held jobs that have started, by either source, oldest claim first."""
+        on_scoreboard = self.ran or ()
+        return [id for id in self._claims if id in self._started or id in on_scoreboard]
 
     def __len__(self) -> int:
+        """Return how many jobs the process holds."""
         return len(self._claims)
+
+    @property
+    def holds_jobs(self) -> bool:
+        """Return whether the process has claimed a job that it has not yet settled or requeued."""
+        return bool(self._claims)
+
+    @property
+    def has_had_work(self) -> bool:
+        """Return whether the process has ever claimed a job or a range of a stream."""
+        return bool(self.done or self._claims or self.ranges)
 
     def held(self) -> list[HeldJob]:
         """
         Return the jobs that the process has claimed and not yet finished or requeued.
 
-        A job that shared memory lists as running counts as started, even if the process has not reported its start.
+        A job that the scoreboard lists as running counts as started, even if the process has not reported its start.
         """
-        ran = self.ran
-        return [
-            HeldJob(
-                id=id,
-                delivery=delivery,
-                started=id in self._started or (ran is not None and id in ran),
-                suspect=suspect,
-                running=None if ran is None else id in ran,
-                claimed_at=claimed_at,
-                constraint=constraint,
+        on_scoreboard = self.ran  # None if the scoreboard is not reliable
+        jobs = []
+        for claimed_at, (id, delivery, suspect, constraint) in self._claims.values():
+            is_running = None if on_scoreboard is None else id in on_scoreboard
+            jobs.append(
+                HeldJob(
+                    id=id,
+                    delivery=delivery,
+                    started=id in self._started or bool(is_running),
+                    suspect=suspect,
+                    running=is_running,
+                    claimed_at=claimed_at,
+                    constraint=constraint,
+                )
             )
-            for claimed_at, (id, delivery, suspect, constraint) in self._claims.values()
-        ]
+        return jobs
+
+    # --- Record one kind of report each. `_` is the content of a report that has nothing to add to its kind. ---
 
     def _on_claimed(self, report: ClaimReport) -> None:
         for claimed_at, jobs in report.items():
             self.last_claimed_at = max(self.last_claimed_at, claimed_at or 0)
             for job in jobs:
-                id = job[0]
+                id = job[0]  # A `ClaimedJob` is (id, delivery, suspect, constraint).
                 self._claims[id] = (claimed_at, job)
+                # Say the process lost the lease of a running job, and has claimed the job again. The new claim
+                # replaces the old one, and has not started.
                 self._started.discard(id)
 
     def _on_started(self, ids: list[int]) -> None:
@@ -139,6 +182,7 @@ class ReportedState:
         self._started.update(id for id in ids if id in self._claims)
 
     def _on_ended(self, ids: list[int]) -> None:
+        """Forget the jobs that the process has settled or requeued."""
         self.done += len(ids)
         self._started.difference_update(ids)
         for id in ids:
@@ -152,7 +196,7 @@ class ReportedState:
 
     def _on_state(self, state: dict[str, Any]) -> None:
         self.state = state
-        self.states += 1
+        self.state_report_count += 1
 
     def _on_start_error(self, error: tuple[str, bool]) -> None:
         self.start_error = error
@@ -163,8 +207,10 @@ class ReportedState:
     def _on_failing(self, cause: str) -> None:
         self.failure = cause
 
-    def _on_leaving(self, code: int) -> None:
-        self.leaving = code
+    def _on_leaving(self, exit_code: int) -> None:
+        """Record the code with which the process is about to exit. It tells a deliberate exit from a crash."""
+        self.leaving = exit_code
 
-    def _on_declared(self, done: bool) -> None:  # noqa: FBT001
-        self.declared = done
+    def _on_declared(self, has_declared: bool) -> None:  # noqa: FBT001
+        """Record that the process has written its event subscriptions, so that later processes need not."""
+        self.declared = has_declared

@@ -4,7 +4,16 @@ The supervisor's main loop, which starts, monitors, replaces and stops the worke
 A single thread waits for reports, process exits, signals and its next deadline. That thread never uses the database, so
 it always responds to signals. Background threads in `recovery.py` and `lease_renewal.py` do the database work.
 
-A process that is being recycled finishes its running jobs beside its replacement, and is supervised until it exits.
+- A *process slot* is the place of one of the `--processes` worker processes. It keeps its name and its restart backoff
+  while its processes come and go. It has nothing to do with a concurrency slot.
+- A process *recycles* when it reaches a limit such as `--max-jobs`: it stops claiming and asks to be replaced. It then
+  drains beside its replacement, and is supervised in a copy of its process slot until it exits.
+- A *repair* is the cleanup in the database after a process that may have left jobs or leases behind.
+- The shutdown *stages* follow each other in this order: RUN (no shutdown), DRAIN (running jobs get the grace period), NOW
+  (they are interrupted) and KILL.
+
+`supervised` is the handle on a worker process, and `supervised.reported` is what that process has reported. All times are
+by the monotonic clock.
 """
 
 from __future__ import annotations
@@ -35,29 +44,36 @@ from django_pgbus.worker.supervisor.lease_renewal import LeaseRenewer, Prober, R
 from django_pgbus.worker.supervisor.preloading import Preloader
 from django_pgbus.worker.supervisor.process_group import inherits_orphans, reap_orphans
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Repairer, RepairLoop
+from django_pgbus.worker.supervisor.reported_state import ReportedState
 from django_pgbus.worker.supervisor.watchdog import Watchdog
 from django_pgbus.worker.supervisor.worker_process import MAIN, SupervisedProcess
 
-MAX_WAIT_SECONDS: Final = 1.0
+MAX_WAIT_SECONDS: Final = 1.0  # The main loop runs at least this often.
+# If an iteration of the main loop takes longer than this, the supervisor itself was suspended. The lack of reports from
+# worker processes during that time then does not mean that they have stalled.
+SUSPENDED_AFTER_SECONDS: Final = 5.0
+
 # How long a process has after its grace period to cancel its jobs and exit, before it is killed. With the default grace
 # period, that leaves five seconds to requeue its jobs before the SIGKILL that many platforms send after 30 seconds.
 SHUTDOWN_MARGIN_SECONDS: Final = 5.0
 FINAL_REPAIR_SECONDS: Final = 10.0  # how long the exiting supervisor keeps trying to requeue unfinished jobs
-REPAIR_AFTER_KILL_SECONDS: Final = 1.0
+REPAIR_AFTER_KILL_SECONDS: Final = 1.0  # the same after a third stop signal
+REPAIR_THREAD_EXIT_SECONDS: Final = 1.0  # how long it then waits for a try that is still in progress
 REPAIR_WAIT_SECONDS: Final = 5.0  # how long a new process waits for its predecessor's jobs to be requeued
+
+# The delay before a failed process is replaced grows from the first value to the second.
 FIRST_BACKOFF_SECONDS: Final = 0.25
 MAX_BACKOFF_SECONDS: Final = 10.0
 HEALTHY_AFTER_SECONDS: Final = 10.0  # a process that ran this long resets the restart backoff
 # The same for a process whose thread failed. It allows for the tries to start the thread, and for the default grace period.
 HEALTHY_THREADS_AFTER_SECONDS: Final = 60.0
+# A process that exits this soon, and has done no job, is replaced with a backoff even if it has not crashed.
 QUICK_EXIT_SECONDS: Final = 1.0
-# How many recycled processes of one slot may drain beside the current one. If that is recycled too, it is replaced only when
-# one of them exits. Otherwise long jobs could multiply the memory and the connections without limit.
-MAX_REPLACED_PROCESSES: Final = 2
 MAX_BURST_FAILURES: Final = 5  # consecutive failed starts after which a --burst worker gives up
-# If an iteration of the main loop takes longer than this, the supervisor itself was suspended. The lack of reports from
-# worker processes during that time then does not mean that they have stalled.
-SUSPENDED_AFTER_SECONDS: Final = 5.0
+
+# How many recycled processes of one process slot may drain beside the current one. If that is recycled too, it is replaced
+# only when one of them exits. Otherwise long jobs could multiply the memory and the connections without limit.
+MAX_DRAINING_PROCESSES: Final = 2
 
 
 class ProcessSlot:
@@ -65,27 +81,53 @@ class ProcessSlot:
 
     def __init__(self, name: str) -> None:
         self.name = name
+
+        # The current process, if one is running, and what watches it.
         self.supervised: SupervisedProcess | None = None
-        self.watchdog: Watchdog | None = None
+        self.watchdog: Watchdog | None = None  # one of the monitors; the health endpoint asks it about a stall
         self.monitors: tuple[Watchdog | Prober | HardTimeoutMonitor, ...] = ()
-        self.failures = 0
+
+        # The next process.
+        self.failures = 0  # how many processes have failed in a row
         self.start_at: float | None = 0.0  # when to start the next process; None means never
-        self.repair: Repair | None = None
-        self.replaced: tuple[ProcessSlot, ...] = ()  # a copy of this slot for each earlier process that is draining
+        self.repair: Repair | None = None  # the cleanup after an earlier process, for which the next one waits
+
+        # The recycled processes that have been replaced and are finishing their jobs.
+        self.draining: tuple[ProcessSlot, ...] = ()  # a copy of this process slot for each of them
         self.is_replaced = False  # this is such a copy
         self.drained_at = float("-inf")  # when the last of those processes exited
 
-    def make_room(self, now: float) -> None:
-        """If the current process has asked to be replaced, let it drain in a copy of this slot, and plan the next start."""
+    def replace_if_recycling(self, now: float) -> None:
+        """If the current process has asked to be replaced, let it drain in a copy of this process slot, and plan a start."""
         supervised = self.supervised
-        if supervised is None or not supervised.reported.is_recycling or len(self.replaced) >= MAX_REPLACED_PROCESSES:
+        if supervised is None or not supervised.reported.is_recycling:
             return
-        # A process that gives up at once and without any job is replaced after its exit, with a backoff.
-        if supervised.reported.done or len(supervised.reported) or now > supervised.began + QUICK_EXIT_SECONDS:
-            old = copy.copy(self)
-            old.is_replaced, old.replaced = True, ()
-            self.replaced += (old,)
-            self.supervised, self.watchdog, self.monitors, self.failures, self.start_at = None, None, (), 0, now
+        # Without a limit, long jobs could multiply the processes. The main loop calls again after one of them has exited.
+        if len(self.draining) >= MAX_DRAINING_PROCESSES:
+            return
+
+        # Say every new process recycles at once, without any job. Replacing it here would restart it in a tight loop, so
+        # let it exit first. It is then replaced with a backoff.
+        has_had_jobs = supervised.reported.done > 0 or supervised.reported.holds_jobs
+        is_new = now <= supervised.began + QUICK_EXIT_SECONDS
+        if is_new and not has_had_jobs:
+            return
+
+        # The copy keeps the process and its monitors, so the process stays supervised.
+        old_slot = copy.copy(self)
+        old_slot.is_replaced = True
+        old_slot.draining = ()
+        self.draining += (old_slot,)
+
+        self.forget_process()
+        self.failures = 0
+        self.start_at = now
+
+    def forget_process(self) -> None:
+        """Drop the current process and its monitors, so that the next process can be started."""
+        self.supervised = None
+        self.watchdog = None
+        self.monitors = ()
 
     @property
     def due_at(self) -> float | None:
@@ -94,11 +136,13 @@ class ProcessSlot:
             return None
         if self.repair is None or self.repair.tried:
             return self.start_at
-        return max(self.start_at, self.repair.since + REPAIR_WAIT_SECONDS)
+        # The last process's jobs are still being requeued. Wait, so that the new process finds them in their queues, but
+        # not for long, because the database connection may hang.
+        return max(self.start_at, self.repair.created_at + REPAIR_WAIT_SECONDS)
 
-    def failed(self, *, reset: bool) -> float:
-        """Count a failure and return the seconds until the next start. `reset` restarts the backoff."""
-        self.failures = 1 if reset else self.failures + 1
+    def count_failure(self, *, is_first_in_a_row: bool) -> float:
+        """Count a failed process, and return the seconds until the next start. They grow with each failure in a row."""
+        self.failures = 1 if is_first_in_a_row else self.failures + 1
         return backoff(self.failures, first=FIRST_BACKOFF_SECONDS, longest=MAX_BACKOFF_SECONDS)
 
 
@@ -116,263 +160,430 @@ class Supervisor:
         renew: Callable[[Renewal], None] | None = None,
         preloader: Preloader | None = None,
     ) -> None:
-        """The caller installs the signal handlers of `wishes`. `main` is the path of the function each process runs."""
+        """
+        Prepare the supervisor. No process starts before `run()`.
+
+        wishes: the source of stop requests. The caller installs its signal handlers.
+        starts: decides when to give up on processes that cannot start. Without it, they are restarted indefinitely.
+        preloader: forks the processes under `--preload`. Without it, they are spawned.
+        main: the path of the function that each process runs.
+        repairer, renew: for tests, replacements for the database work of `recovery.py` and `lease_renewal.py`.
+        """
         self.id = uuid.uuid4()
         self.plan = plan
-        self.level = ShutdownStage.RUN
-        self.slots = [
-            ProcessSlot(f"{plan.name}:{n}" if plan.processes > 1 else plan.name) for n in range(plan.processes)
+        self.stage = ShutdownStage.RUN
+        self.process_slots = [
+            ProcessSlot(f"{plan.name}:{number}" if plan.processes > 1 else plan.name)
+            for number in range(plan.processes)
         ]
         self._shutdown = wishes or shutdown_requests()
+
+        # The two threads that use the database.
         self._repairs = RepairLoop(repairer or DatabaseRepairs(), self._shutdown.poke)
         self._renewer = LeaseRenewer(plan.process)
         self._renew = renew or self._renewer.submit
-        self._next_check_at = float("inf")  # when to check the processes for stalls and timeouts again
+
+        # How processes are started.
         self._main = main
         self._preloader = preloader
-        self._starts = starts
+        self._start_failures = starts
+        self._subscriptions_are_stored = False  # whether a worker process has already stored the event subscriptions
+        self._process_tasks = plan.process.process_tasks  # the tasks that are known to need the process pool
+
+        # The main loop's deadlines.
+        self._next_check_at = float("inf")  # when to check the processes for stalls and timeouts again
+        self._grace_ends_at = float("inf")  # infinite until a shutdown begins
+        self._final_repairs_end_at: float | None = None  # set once only repairs keep the supervisor from exiting
         # When the main loop last ran. Infinite at first, so that /live succeeds while `runworker` waits for migrations.
         self._last_iteration_at = float("inf")
-        self._grace_ends_at = float("inf")
-        self._exit_at: float | None = None
-        self._some_failed = False
+
+        self._burst_has_failures = False
         self._inherits_orphans = inherits_orphans()
-        self._declared = False  # whether a worker process has already stored the event subscriptions
-        self._process_tasks = plan.process.process_tasks
 
     def run(self) -> int:
         """
         Supervise until a shutdown request or the end of a --burst run, and return the exit code.
 
-        The code is 1 if jobs failed during a --burst run or if some jobs could not be requeued, and 0 otherwise.
+        The code is 1 if jobs failed during a --burst run or if some still wait to be requeued, and 0 otherwise.
         """
         self._repairs.start()
         try:
             while not self._is_finished():
                 self._iterate()
         except BaseException:
+            # The supervisor itself has failed. Do not leave its processes claiming jobs without it.
             for supervised in self._all_supervised():
                 supervised.ask(ShutdownStage.DRAIN)
             raise
         finally:
-            left = self._repairs.outstanding
+            jobs_not_requeued = self._repairs.outstanding
             self._renewer.stop()
-            self._repairs.finish(1.0)
-        if left:
-            signals.repair_failed.send_robust(type(self), worker=self.id, count=left, exception=None)
-        return 1 if left or self._some_failed else 0
+            self._repairs.finish(REPAIR_THREAD_EXIT_SECONDS)
+
+        if jobs_not_requeued:  # They will run again after their leases have expired.
+            signals.repair_failed.send_robust(type(self), worker=self.id, count=jobs_not_requeued, exception=None)
+        return 1 if jobs_not_requeued or self._burst_has_failures else 0
 
     def status(self) -> SupervisorStatus:
         """Return the worker's health status. The threads of the health endpoint call this."""
         return SupervisorStatus.of(
-            self._all_slots(), level=self.level, turned=self._last_iteration_at, lost=self._repairs.outstanding
+            self._current_and_draining_slots(),
+            stage=self.stage,
+            last_iteration_at=self._last_iteration_at,
+            jobs_to_requeue=self._repairs.outstanding,
         )
 
+    # --- The main loop ------------------------------------------------------------------------------------------
+
     def _is_finished(self) -> bool:
-        if self._all_supervised() or (
-            self.level == ShutdownStage.RUN and any(slot.start_at is not None for slot in self.slots)
-        ):
+        """Return whether the supervisor may exit: no process runs or will be started, and the repairs are over."""
+        if self._all_supervised():
+            return False
+        has_planned_start = any(process_slot.start_at is not None for process_slot in self.process_slots)
+        if self.stage == ShutdownStage.RUN and has_planned_start:
             return False
         if self._repairs.idle:
             return True
+
+        # Only repairs are left. The database may be unreachable, so they get a limited time from this point.
         now = time.monotonic()
-        self._exit_at = self._exit_at or now + FINAL_REPAIR_SECONDS
-        # After a third stop signal, wait only briefly for the database.
-        return now >= self._exit_at - (
-            FINAL_REPAIR_SECONDS - REPAIR_AFTER_KILL_SECONDS if self._shutdown.level == ShutdownStage.KILL else 0.0
-        )
+        if self._final_repairs_end_at is None:
+            self._final_repairs_end_at = now + FINAL_REPAIR_SECONDS
+        exit_at = self._final_repairs_end_at
+
+        # After a third stop signal, wait only briefly. Look at the request and not at `self.stage`, which also becomes
+        # KILL when the grace period has run out.
+        if self._shutdown.level == ShutdownStage.KILL:
+            exit_at -= FINAL_REPAIR_SECONDS - REPAIR_AFTER_KILL_SECONDS
+        return now >= exit_at
 
     def _iterate(self) -> None:
         """Run the main loop once: wait, handle stop requests and exits, start due processes, and check for stalls."""
         self._wait()
         now = time.monotonic()
-        if now > self._last_iteration_at + SUSPENDED_AFTER_SECONDS:
-            for supervised in self._all_supervised():
-                supervised.reported_at = now
-        self._last_iteration_at = now
+        self._record_iteration(now)
+        # The server ends idle transactions. Ping those of the background threads, which may be waiting for slow code.
         idle_transactions.keep_alive()
-        if (asked := self._shutdown.settle()) > self.level:
-            self._enter_stage(asked, now)
-        for slot in self.slots:
-            for holder in (*slot.replaced, slot):
-                if holder.supervised is not None and (code := holder.supervised.ended()) is not None:
-                    self._handle_exit(slot, holder.supervised, code, now)
-            if self.level == ShutdownStage.RUN:
-                slot.make_room(now)
+
+        requested_stage = self._shutdown.settle()
+        if requested_stage > self.stage:
+            self._enter_stage(requested_stage, now)
+
+        for process_slot in self.process_slots:
+            self._handle_exits(process_slot, now)
+            if self.stage == ShutdownStage.RUN:
+                process_slot.replace_if_recycling(now)
+
+        # As the first process of a container, or with `--preload`, the supervisor becomes the parent of the programs that
+        # jobs leave behind. They would remain as zombies unless it collected their exit codes.
         if self._inherits_orphans:
             reap_orphans({supervised.pid for supervised in self._all_supervised()})
         if self._preloader is not None:
             self._preloader.check()
+
         self._kill_overdue(now)
-        for slot in self.slots:
-            if self.level == ShutdownStage.RUN and (due_at := slot.due_at) is not None and now >= due_at:
-                self._start(slot, now)
-        times = [monitor.check(now) for slot in self._all_slots() for monitor in slot.monitors]
-        self._next_check_at = min((at for at in times if at is not None), default=float("inf"))
+        self._start_due_processes(now)
+        self._run_monitors(now)
+
+    def _record_iteration(self, now: float) -> None:
+        """Record that the main loop is running, which /live reports."""
+        # Say the whole container was paused for a minute. The worker processes then could not report either, so count
+        # their silence from now. Otherwise the watchdogs would report them all as stalled.
+        was_suspended = now > self._last_iteration_at + SUSPENDED_AFTER_SECONDS
+        if was_suspended:
+            for supervised in self._all_supervised():
+                supervised.reported_at = now
+        self._last_iteration_at = now
+
+    def _run_monitors(self, now: float) -> None:
+        """Check each process for a stall, a late heartbeat and a hard timeout, and note when to do so again."""
+        # Each monitor returns the time at which it needs its next check, or None if it has no deadline.
+        deadlines = [
+            monitor.check(now)
+            for process_slot in self._current_and_draining_slots()
+            for monitor in process_slot.monitors
+        ]
+        self._next_check_at = min((deadline for deadline in deadlines if deadline is not None), default=float("inf"))
 
     def _wait(self) -> None:
         """Wait for a report, a process exit, a signal or the next deadline, and read the reports that arrived."""
         now = time.monotonic()
-        watched = [fd for supervised in self._all_supervised() for fd in supervised.watched(now)]
-        ready = wait([self._shutdown.fileno(), *watched], self._seconds_to_wait(now))
+        descriptors = [descriptor for supervised in self._all_supervised() for descriptor in supervised.watched(now)]
+        ready = wait([self._shutdown.fileno(), *descriptors], self._seconds_to_wait(now))
+
         for supervised in self._all_supervised():
-            supervised.read_reports({fd for fd in ready if isinstance(fd, int)})
+            # All are integers. The test is for the type checker, because `wait()` also accepts connections.
+            supervised.read_reports({descriptor for descriptor in ready if isinstance(descriptor, int)})
 
     def _seconds_to_wait(self, now: float) -> float:
-        times = [now + MAX_WAIT_SECONDS, self._next_check_at]
-        times += [until for supervised in self._all_supervised() if (until := supervised.pacing.paused_until) > now]
-        times += [self._kill_at(supervised) for supervised in self._all_supervised() if not supervised.killed]
-        if self.level == ShutdownStage.RUN:
-            times += [at for slot in self.slots if (at := slot.due_at) is not None]
-        return max(0.0, min(times) - now)
+        """Return the seconds until the main loop has something to do, even if no report or signal arrives."""
+        deadlines = [now + MAX_WAIT_SECONDS, self._next_check_at]
+
+        for supervised in self._all_supervised():
+            # To save CPU time, a process's reports do not wake the loop for a while after each read. When that pause
+            # ends, the loop must watch the pipe again.
+            if supervised.pacing.paused_until > now:
+                deadlines.append(supervised.pacing.paused_until)
+            if not supervised.killed:
+                deadlines.append(self._kill_at(supervised))  # This is infinite until a shutdown begins.
+
+        if self.stage == ShutdownStage.RUN:
+            for process_slot in self.process_slots:
+                start_at = process_slot.due_at
+                if start_at is not None:
+                    deadlines.append(start_at)
+
+        return max(0.0, min(deadlines) - now)
 
     def _all_supervised(self) -> list[SupervisedProcess]:
-        return [slot.supervised for slot in self._all_slots() if slot.supervised is not None]
+        """Return every worker process whose exit has not been handled yet, including those that are draining."""
+        process_slots = self._current_and_draining_slots()
+        return [process_slot.supervised for process_slot in process_slots if process_slot.supervised is not None]
 
-    def _all_slots(self) -> list[ProcessSlot]:
-        return [one for slot in self.slots for one in (slot, *slot.replaced)]
+    def _all_reported(self) -> list[ReportedState]:
+        return [supervised.reported for supervised in self._all_supervised()]
 
-    def _start(self, slot: ProcessSlot, now: float) -> None:
-        try:
-            supervised = SupervisedProcess(self._main, self._process_plan(slot), self.id, slot.name, self._preloader)
-        except OSError as error:
-            if self._starts is not None:
-                self._starts.not_created(slot.name, error, [other.reported for other in self._all_supervised()])
-                if self._starts.failure:
-                    slot.start_at = None
-                    return
-            delay = slot.failed(reset=False)
-            slot.start_at = now + delay
-            signals.process_not_started.send_robust(type(self), name=slot.name, exception=error, restart=delay)
+    def _current_and_draining_slots(self) -> list[ProcessSlot]:
+        """Return each process slot, followed by its copies for the recycled processes that are still draining."""
+        return [tracked for process_slot in self.process_slots for tracked in (process_slot, *process_slot.draining)]
+
+    # --- Start processes ----------------------------------------------------------------------------------------
+
+    def _start_due_processes(self, now: float) -> None:
+        """Start a process in each empty process slot whose time has come, unless the worker is shutting down."""
+        if self.stage != ShutdownStage.RUN:
             return
-        slot.supervised, slot.watchdog, slot.repair = supervised, Watchdog(supervised, self.plan.process.lease), None
-        slot.monitors = (
-            slot.watchdog,
+        for process_slot in self.process_slots:
+            due_at = process_slot.due_at
+            if due_at is not None and now >= due_at:
+                self._start(process_slot, now)
+
+    def _start(self, process_slot: ProcessSlot, now: float) -> None:
+        """Start a worker process in an empty process slot, and give it its monitors."""
+        name = process_slot.name
+        try:
+            supervised = SupervisedProcess(self._main, self._process_plan(process_slot), self.id, name, self._preloader)
+        except OSError as error:
+            self._handle_refused_start(process_slot, error, now)
+            return
+
+        process_slot.supervised = supervised
+        process_slot.watchdog = Watchdog(supervised, self.plan.process.lease)
+        process_slot.repair = None  # The repair thread finishes it, but no start waits for it any longer.
+        process_slot.monitors = (
+            process_slot.watchdog,
             Prober(supervised, self.plan.process.beat, self._renew),
             HardTimeoutMonitor(supervised),
         )
-        signals.process_started.send_robust(type(self), name=slot.name, worker=supervised.id, pid=supervised.pid)
+        signals.process_started.send_robust(type(self), name=name, worker=supervised.id, pid=supervised.pid)
 
-    def _process_plan(self, slot: ProcessSlot) -> ProcessPlan:
-        """Return the configuration for a slot's next worker process."""
-        # An operator's unbind lasts until the next `runworker`, so a replacement process must not undo it.
-        self._declared |= any(supervised.reported.declared for supervised in self._all_supervised())
-        self._process_tasks = self._process_tasks.union(
-            *(supervised.reported.process_tasks for supervised in self._all_supervised())
-        )
-        plan = dataclasses.replace(self.plan.of_process(self.slots.index(slot)), process_tasks=self._process_tasks)
-        return dataclasses.replace(plan, declares=False) if self._declared else plan
+    def _handle_refused_start(self, process_slot: ProcessSlot, error: OSError, now: float) -> None:
+        """Plan another try after the system has refused to create a process, unless `runworker` gives up."""
+        if self._start_failures is not None:
+            self._start_failures.not_created(process_slot.name, error, self._all_reported())
+            has_given_up = bool(self._start_failures.failure)
+            if has_given_up:  # It has requested a shutdown, and `runworker` will exit with the error.
+                process_slot.start_at = None
+                return
 
-    def _enter_stage(self, level: ShutdownStage, now: float) -> None:
-        """Enter the shutdown stage `level`, and pass it on to the worker processes."""
-        self.level = level
-        grace = self.plan.process.grace if level == ShutdownStage.DRAIN else 0.0
+        delay = process_slot.count_failure(is_first_in_a_row=False)
+        process_slot.start_at = now + delay
+        signals.process_not_started.send_robust(type(self), name=process_slot.name, exception=error, restart=delay)
+
+    def _process_plan(self, process_slot: ProcessSlot) -> ProcessPlan:
+        """Return the configuration for a process slot's next worker process, with what earlier processes have learned."""
+        for reported in self._all_reported():
+            self._remember_for_later_processes(reported)
+
+        plan = self.plan.of_process(self.process_slots.index(process_slot))
+        # A process that has loaded a task for the process pool, but has no pool, reports the task. Its replacement
+        # then starts with a pool.
+        plan = dataclasses.replace(plan, process_tasks=self._process_tasks)
+
+        # Say an operator has unbound an event handler. That lasts until the next `runworker`, so a replacement process
+        # must not restore the subscription.
+        if self._subscriptions_are_stored:
+            plan = dataclasses.replace(plan, declares=False)
+        return plan
+
+    def _remember_for_later_processes(self, reported: ReportedState) -> None:
+        """Keep the parts of a process's reports that change the configuration of all later processes."""
+        self._subscriptions_are_stored |= reported.declared
+        self._process_tasks |= reported.process_tasks
+
+    # --- Shut down ----------------------------------------------------------------------------------------------
+
+    def _enter_stage(self, stage: ShutdownStage, now: float) -> None:
+        """Enter a later shutdown stage, and pass it on to the worker processes."""
+        self.stage = stage
+        # Only DRAIN gives running jobs time. A later stage ends the grace period at once.
+        grace = self.plan.process.grace if stage == ShutdownStage.DRAIN else 0.0
         self._grace_ends_at = now + grace
-        is_given = self.plan.process.is_grace_given
-        signals.stop_demanded.send_robust(type(self), level=level, grace=grace, is_grace_given=is_given)
+
+        is_grace_given = self.plan.process.is_grace_given  # whether the user has chosen the grace period
+        signals.stop_demanded.send_robust(type(self), level=stage, grace=grace, is_grace_given=is_grace_given)
         for supervised in self._all_supervised():
-            supervised.ask(level)
+            supervised.ask(stage)
 
     def _kill_at(self, supervised: SupervisedProcess) -> float:
-        """Return when to kill a process that has not exited. One that waits for a job delays only its own end."""
-        return max(self._grace_ends_at, supervised.vitals.grace_extended_at) + SHUTDOWN_MARGIN_SECONDS
+        """Return when to kill a process that has not exited. The time is infinite until a shutdown begins."""
+        # A process may wait beyond the grace period for a job that would not be run again. It then keeps writing the
+        # current time to `grace_extended_at`, which delays its own kill but not that of the other processes.
+        grace_ends_at = max(self._grace_ends_at, supervised.vitals.grace_extended_at)
+        return grace_ends_at + SHUTDOWN_MARGIN_SECONDS
 
     def _kill_overdue(self, now: float) -> None:
+        """During a shutdown, kill the processes that have not exited in time."""
         overdue = [supervised for supervised in self._all_supervised() if now >= self._kill_at(supervised)]
-        if overdue and overdue == self._all_supervised() and self.level < ShutdownStage.KILL:
+        if not overdue:
+            return
+
+        # The stage KILL applies to every process, so do not enter it while one of them has extended its grace period.
+        all_are_overdue = overdue == self._all_supervised()
+        if all_are_overdue and self.stage < ShutdownStage.KILL:
             self._enter_stage(ShutdownStage.KILL, now)
         for supervised in overdue:
             supervised.ask(ShutdownStage.KILL)
 
-    def _handle_exit(self, slot: ProcessSlot, supervised: SupervisedProcess, code: int, now: float) -> None:
+    # --- Handle the exit of a process ---------------------------------------------------------------------------
+
+    def _handle_exits(self, process_slot: ProcessSlot, now: float) -> None:
+        """Handle each process of this process slot that has exited, whether it was draining or the current one."""
+        for tracked in (*process_slot.draining, process_slot):
+            supervised = tracked.supervised
+            if supervised is None:
+                continue
+            exit_code = supervised.exit_code()
+            if exit_code is not None:
+                self._handle_exit(process_slot, supervised, exit_code, now)
+
+    def _handle_exit(
+        self, process_slot: ProcessSlot, supervised: SupervisedProcess, exit_code: int, now: float
+    ) -> None:
         """Clean up after an exited worker process, have its jobs requeued, and schedule its replacement."""
-        supervised.collect()
-        state = supervised.reported
-        why = exit_reason(
-            code,
+        supervised.read_last_reports_and_close()
+        reported = supervised.reported
+        reason = exit_reason(
+            exit_code,
             asked=supervised.asked,
             killed=supervised.killed,
-            leaving=state.leaving,
-            holds=len(state) > 0,
-            timed_out=state.timed_out is not None,
+            leaving=reported.leaving,
+            holds_jobs=reported.holds_jobs,
+            timed_out=reported.timed_out is not None,
         )
-        self._declared |= state.declared
-        self._process_tasks |= state.process_tasks
-        held = state.held()
-        orderly = not held and why in {ExitReason.DONE, ExitReason.RECYCLED}
-        supervised.end_programs(orderly=orderly)  # Do this first, so that no subprocess overlaps the retry of its job.
+        self._remember_for_later_processes(reported)
+
+        held_jobs = reported.held()  # claimed, and neither settled nor requeued
+        is_orderly = not held_jobs and reason in {ExitReason.DONE, ExitReason.RECYCLED}
+        # Kill the subprocesses of its jobs before the repair, so that none of them overlaps the retry of its job.
+        supervised.end_programs(orderly=is_orderly)
+
         # After an unclean exit, clean up in the database even if the process had no known jobs. It may have leased
         # stream entries, or claimed jobs that it had not yet reported.
-        if not orderly:
-            slot.repair = Repair(
-                ending=why,
+        if not is_orderly:
+            process_slot.repair = Repair(
+                ending=reason,
                 worker=supervised.id,
-                held=held,
-                timed_out=state.timed_out,
-                suspects=state.suspects,
-                last_claimed_at=state.last_claimed_at,
+                held=held_jobs,
+                timed_out=reported.timed_out,
+                suspects=reported.suspects,
+                last_claimed_at=reported.last_claimed_at,
             )
-            self._repairs.submit(slot.repair)
+            self._repairs.submit(process_slot.repair)
+
         if self.plan.process.burst:
-            failed = (
-                why in {ExitReason.DIED, ExitReason.TIMED_OUT, ExitReason.FAILED}
-                or code == SOME_FAILED
-                or state.state.get("failed", 0)
-            )
-            self._some_failed |= bool(failed)
-        delay = None
-        if supervised is slot.supervised:
-            delay = self._plan_restart(slot, supervised, code, why, now)
-        else:
-            slot.replaced, slot.drained_at = (
-                tuple(old for old in slot.replaced if old.supervised is not supervised),
-                now,
-            )
-            if slot.start_at is None:  # The burst seemed to be over, but this process may have left more work.
-                slot.start_at = now
+            self._burst_has_failures |= _had_failures(reported, exit_code, reason)
+
+        if supervised is process_slot.supervised:
+            restart_delay = self._plan_restart(process_slot, supervised, exit_code, reason, now)
+        else:  # This was a recycled process, which has been replaced already.
+            restart_delay = None
+            self._forget_drained(process_slot, supervised, now)
+
         signals.process_ended.send_robust(
             type(self),
-            name=slot.name,
+            name=process_slot.name,
             worker=supervised.id,
             pid=supervised.pid,
-            code=code,
-            ending=str(why),
-            held=len(held),
-            restart=delay,
+            code=exit_code,
+            ending=str(reason),
+            held=len(held_jobs),
+            restart=restart_delay,
         )
 
+    def _forget_drained(self, process_slot: ProcessSlot, supervised: SupervisedProcess, now: float) -> None:
+        """Drop a recycled process that has exited from the draining processes of its process slot."""
+        process_slot.draining = tuple(old for old in process_slot.draining if old.supervised is not supervised)
+        process_slot.drained_at = now
+
+        # Say this is a --burst run, and the replacement has found the queues empty and exited, so no start is planned.
+        # The process that drained may have left more work since, so start another one.
+        if process_slot.start_at is None:
+            process_slot.start_at = now
+
     def _plan_restart(
-        self, slot: ProcessSlot, supervised: SupervisedProcess, code: int, why: ExitReason, now: float
+        self, process_slot: ProcessSlot, supervised: SupervisedProcess, exit_code: int, reason: ExitReason, now: float
     ) -> float | None:
-        """Empty the slot whose current process has exited, and return the seconds until its next start, or None."""
-        slot.supervised, slot.watchdog, slot.monitors = None, None, ()
-        delay = self._restart_delay(slot, supervised, why, now)
-        if self._starts is not None and self.level == ShutdownStage.RUN:
-            self._starts.ended(
-                slot.name, supervised.reported, code, [other.reported for other in self._all_supervised()]
-            )
-            if why is ExitReason.FAILED and slot.failures >= MAX_FAILED_STARTS:
-                self._starts.give_up(f"Worker process {slot.name} cannot run jobs: {supervised.reported.failure}")
-            delay = None if self._starts.failure else delay
-        slot.start_at = None if delay is None else now + delay
+        """Empty a process slot whose current process has exited. Return the seconds until its next start, or None."""
+        process_slot.forget_process()
+        delay = self._restart_delay(process_slot, supervised, reason, now)
+
+        # Outside a shutdown, check whether restarting is hopeless. If so, `runworker` stops and exits with an error.
+        if self._start_failures is not None and self.stage == ShutdownStage.RUN:
+            name = process_slot.name
+            self._start_failures.ended(name, supervised.reported, exit_code, self._all_reported())
+
+            # The call above counts only processes that never started. It is just as hopeless if they do start, but
+            # a thread that they need fails every time.
+            if reason is ExitReason.FAILED and process_slot.failures >= MAX_FAILED_STARTS:
+                self._start_failures.give_up(f"Worker process {name} cannot run jobs: {supervised.reported.failure}")
+
+            has_given_up = bool(self._start_failures.failure)
+            if has_given_up:
+                delay = None
+
+        process_slot.start_at = None if delay is None else now + delay
         return delay
 
     def _restart_delay(
-        self, slot: ProcessSlot, supervised: SupervisedProcess, why: ExitReason, now: float
+        self, process_slot: ProcessSlot, supervised: SupervisedProcess, reason: ExitReason, now: float
     ) -> float | None:
-        """Return the seconds until an exited worker process is replaced, or None if it will not be replaced."""
-        burst = self.plan.process.burst
-        if self.level > ShutdownStage.RUN:
+        """Return the seconds until an exited worker process is replaced, or None if it will not be. Update the backoff."""
+        is_burst = self.plan.process.burst
+        if self.stage > ShutdownStage.RUN:
             return None
-        if burst and why is ExitReason.DONE:
-            # The last jobs of a process that drained beside this one may have enqueued jobs too late for this one.
-            return 0.0 if supervised.began < slot.drained_at else None
-        lived = now - supervised.began
-        worked = supervised.reported.done > 0 or lived > HEALTHY_AFTER_SECONDS
-        if why is ExitReason.FAILED:  # `done` proves nothing here, because it includes the jobs that were handed back.
-            worked = lived > HEALTHY_THREADS_AFTER_SECONDS
-        elif why is not ExitReason.DIED and (worked or lived > QUICK_EXIT_SECONDS):
-            slot.failures = 0
+
+        if is_burst and reason is ExitReason.DONE:
+            # The process found its queues empty, which ends the burst. But if a recycled process was draining beside it,
+            # that one's last jobs may have enqueued more jobs too late for it. Then look once more.
+            ran_beside_draining_process = supervised.began < process_slot.drained_at
+            return 0.0 if ran_beside_draining_process else None
+
+        lifetime = now - supervised.began
+        if reason is ExitReason.FAILED:
+            # A thread failed. The count of jobs proves nothing here, because it includes those that were only requeued.
+            was_healthy = lifetime > HEALTHY_THREADS_AFTER_SECONDS
+        else:
+            was_healthy = supervised.reported.done > 0 or lifetime > HEALTHY_AFTER_SECONDS
+
+        # Replace a process at once after a deliberate exit, unless it exited right after its start without doing a job.
+        # That could repeat in a tight loop, so it counts as a failure.
+        is_deliberate = reason not in {ExitReason.FAILED, ExitReason.DIED}
+        if is_deliberate and (was_healthy or lifetime > QUICK_EXIT_SECONDS):
+            process_slot.failures = 0
             return 0.0
-        delay = slot.failed(reset=worked)
-        return None if burst and slot.failures >= MAX_BURST_FAILURES else delay
+
+        delay = process_slot.count_failure(is_first_in_a_row=was_healthy)
+        if is_burst and process_slot.failures >= MAX_BURST_FAILURES:
+            return None  # A burst must end, even if its processes keep failing.
+        return delay
+
+
+def _had_failures(reported: ReportedState, exit_code: int, reason: ExitReason) -> bool:
+    """Return whether an exited process or any of its runs has failed, so that a --burst run must exit with 1."""
+    if reason in {ExitReason.DIED, ExitReason.TIMED_OUT, ExitReason.FAILED}:
+        return True
+    if exit_code == SOME_FAILED:
+        return True
+    # The exit code of a recycled or stopped process says nothing about its runs, but its last status report counts them.
+    return bool(reported.state.get("failed", 0))

@@ -6,6 +6,9 @@ therefore measures the time since the process last reported its state, and then 
 responds, it sends a signal whose handler (faulthandler) does not need the GIL. That is the last resort, because reading
 the frames of running threads can crash the process.
 
+A process counts as *stalled* once it has been silent for the length of a lease. The supervisor's main loop calls
+`Watchdog.check()`, which never waits: it returns the time at which it wants to be called again.
+
 The watchdog only reports. `lease_renewal.py` renews the leases, and `hard_timeouts.py` enforces timeouts.
 """
 
@@ -17,7 +20,7 @@ from django_pgbus import signals
 from django_pgbus.worker.supervisor.worker_process import SupervisedProcess
 
 STARTUP_SECONDS: Final = 60.0  # time allowed for imports before the first heartbeat
-STACK_DUMP_SECONDS: Final = 0.5
+STACK_DUMP_SECONDS: Final = 0.5  # how long to wait for the stack traces after each of the two requests
 
 
 class Watchdog:
@@ -26,9 +29,9 @@ class Watchdog:
     def __init__(self, supervised: SupervisedProcess, lease: float) -> None:
         self._supervised = supervised
         self._lease = lease
-        self._asked_at: float | None = None
-        self._dump_forced = False
-        self.stalled = False
+        self._stacks_requested_at: float | None = None  # None while the heartbeats arrive in time
+        self._has_forced_dump = False  # the signal for faulthandler was sent during the current silence
+        self.stalled = False  # `worker_stalled` was sent, and no heartbeat has arrived since
 
     def check(self, now: float) -> float | None:
         """
@@ -37,37 +40,66 @@ class Watchdog:
         Return the time of the next check, or None while the process is stalled.
         """
         supervised = self._supervised
-        limit = max(self._lease, STARTUP_SECONDS) if supervised.reported.phase == "starting" else self._lease
-        elapsed = now - supervised.reported_at
-        if elapsed <= limit:
-            if self.stalled:
-                self.stalled = False
-                signals.worker_resumed.send_robust(
-                    type(self), name=supervised.name, worker=supervised.id, pid=supervised.pid, seconds=elapsed
-                )
-            self._asked_at = None
-            self._dump_forced = False
-            return supervised.reported_at + limit
-        if self.stalled:
+        # A starting process must import the project before its first heartbeat, which may take longer than a lease.
+        is_starting = supervised.reported.phase == "starting"
+        allowed_silence = max(self._lease, STARTUP_SECONDS) if is_starting else self._lease
+        silence = now - supervised.reported_at
+
+        if silence <= allowed_silence:
+            self._on_responsive(silence)
+            return supervised.reported_at + allowed_silence
+
+        if self.stalled:  # Each stall is reported only once.
             return None
-        if self._asked_at is None:
-            self._asked_at = now
-            supervised.ask_for_stacks()
-        if now < self._asked_at + STACK_DUMP_SECONDS:
-            return self._asked_at + STACK_DUMP_SECONDS
-        if not supervised.stacks and not self._dump_forced and supervised.reported.states:
-            self._dump_forced = True
-            supervised.force_stack_dump()
-            self._asked_at = now
-            return now + STACK_DUMP_SECONDS
+
+        stacks_due_at = self._request_stacks(now)
+        if stacks_due_at is not None:
+            return stacks_due_at
+
         self.stalled = True
         signals.worker_stalled.send_robust(
             type(self),
             name=supervised.name,
             worker=supervised.id,
             pid=supervised.pid,
-            seconds=elapsed,
+            seconds=silence,
             running=supervised.running(),
             stacks=supervised.stacks.decode(errors="replace"),
         )
+        return None
+
+    def _on_responsive(self, silence: float) -> None:
+        """Report the end of a stall, if there was one, and forget the requests for stack traces."""
+        supervised = self._supervised
+        if self.stalled:
+            self.stalled = False
+            signals.worker_resumed.send_robust(
+                type(self), name=supervised.name, worker=supervised.id, pid=supervised.pid, seconds=silence
+            )
+        self._stacks_requested_at = None
+        self._has_forced_dump = False
+
+    def _request_stacks(self, now: float) -> float | None:
+        """
+        Take the next step to get a silent process's stack traces, which the main loop reads into `supervised.stacks`.
+
+        Return until when to wait for them, or None if there is nothing more to wait for.
+        """
+        supervised = self._supervised
+
+        # First ask the thread that the process runs for this purpose. That is safe, but the thread needs the GIL.
+        if self._stacks_requested_at is None:
+            self._stacks_requested_at = now
+            supervised.ask_for_stacks()
+        if now < self._stacks_requested_at + STACK_DUMP_SECONDS:
+            return self._stacks_requested_at + STACK_DUMP_SECONDS
+
+        # If nothing has come, send the signal, but only once. The process installs the handler just before its first
+        # report, and until then the signal would kill it.
+        has_signal_handler = supervised.reported.state_report_count > 0
+        if not supervised.stacks and not self._has_forced_dump and has_signal_handler:
+            self._has_forced_dump = True
+            supervised.force_stack_dump()
+            self._stacks_requested_at = now
+            return now + STACK_DUMP_SECONDS
         return None

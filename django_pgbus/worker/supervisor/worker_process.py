@@ -1,4 +1,19 @@
-"""The supervisor's handle on a worker process (`SupervisedProcess`), and the entry point of that process (`run`)."""
+"""
+The supervisor's handle on a worker process (`SupervisedProcess`), and the entry point of that process (`run`).
+
+The supervisor's main loop uses the handle, so after the start none of its reads waits for the process. The two processes
+share three pipes:
+
+- *reports*: the process says which jobs it holds and how it is doing. `reported` is the record of these reports.
+- *stacks*: the supervisor asks for the stack traces of the process's threads, and reads them.
+- *echoes*: Python's C signal handler writes a byte for each signal, even while a C call holds the GIL.
+
+They also share two pieces of memory (`worker/shared_memory.py`), which stay readable if the process hangs or crashes:
+
+- The *scoreboard* lists the ids of the running jobs.
+- The *vitals* hold the runs' hard timeouts, and the times at which the process answered a probe and at which the
+  supervisor renewed its leases. A *probe* is a signal that tests whether the process is alive (`lease_renewal.py`).
+"""
 
 from __future__ import annotations
 
@@ -36,14 +51,21 @@ from django_pgbus.worker.supervisor.reported_state import HeldJob, ReportedState
 if TYPE_CHECKING:  # A spawned process imports this module before Django is set up.
     from django_pgbus.worker.supervisor.preloading import Preloader
 
-MAIN: Final = "django_pgbus.worker.process.main"
-DUMP_STACKS_SIGNAL: Final = signal.SIGUSR2
+MAIN: Final = "django_pgbus.worker.process.main"  # the function that a worker process runs once Django is set up
+DUMP_STACKS_SIGNAL: Final = signal.SIGUSR2  # makes faulthandler write the stack traces, without the GIL
 # Sent to a worker process whose heartbeat is late, to find out whether it is busy or frozen (see `lease_renewal.py`). A
 # process without a handler ignores SIGURG.
 PROBE_SIGNAL: Final = signal.SIGURG
-ASK_FOR_STACKS: Final = b"?"
+ASK_FOR_STACKS: Final = b"?"  # Any single byte on the stacks pipe is a request.
 EXIT_TIMEOUT_SECONDS: Final = 10.0  # time allowed for atexit hooks and leftover threads
-MAX_STACKS_BYTES: Final = 1 << 16
+MAX_STACKS_BYTES: Final = 1 << 16  # Once this much of a dump has been kept, the rest is dropped.
+MAX_ECHO_BYTES: Final = 1 << 16  # the default size of a pipe on Linux, so that one read empties it
+
+_SIGNAL_FOR_STAGE: Final = {
+    ShutdownStage.DRAIN: signal.SIGTERM,
+    ShutdownStage.NOW: signal.SIGQUIT,
+    ShutdownStage.KILL: signal.SIGKILL,
+}
 
 # Never fork the running supervisor: the new process would inherit the locks and connections of its threads.
 _spawn = multiprocessing.get_context("spawn")
@@ -59,54 +81,67 @@ class SupervisedProcess:
         self.id = uuid.uuid4()
         self.name = name
         self.reported = ReportedState()
-        self.asked = ShutdownStage.RUN
-        self.killed = False
+        self.asked = ShutdownStage.RUN  # the latest shutdown stage that the supervisor has requested of the process
+        self.killed = False  # the supervisor has sent SIGKILL for a shutdown, as opposed to a timeout
         self.began = time.monotonic()
         self.reported_at = self.began  # when the process last reported its state
         self.heartbeat_at = self.began  # when the process last reported a successful heartbeat
-        self.stacks = bytearray()
-        self.sentinel_fired = False
-        reader, writer = _spawn.Pipe(duplex=False)
-        stacks, stacks_of_process = _spawn.Pipe(duplex=True)
-        self._stacks = stacks
-        os.set_blocking(stacks.fileno(), False)
-        self._echoes, echoes_of_process = _spawn.Pipe(duplex=False)
+        self.stacks = bytearray()  # the stack traces that the process has sent since they were last requested
+        self.sentinel_fired = False  # the descriptor by which `multiprocessing` signals an exit has become readable
+
+        # Create the three pipes. The ends named `their_...` go to the new process.
+        our_reports, their_reports = _spawn.Pipe(duplex=False)
+        self._stacks, their_stacks = _spawn.Pipe(duplex=True)
+        os.set_blocking(self._stacks.fileno(), False)
+        self._echoes, their_echoes = _spawn.Pipe(duplex=False)
         os.set_blocking(self._echoes.fileno(), False)
-        self.reader = ReportReader(reader)
+        self.reader = ReportReader(our_reports)
         self.pacing = ReadPacing(plan.beat, self.began)
+
+        # Size the shared memory for the most jobs that the process's queue groups can run at once.
         self._scoreboard = Scoreboard.shared(plan.pool_sizes)
         self.vitals = Vitals(sum(map(cells_for, plan.pool_sizes)))
+
         start_method = inheritance.chosen_start_method()
-        arguments = (main, plan, self.id, supervisor, writer, stacks_of_process, name, self._scoreboard)
-        target = partial(run, *arguments, start_method=start_method, vitals=self.vitals, echoes=echoes_of_process)
+        arguments = (main, plan, self.id, supervisor, their_reports, their_stacks, name, self._scoreboard)
+        target = partial(run, *arguments, start_method=start_method, vitals=self.vitals, echoes=their_echoes)
         try:
-            self.process = (preloader.start(target, name) if preloader else None) or _spawned(target, name)
-            self.pid = self.process.pid or 0
+            # A preloader returns None if it cannot fork the process.
+            forked = preloader.start(target, name) if preloader else None
+            self.process = forked or _start_by_spawning(target, name)
+            self.pid = self.process.pid or 0  # A started process has a pid, so the 0 is only for the type checker.
         except BaseException:
             self.reader.close()
-            stacks.close()
+            self._stacks.close()
             self._echoes.close()
             raise
         finally:
             # Close the supervisor's copies of the process's pipe ends, so that the pipes close when it exits.
-            writer.close()
-            stacks_of_process.close()
-            echoes_of_process.close()
+            their_reports.close()
+            their_stacks.close()
+            their_echoes.close()
 
     def watched(self, now: float) -> list[int]:
-        """Return the file descriptors to watch for the process's exit, its stack dumps and, outside a pause, its reports."""
-        watched = [] if self.sentinel_fired else [self.process.sentinel]
+        """Return the file descriptors of this process that should wake the main loop when they become readable."""
+        descriptors = []
+        # The sentinel signals the exit. It and the pipes stay readable once the process has closed its end, and would
+        # then keep the loop spinning.
+        if not self.sentinel_fired:
+            descriptors.append(self.process.sentinel)
         if not self._stacks.closed:
-            watched.append(self._stacks.fileno())
-        if now >= self.pacing.paused_until and not self.reader.ended:
-            watched.append(self.reader.fileno())
-        return watched
+            descriptors.append(self._stacks.fileno())
+
+        # Waking for each report would cost too much CPU time, so `ReadPacing` lets them accumulate after each read.
+        is_paused = now < self.pacing.paused_until
+        if not is_paused and not self.reader.ended:
+            descriptors.append(self.reader.fileno())
+        return descriptors
 
     def read_reports(self, ready: Container[int]) -> None:
         """
-        Read from the process's file descriptors that are in `ready`.
+        Read what the process has sent. `ready` has the file descriptors that have woken the main loop.
 
-        Reports are always read, also during a pause, so that the supervisor never acts on outdated ones.
+        Reports are read even if their pipe was not being watched, so that the supervisor never acts on outdated ones.
         """
         if self.process.sentinel in ready:
             # Stop watching multiprocessing's sentinel (the descriptor that signals an exit), because it stays readable
@@ -114,28 +149,31 @@ class SupervisedProcess:
             self.sentinel_fired = True
         if not self._stacks.closed and self._stacks.fileno() in ready:
             self._read_stacks()
-        states, bytes_read = self.reported.states, self.reader.bytes_read
+
+        state_reports_before = self.reported.state_report_count
+        bytes_before = self.reader.bytes_read
         for message in self.reader.read():
             self.reported.enter(message)
-        if self.reported.states != states:
-            self.reported_at = time.monotonic()
-            if self.reported.state.get("database") is not False:
-                self.heartbeat_at = self.reported_at
-        has_jobs = bool(self.reported.done or len(self.reported) or self.reported.ranges)
-        self.pacing.on_read(self.reader.bytes_read - bytes_read, time.monotonic(), has_jobs=has_jobs)
 
-    def ask(self, level: ShutdownStage) -> None:
+        # The heartbeat thread reports the state even if it could not reach the database. Such a report shows that the
+        # process is alive, but not that its leases were renewed.
+        if self.reported.state_report_count != state_reports_before:
+            self.reported_at = time.monotonic()
+            database_is_unreachable = self.reported.state.get("database") is False
+            if not database_is_unreachable:
+                self.heartbeat_at = self.reported_at
+
+        new_bytes = self.reader.bytes_read - bytes_before
+        self.pacing.on_read(new_bytes, time.monotonic(), has_jobs=self.reported.has_had_work)
+
+    def ask(self, stage: ShutdownStage) -> None:
         """Send the process the signal for a shutdown stage, unless that stage or a later one was already requested."""
-        if level <= self.asked:
+        if stage <= self.asked:
             return
-        self.asked = level
-        self.killed |= level == ShutdownStage.KILL
-        number = {
-            ShutdownStage.DRAIN: signal.SIGTERM,
-            ShutdownStage.NOW: signal.SIGQUIT,
-            ShutdownStage.KILL: signal.SIGKILL,
-        }[level]
-        self._signal(number)
+        self.asked = stage
+        if stage == ShutdownStage.KILL:
+            self.killed = True
+        self._signal(_SIGNAL_FOR_STAGE[stage])
 
     def kill_for_timeout(self) -> None:
         """
@@ -147,13 +185,17 @@ class SupervisedProcess:
 
     def held(self) -> list[HeldJob]:
         """Return the jobs that the process has claimed and not yet finished or requeued."""
-        self.reported.ran = self._scoreboard.running()
+        self._read_scoreboard()
         return self.reported.held()
 
     def running(self) -> list[int]:
         """Return the ids of the jobs that have started, including those whose start is not reported yet."""
-        self.reported.ran = self._scoreboard.running()
+        self._read_scoreboard()
         return self.reported.running
+
+    def _read_scoreboard(self) -> None:
+        """Update the record with the jobs that are running at this moment, since the reports of starts are delayed."""
+        self.reported.ran = self._scoreboard.running()
 
     def probe(self) -> None:
         """
@@ -162,13 +204,13 @@ class SupervisedProcess:
         Unless the process is frozen, its C signal handler writes a byte to a pipe (the echo). If it can get the GIL,
         its Python handler responds too (the answer).
         """
-        self.has_echoed()
+        self.has_echoed()  # Empty the pipe, so that the echo of an earlier signal is not taken for this one.
         self._signal(PROBE_SIGNAL)
 
     def has_echoed(self) -> bool:
         """Return whether the worker process has received a signal since the last call, which shows that it is not frozen."""
         try:
-            return bool(os.read(self._echoes.fileno(), 1 << 16))
+            return bool(os.read(self._echoes.fileno(), MAX_ECHO_BYTES))
         except BlockingIOError:
             return False
 
@@ -185,7 +227,8 @@ class SupervisedProcess:
         A suspended process is skipped. It would dump the stacks on resuming, while its threads are running, and could
         crash. So is an exiting process, which the signal would kill once Python has removed the handler.
         """
-        if not self.is_suspended and self.reported.leaving is None:
+        is_exiting = self.reported.leaving is not None
+        if not self.is_suspended and not is_exiting:
             self._signal(DUMP_STACKS_SIGNAL)
 
     @property
@@ -195,17 +238,20 @@ class SupervisedProcess:
             stat = Path(f"/proc/{self.pid}/stat").read_text()
         except OSError:
             return False
-        return stat.rpartition(")")[2].split()[0] in {"T", "t"}
+        # The line is "pid (name) state ...", and the name may contain spaces and parentheses.
+        state = stat.rpartition(")")[2].split()[0]
+        return state in {"T", "t"}  # stopped by a signal, or by a debugger
 
-    def ended(self) -> int | None:
-        """Return the process's exit code, or None if it is still running."""
+    def exit_code(self) -> int | None:
+        """Return the process's exit code, which is negative for a signal, or None if it is still running."""
         return self.process.exitcode
 
-    def collect(self) -> None:
-        """Read the last reports of the exited process, then close its pipes and its process handle."""
+    def read_last_reports_and_close(self) -> None:
+        """Complete the record of a process that has exited, then close its pipes and its process handle."""
         for message in self.reader.read_to_the_end():
             self.reported.enter(message)
-        self.reported.ran = self._scoreboard.running()
+        self._read_scoreboard()  # After a crash, it shows which jobs were running.
+
         self.reader.close()
         self._stacks.close()
         self._echoes.close()
@@ -217,7 +263,9 @@ class SupervisedProcess:
 
         If the process exited cleanly (`orderly`), subprocesses that have left its process group keep running.
         """
-        process_group.end_programs(self.pid, None if orderly else process_group.marker_of(self.id))
+        # The marker finds the subprocesses that have left the group. The group's id is the pid of the worker process.
+        marker = None if orderly else process_group.marker_of(self.id)
+        process_group.end_programs(self.pid, marker)
 
     def _signal(self, number: int) -> None:
         # The pid cannot be reused until its exit code has been collected, so the signal cannot reach another process.
@@ -226,19 +274,21 @@ class SupervisedProcess:
                 os.kill(self.pid, number)
 
     def _read_stacks(self) -> None:
+        """Add what has arrived of a stack dump to `stacks`, or close the pipe if the process has closed its end."""
         try:
             chunk = os.read(self._stacks.fileno(), MAX_STACKS_BYTES)
         except BlockingIOError:
             return
         except ConnectionResetError:  # The process exited without reading the request for its stacks.
             chunk = b""
+
         if not chunk:
             self._stacks.close()
-        elif len(self.stacks) < MAX_STACKS_BYTES:
+        elif len(self.stacks) < MAX_STACKS_BYTES:  # The rest of a huge dump is read, but dropped.
             self.stacks += chunk
 
 
-def _spawned(target: Callable[[], None], name: str) -> BaseProcess:
+def _start_by_spawning(target: Callable[[], None], name: str) -> BaseProcess:
     # Not a daemon process, because those may not have children and tasks may need to start processes.
     process = _spawn.Process(target=target, name=name, daemon=False)
     process.start()
@@ -259,54 +309,80 @@ def run(
     vitals: Vitals,
     echoes: Connection,
 ) -> None:
-    """The entry point of a worker process: set up the process and Django, call the `main` function, and exit."""
-    # Start a new process group. Ctrl-C then reaches only the supervisor, and the subprocesses of jobs can finish.
+    """
+    The entry point of a worker process: set up the process and Django, call the `main` function, and exit.
+
+    `worker` and `supervisor` are the ids of this process and of its supervisor. `start_method` is the one that the project
+    has chosen for `multiprocessing` in the supervisor, if any.
+    """
+    # Start a new process group. Ctrl-C then reaches only the supervisor, and the subprocesses of jobs can finish. The
+    # guard kills those subprocesses after this process has exited, even if the supervisor has died too.
     process_group.mark(process_group.marker_of(worker))
     process_group.start_guard(process_group.marker_of(worker))
+
+    # The terminal would suspend this background group if a job read from it, so no debugger can use it either.
     inheritance.detach_from_terminal()
     debugging.explain_breakpoints()
+
+    # Keep this process's start method and its pipes from leaking into the subprocesses of jobs.
     inheritance.forget_start_method()
-    for ours in (reports, stacks, echoes):
-        os.set_inheritable(ours.fileno(), False)
-    write_whole_lines()
+    for connection in (reports, stacks, echoes):
+        os.set_inheritable(connection.fileno(), False)
+
+    write_whole_lines()  # Output that was still in a buffer would be lost if this process were killed.
+
+    # Prepare both ways to dump the stack traces before the first report. After it, the supervisor may send the signal.
     faulthandler.enable()
     faulthandler.register(DUMP_STACKS_SIGNAL, file=stacks, all_threads=True)
     threading.Thread(target=_serve_stack_dumps, args=[stacks], name="pgbus-stacks", daemon=True).start()
-    pipe = Reports(reports, scoreboard, vitals)
-    pipe.send(("state", {"state": "starting"}))
-    with reporting_errors(pipe):
-        set_up(plan.project)
+    report_pipe = Reports(reports, scoreboard, vitals)
+    report_pipe.send(("state", {"state": "starting"}))
+
+    with reporting_errors(report_pipe):
+        set_up(plan.project)  # This sets up Django, and so runs the project's code.
         inheritance.adopt_start_method(start_method)
+        # This saves the current signal handlers for the forks of jobs, so it must precede the worker's own handlers.
         inheritance.reset_signals_in_forks((*STOP_SIGNALS, PROBE_SIGNAL), DUMP_STACKS_SIGNAL)
+
+        # Let the supervisor renew this process's leases while a C call holds the GIL. It must know the leases on stream
+        # entries for that, and this process must know of the renewals, or it would take its leases for expired.
         _answer_probes(vitals, echoes)
         leases.series = vitals.renewals
-        leases.report_ranges = lambda group, held: pipe.send(("ranges", {group: held}))
+        leases.report_ranges = lambda group, held: report_pipe.send(("ranges", {group: held}))
+
         use_database(plan.database)
         if plan.log_level is not None:
             log_to_stderr(plan.log_level)
-        code = import_string(main)(plan, worker, supervisor, pipe, name)
-    pipe.send(("leaving", code))
+        exit_code = import_string(main)(plan, worker, supervisor, report_pipe, name)
+
+    # Tell the supervisor and the guard that this exit is not a crash.
+    report_pipe.send(("leaving", exit_code))
     process_group.announce_orderly_exit()
-    leave(code)
+    leave(exit_code)
 
 
 def _answer_probes(vitals: Vitals, echoes: Connection) -> None:
     """Install the handlers for the signal that the supervisor sends to tell a busy worker process from a frozen one."""
+    # The echo: Python's C handler writes a byte to this pipe, which needs no GIL. The supervisor empties the pipe only
+    # when it probes, so other signals may fill it.
     os.set_blocking(echoes.fileno(), False)
     signal.set_wakeup_fd(echoes.fileno(), warn_on_full_buffer=False)
+
+    # The answer: this handler runs only once the main thread gets the GIL.
     signal.signal(PROBE_SIGNAL, lambda number, frame: vitals.answer())
-    signal.siginterrupt(PROBE_SIGNAL, False)
+    signal.siginterrupt(PROBE_SIGNAL, False)  # Restart a job's system call that the probe interrupts.
 
 
 def _serve_stack_dumps(stacks: Connection) -> None:
     """Dump all stack traces on each request from the supervisor. Holding the GIL keeps the frames stable meanwhile."""
     with contextlib.suppress(OSError):
-        while os.read(stacks.fileno(), 1):
+        while os.read(stacks.fileno(), 1):  # Each byte is a request. The read is empty once the supervisor has gone.
             faulthandler.dump_traceback(file=stacks.fileno(), all_threads=True)
 
 
 def leave(code: int) -> None:
     """Exit with `code`. If the normal shutdown takes longer than `EXIT_TIMEOUT_SECONDS`, force the exit."""
+    # The normal shutdown runs the `atexit` hooks and waits for the threads that jobs have left behind, so it may hang.
     timer = threading.Timer(EXIT_TIMEOUT_SECONDS, exit_now, [code])
     timer.daemon = True
     timer.start()
@@ -317,6 +393,7 @@ def leave(code: int) -> None:
 # Waking the supervisor for each report would cost about as much CPU time as storing the job's outcome. It needs the reports
 # only when it checks the process or the process has exited, and it always reads them first.
 
+# After each read there is a pause, during which new reports do not wake the supervisor.
 MIN_PAUSE_SECONDS: Final = 0.02
 MAX_PAUSE_SECONDS: Final = 0.5
 # A heartbeat is dated when its report is read, so a pause must be short compared with the heartbeat interval.
@@ -329,16 +406,25 @@ class ReadPacing:
     """Sets the pause after each read of one report pipe, from the rate at which the reports arrive."""
 
     def __init__(self, beat: float, now: float) -> None:
+        """`beat` is the heartbeat interval in seconds."""
         self._max_pause = min(MAX_PAUSE_SECONDS, beat * MAX_PAUSE_IN_HEARTBEATS)
-        self._read_at = now
+        self._read_at = now  # when the last bytes were read
         self.paused_until = 0.0  # until this monotonic time, reports do not wake the supervisor
 
     def on_read(self, size: int, now: float, *, has_jobs: bool) -> None:
         """
-        Start a pause if any bytes were read.
+        Start a pause, during which reports do not wake the supervisor, after `size` bytes of reports were read.
 
         The pause is minimal until the process has claimed work (`has_jobs`), so that its readiness is seen at once.
         """
-        if size:
-            pause = min(self._max_pause, (now - self._read_at) * BYTES_PER_READ / size) if has_jobs else 0.0
-            self._read_at, self.paused_until = now, now + max(MIN_PAUSE_SECONDS, pause)
+        if not size:
+            return
+
+        pause = 0.0
+        if has_jobs:
+            # Wait for as long as `BYTES_PER_READ` take to arrive, at the rate since the previous read.
+            seconds_to_accumulate = (now - self._read_at) * BYTES_PER_READ / size
+            pause = min(self._max_pause, seconds_to_accumulate)
+
+        self._read_at = now
+        self.paused_until = now + max(MIN_PAUSE_SECONDS, pause)
