@@ -9,6 +9,12 @@ The worker: the long-running processes that `manage.py runworker` starts.
   schedules and inboxes have a `loop.py` in their own folders.
 - `claiming/` holds the steps of the consumer, the loop that claims jobs.
 - `pools/` holds the three places in which jobs run: threads, an event loop, and the children of the process pool.
+- `process.py` builds a worker process from these, and from the following parts:
+    - `background_threads.py` starts and stops the loops, and `routing.py` passes news from one loop to the others.
+    - `declaring.py` stores the code's release and subscriptions, and `stages.py` loads the code and calls the features.
+    - `status.py` says what the process is doing, for the worker's row and for `/ready`.
+    - `lost_runs.py` stops the runs that were cancelled or have lost their lease.
+    - `exit_watch.py` decides when the process exits, and `draining.py` shuts it down.
 - `reports.py` and `shared_memory.py` are the pipe and shared memory between a worker process and the supervisor.
 - `config.py` parses the configuration, and `shutdown.py` handles stop signals.
 - `inventory.py` reports the tasks, handlers and schedules at the start, and the queues that nothing uses.

@@ -24,7 +24,7 @@ from django_pgbus.jobs import end
 from django_pgbus.queues.message import current_job
 from django_pgbus.tasks.policy import Policy
 from django_pgbus.testing import run_enqueued
-from django_pgbus.worker.process import WorkerProcess
+from django_pgbus.worker.draining import Drain
 from django_pgbus.worker.shutdown import ShutdownStage
 from tests.celery import control_tasks
 from tests.celery import finish_tasks as own
@@ -367,11 +367,11 @@ def test_the_worker_sends_sentry_nothing_that_celery_has_reported_or_expects(dur
 @pytest.mark.parametrize("is_given", [False, True])
 def test_a_stop_waits_for_a_task_with_acks_late_unless_a_grace_period_was_given(during, monkeypatch, is_given):
     monkeypatch.setattr(own.acts, "acks_late", True)
-    monkeypatch.setattr("django_pgbus.worker.process.FLUSH_TIMEOUT_SECONDS", 0.1)
+    monkeypatch.setattr("django_pgbus.worker.draining.FLUSH_TIMEOUT_SECONDS", 0.1)
     began, go, answers = threading.Event(), threading.Event(), []
     during.append(lambda task: (began.set(), go.wait(30)))
-    extends = WorkerProcess._extends_grace
-    monkeypatch.setattr(WorkerProcess, "_extends_grace", lambda *args: answers.append(extends(*args)) or answers[-1])
+    extends = Drain._extends_grace
+    monkeypatch.setattr(Drain, "_extends_grace", lambda *args: answers.append(extends(*args)) or answers[-1])
     own.acts.delay()
     with a_worker(grace=600, is_grace_given=is_given) as worker:
         assert began.wait(30)

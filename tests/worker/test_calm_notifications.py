@@ -177,7 +177,7 @@ def test_notifications_for_queues_that_a_process_does_not_serve_do_not_reach_its
     received = []
     with a_worker("mail") as running:
         monkeypatch.setattr(running.process._consumer, "on_notifications", received.extend)
-        running.process._on_notifications([other, mine, Calm(other), wake.CANCELLED])
+        running.process._notifications.on_notifications([other, mine, Calm(other), wake.CANCELLED])
     assert other not in received
     assert mine in received
     assert wake.CANCELLED in received

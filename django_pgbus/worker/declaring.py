@@ -1,0 +1,76 @@
+"""
+Store what a worker process's code declares: its release and its event subscriptions.
+
+The consumer calls this in its thread, before it first claims. It calls again after a failure, and after each reconnection,
+because a failover may have lost the write.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
+
+from django_pgbus.events import subscriptions
+from django_pgbus.releases import own
+from django_pgbus.signals import call_safely
+from django_pgbus.tasks.declarations import all_kinds
+from django_pgbus.worker import inventory, sql
+
+if TYPE_CHECKING:
+    import threading
+    from uuid import UUID
+
+    from django_pgbus.worker.broken_modules import BrokenModules
+    from django_pgbus.worker.config import ProcessPlan
+    from django_pgbus.worker.reports import Reporter
+
+# How long storing the release waits for the first heartbeat, which inserts the worker's row.
+FIRST_BEAT_SECONDS: Final = 2.0
+
+
+class Declarer:
+    """Stores the release and the subscriptions of one worker process."""
+
+    def __init__(
+        self,
+        *,
+        plan: ProcessPlan,
+        worker: UUID,
+        reporter: Reporter,
+        broken_modules: BrokenModules,
+        first_heartbeat: threading.Event,
+        wake_heartbeat: Callable[[], None],
+    ) -> None:
+        self._plan = plan
+        self._worker = worker
+        self._reporter = reporter
+        self._broken_modules = broken_modules
+        self._first_heartbeat = first_heartbeat
+        self._wake_heartbeat = wake_heartbeat
+        self._restores_removed_subscriptions = plan.declares
+        self.must_check_queue_names = False  # The main thread sets this in one process of each `runworker`.
+
+    def declare(self) -> int:
+        """Store this code's release and its event subscriptions, and return how many subscriptions there are."""
+        own.store_for_worker(all_kinds())
+
+        # A release is in force once a worker's row names it, and the first heartbeat inserts that row. If the heartbeat
+        # is late, the update finds no row. The heartbeat then names the release itself, and a sweep catches up.
+        self._first_heartbeat.wait(FIRST_BEAT_SECONDS)
+        sql.NAME_RELEASE.count(worker=self._worker, release=own.fingerprint())
+
+        # The stored releases show whether the failed imports matter to this process. A heartbeat reports the result.
+        self._broken_modules.check()
+        self._wake_heartbeat()
+
+        # Only a worker's start restores the subscriptions that an operator has removed. Neither a repeat of this call nor
+        # this process's replacement may do so, which is why the supervisor is told.
+        subscription_count = subscriptions.declare_at_start(rebinds=self._restores_removed_subscriptions)
+        self._restores_removed_subscriptions = False
+        self._reporter.declared()
+
+        # Warn once of names in `--queues` that nothing uses. That needs a connection, which the main thread lacks.
+        if self.must_check_queue_names:
+            self.must_check_queue_names = False
+            call_safely("check of the queue names", inventory.report_unused_queues, self._plan)
+        return subscription_count
