@@ -1,4 +1,8 @@
-"""The body of `runworker`: check the database, open the health endpoint and run the supervisor."""
+"""
+The body of `runworker`: open the health endpoint, check the database and run the supervisor.
+
+With `--reload` there is no supervisor. `reloading.py` then runs the worker under Django's autoreloader.
+"""
 
 from __future__ import annotations
 
@@ -37,36 +41,52 @@ def work(plan: WorkerPlan) -> int:
     """
     try:
         internals.require(*internals.REQUIRED_BY_WORKER)
-        if plan.process.reload and under_test.adopt_test_databases():
-            under_test.forbid(under_test.real_aliases())
-        described = None if plan.process.reload else django_setup.describe(from_command_line=plan.from_command_line)
+        project = _prepare_project(plan)
     except ImproperlyConfigured as error:
         raise CannotStart(str(error)) from error
+
     if plan.process.reload:
         return reloading.work(plan)
+
     console.announce_start(plan)
-    plan = dataclasses.replace(plan, process=dataclasses.replace(plan.process, project=described))
-    with preloaded(plan) as preloader, stages.once_per_worker(plan) as with_tickets:
-        return _supervise(with_tickets, preloader)
+    plan = dataclasses.replace(plan, process=dataclasses.replace(plan.process, project=project))
+    with preloaded(plan) as preloader, stages.once_per_worker(plan) as plan_with_tickets:
+        return _supervise(plan_with_tickets, preloader)
+
+
+def _prepare_project(plan: WorkerPlan) -> django_setup.Project | None:
+    """Return how the supervisor's worker processes are to set up Django. Return None with `--reload`, which has none."""
+    if not plan.process.reload:
+        return django_setup.describe(from_command_line=plan.from_command_line)
+
+    # If a test has started this command, the worker must use the test's databases, and must not touch any real one.
+    is_started_by_test = under_test.adopt_test_databases()
+    if is_started_by_test:
+        under_test.forbid(under_test.real_aliases())
+    return None
 
 
 def _supervise(plan: WorkerPlan, preloader: Preloader | None) -> int:
+    """Wait for the database, run the supervisor until it has shut down, and return its exit code."""
     shutdown = shutdown_requests()
     shutdown.install()
     health = None
     try:
-        starts = StartFailures(lambda: shutdown.ask(ShutdownStage.DRAIN))
-        supervisor = Supervisor(plan, wishes=shutdown, starts=starts, preloader=preloader)
+        # If the worker processes keep failing to start, this shuts the supervisor down and keeps the reason.
+        start_failures = StartFailures(lambda: shutdown.ask(ShutdownStage.DRAIN))
+        supervisor = Supervisor(plan, wishes=shutdown, starts=start_failures, preloader=preloader)
         if plan.health is not None:
             health = _open_health(plan.health, supervisor)
-        with _time_limit(plan.time_limit, shutdown) as reached:
+
+        with _time_limit(plan.time_limit, shutdown) as limit_reached:
             _await_database(shutdown)
-            if reached.is_set():
+            if limit_reached.is_set():
                 raise CannotStart("The database was unreachable or lacked migrations until --time-limit was reached.")
             with _allowed_to_spawn():
                 code = supervisor.run()
-        if starts.failure:
-            raise CannotStart(starts.failure)
+
+        if start_failures.failure:
+            raise CannotStart(start_failures.failure)
         return code
     finally:
         if health is not None:
@@ -79,14 +99,16 @@ def _supervise(plan: WorkerPlan, preloader: Preloader | None) -> int:
 def _time_limit(seconds: float | None, shutdown: ShutdownRequests) -> Iterator[threading.Event]:
     """Request a shutdown if the block lasts longer than `seconds`. Yield an event that is set at that moment."""
     reached = threading.Event()
+    if seconds is None:
+        yield reached
+        return
 
     def stop() -> None:
         reached.set()
         shutdown.ask(ShutdownStage.DRAIN)
 
-    timer = threading.Timer(seconds or 0.0, stop)
-    if seconds is not None:
-        timer.start()
+    timer = threading.Timer(seconds, stop)
+    timer.start()
     try:
         yield reached
     finally:
@@ -95,9 +117,14 @@ def _time_limit(seconds: float | None, shutdown: ShutdownRequests) -> Iterator[t
 
 @contextlib.contextmanager
 def _allowed_to_spawn() -> Iterator[None]:
-    """Let a daemonic process have children, as needed under `test --parallel`. Worker processes exit with their parent."""
+    """
+    Let this process start worker processes during the block, even if it is daemonic, as under `test --parallel`.
+
+    `multiprocessing` forbids that so as to leave no orphans. Worker processes exit by themselves when their parent does.
+    """
     process = multiprocessing.current_process()
-    was_daemon, process.daemon = process.daemon, False
+    was_daemon = process.daemon
+    process.daemon = False
     try:
         yield
     finally:
@@ -105,29 +132,36 @@ def _allowed_to_spawn() -> Iterator[None]:
 
 
 def _open_health(address: tuple[str, int], supervisor: Supervisor) -> HealthServer:
+    """Start to serve `/live` and `/ready`. An empty host in `address` means every interface."""
     try:
         health = HealthServer(address, supervisor.status)
     except OSError as error:
-        where = f"port {address[1]} of {address[0]}" if address[0] else f"port {address[1]}"
+        host, port = address
+        where = f"port {port} of {host}" if host else f"port {port}"
         raise CannotStart(f"The health endpoint cannot listen on {where}: {error.strerror}.") from error
     health.start()
     return health
 
 
 def _await_database(shutdown: ShutdownRequests) -> None:
+    """Wait until the database can be used, or a shutdown is requested. Raise `CannotStart` if waiting does not help."""
     try:
-        if wait_for_migrations(shutdown):
+        missing_migrations = wait_for_migrations(shutdown)
+        if missing_migrations:
             raise CannotStart(f"The database lacks migrations of django-pgbus: run {migrate_command(database())}.")
+
+        # A shutdown request ends the wait early, so the tables may not exist yet.
         if shutdown.level == ShutdownStage.RUN:
             _check_privileges()
     except OperationalError as error:
-        what = "refuses the connection" if is_login_failure(error) else "cannot be reached"
-        raise CannotStart(f"The database {what}: {str(error).strip()}") from error
+        problem = "refuses the connection" if is_login_failure(error) else "cannot be reached"
+        raise CannotStart(f"The database {problem}: {str(error).strip()}") from error
     except DatabaseError as error:
         raise CannotStart(f"The database cannot be used: {str(error).strip()}") from error
 
 
 def _check_privileges() -> None:
+    """Raise `CannotStart` if the database role lacks a privilege that a worker needs."""
     # The database was reachable a moment ago, so ignore a connection error here. The worker processes wait for the
     # database to return.
     with contextlib.suppress(OperationalError):

@@ -15,33 +15,47 @@ from django_pgbus.worker import sql
 from django_pgbus.workflows.links import chain_in
 
 # The most stream tables that one statement reads. There is a limit because reading a table takes one lock per partition.
-LOGS_PER_STATEMENT: Final = 20
+STREAMS_PER_STATEMENT: Final = 20
 
 
 def usage() -> list[Any]:
-    """Return for each `sequence` the `highest` number in its tables, and its `last` value (None if it is unreadable)."""
+    """
+    Return a row for each sequence.
+
+    Its `sequence` is the name, and `highest` the highest number in the tables that use the sequence. `last` is the number
+    that the sequence has last returned, or None if the database role may not read it.
+    """
     rows = sql.HIGHEST.rows()
-    found = [row for row in rows if row.stream is None]
-    streams = [row.stream for row in rows if row.stream is not None]
-    for start in range(0, len(streams), LOGS_PER_STATEMENT):
-        found += sql.HIGHEST_ENTRY.of_each(streams[start : start + LOGS_PER_STATEMENT]).rows()
-    return found
+    sequences = [row for row in rows if row.stream is None]
+
+    # Each stream has a table and a sequence of its own. The first statement only lists the streams, so read those now.
+    stream_ids = [row.stream for row in rows if row.stream is not None]
+    for start in range(0, len(stream_ids), STREAMS_PER_STATEMENT):
+        sequences += sql.HIGHEST_ENTRY.of_each(stream_ids[start : start + STREAMS_PER_STATEMENT]).rows()
+    return sequences
 
 
 def advance_all() -> int:
     """Advance the sequences that are behind their tables, and return how many. Locks: none."""
-    return sum(advance(row.sequence, row.highest) for row in usage() if row.last is not None and row.last < row.highest)
+    readable = [row for row in usage() if row.last is not None]
+    behind = [row for row in readable if row.last < row.highest]
+    return sum(advance(row.sequence, row.highest) for row in behind)
 
 
 def reserve_ids(row: Any, using: str) -> None:
     """Advance the sequence of job ids past a row that `loaddata` is about to save."""
-    advance("pgbus_task_id", max((row.pk, *_chain_ids(row))), using=using)
+    highest_id = max((row.pk, *_chain_ids(row)))
+    advance("pgbus_task_id", highest_id, using=using)
 
 
-def _chain_ids(job: Any) -> tuple[int, ...]:
+def _chain_ids(row: Any) -> tuple[int, ...]:
     """Return the ids that a job's chain has reserved, including those of links that have no row yet."""
+    payload = getattr(row, "payload", None)  # A batch takes its id from the same sequence, but has no payload.
+    if not isinstance(payload, str):
+        return ()
+
     try:
-        chain = chain_in(payload) if isinstance(payload := getattr(job, "payload", None), str) else None
+        chain = chain_in(payload)
     except InvalidPayload:
         return ()
     return chain.ids if chain else ()

@@ -1,4 +1,15 @@
-"""The memory that a worker process shares with its supervisor."""
+"""
+The memory that a worker process shares with its supervisor. Unlike a report through the pipe, a write to it is immediate.
+
+The *scoreboard* has the ids of the running jobs, one in each *cell*. A job can crash its process before its start is
+reported, but the scoreboard survives the crash. The supervisor therefore knows exactly which jobs were running, and marks
+only those as suspects, not the jobs that were waiting for a thread or had ended.
+
+The *vitals* let the supervisor act for a worker process in which a C call holds the GIL. No Python code runs in such a
+process, so it can neither renew its leases nor enforce timeouts. It therefore writes the *hard limit* of each run
+beforehand: the time at which the process must be ended if the run is still going. The supervisor in turn writes when it has
+renewed the process's leases. All times are by the monotonic clock, which the processes of a host share.
+"""
 
 from __future__ import annotations
 
@@ -27,14 +38,22 @@ class SharedArray:
     """
 
     def __init__(self, code: Literal["B", "q", "d"], length: int, descriptor: int | None = None) -> None:
+        """
+        Map `length` numbers of the `struct` type `code`: bytes, 64-bit integers or floats.
+
+        `descriptor` is the file of an array that another process has created. Without one, a new array holds zeros.
+        """
         size = struct.calcsize(code) * length
         self._descriptor = _unnamed_file() if descriptor is None else descriptor
-        weakref.finalize(self, os.close, self._descriptor).atexit = False
-        os.set_inheritable(self._descriptor, False)
+        closer = weakref.finalize(self, os.close, self._descriptor)
+        closer.atexit = False  # The exit of the process closes the file anyway.
+        os.set_inheritable(self._descriptor, False)  # The programs that jobs start must not get it.
+
         os.ftruncate(self._descriptor, size)
         self.view: memoryview[Any] = memoryview(mmap.mmap(self._descriptor, size)).cast(code)
 
     def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle the file's descriptor instead of the numbers, so that the new process maps the same memory."""
         return _inherited_array, (self.view.format, len(self), reduction.DupFd(self._descriptor))
 
     def fileno(self) -> int:
@@ -52,28 +71,34 @@ class SharedArray:
 
 
 def _inherited_array(code: Literal["B", "q", "d"], length: int, inherited: Any) -> SharedArray:
+    """Unpickle an array in a new process. `inherited` wraps the descriptor that `multiprocessing` has passed to it."""
     return SharedArray(code, length, inherited.detach())
 
 
 def _unnamed_file() -> int:
+    """Return the descriptor of a new file that has no path, and that is only in memory if possible."""
     # Portable builds of Python, such as those of uv, lack `os.memfd_create()` even if the C library has it.
-    create = getattr(ctypes.CDLL(None), "memfd_create", None)
-    if create is not None and (descriptor := create(b"pgbus", 0)) >= 0:
-        return int(descriptor)
-    with tempfile.TemporaryFile() as file:  # on macOS, or in a sandbox that forbids the call
+    memfd_create = getattr(ctypes.CDLL(None), "memfd_create", None)
+    if memfd_create is not None:
+        descriptor = int(memfd_create(b"pgbus", 0))
+        if descriptor >= 0:
+            return descriptor
+
+    # macOS lacks the function, and a sandbox may make it fail.
+    with tempfile.TemporaryFile() as file:
         return os.dup(file.fileno())
 
 
-# --- The ids of the jobs that are running in a worker process, in memory shared with its supervisor ---------
-# Reports through the pipe are delayed, so a job can crash its process before its start is reported. A write to shared
-# memory is immediate and survives the crash. The supervisor therefore knows exactly which jobs were running, and marks
-# only those as suspects (possible causes of the crash), not the jobs that were waiting for a thread or had ended.
+# --- The scoreboard: which jobs are running ----------------------------------------------------------------
 
-COROUTINES_PER_THREAD: Final = 10
+COROUTINES_PER_THREAD: Final = 10  # A queue group may run this many async jobs at once for each of its threads.
 # The most claimed jobs that may wait for a thread in one queue group. Any of them may turn out to be async and start at
 # once, so the shared array of running job ids has room for all of them.
 MAX_BUFFERED_JOBS: Final = 400
-_IN_USE: Final = 0  # index of the flag that shows whether every running job is being recorded
+
+# The scoreboard's first number is a flag, which is 1 while every running job is being recorded. The jobs' cells follow.
+_IS_RELIABLE: Final = 0
+_FIRST_JOB_CELL: Final = 1
 
 
 class Scoreboard:
@@ -89,36 +114,46 @@ class Scoreboard:
     @classmethod
     def shared(cls, thread_counts: Sequence[int]) -> Scoreboard:
         """Return a scoreboard in shared memory, with room for the running jobs of queue groups with these thread counts."""
-        return cls(SharedArray("q", 1 + sum(map(cells_for, thread_counts))))
+        return cls(SharedArray("q", _scoreboard_length(thread_counts)))
 
     @classmethod
     def private(cls, thread_counts: Sequence[int]) -> Scoreboard:
         """Return a scoreboard in ordinary memory, for a process without a supervisor."""
-        return cls(memoryview(array("q", [0]) * (1 + sum(map(cells_for, thread_counts)))))
+        return cls(memoryview(array("q", [0]) * _scoreboard_length(thread_counts)))
 
     def open(self) -> None:
         """Mark the scoreboard as reliable: from now on every running job is recorded."""
-        self._cells[_IN_USE] = 1
+        self._cells[_IS_RELIABLE] = 1
 
     def disable(self) -> None:
         """Mark the scoreboard as incomplete. After a crash, any job that the process held may then have been running."""
-        self._cells[_IN_USE] = 0
+        self._cells[_IS_RELIABLE] = 0
 
     def writer(self, first: int, count: int) -> Callable[[int, int], None]:
         """Return a function `write(number, id)` for the `count` cells that start at `first`. An id of 0 clears a cell."""
-        cells, start = self._view, 1 + first
+        cells = self._view
+        start = _FIRST_JOB_CELL + first
         assert start + count <= len(cells)
         return cells[start : start + count].__setitem__  # Every job writes twice, so this avoids Python calls.
 
     def running(self) -> frozenset[int] | None:
         """Return the ids of the running jobs, or None if some running jobs may not have been recorded."""
         cells: list[int] = self._view.tolist()
-        return frozenset(cells[1:]) - {0} if cells[_IN_USE] else None
+        if not cells[_IS_RELIABLE]:
+            return None
+        return frozenset(cells[_FIRST_JOB_CELL:]) - {0}  # 0 is an empty cell.
+
+
+def _scoreboard_length(thread_counts: Sequence[int]) -> int:
+    return _FIRST_JOB_CELL + sum(cells_for(threads) for threads in thread_counts)
 
 
 def coroutine_cells(threads: int) -> int:
-    """Return the most async jobs that a queue group can run at once: its limit, plus one more batch of claimed jobs."""
-    return threads * (1 + COROUTINES_PER_THREAD) + MAX_BUFFERED_JOBS
+    """Return the most async jobs that a queue group with this many threads can run at once."""
+    async_limit = threads * COROUTINES_PER_THREAD
+    # A group that is just below its limit may claim once more, for its threads and its buffer. All those jobs may be async.
+    largest_claim = threads + MAX_BUFFERED_JOBS
+    return async_limit + largest_claim
 
 
 def cells_for(threads: int) -> int:
@@ -126,26 +161,30 @@ def cells_for(threads: int) -> int:
     return threads + coroutine_cells(threads)
 
 
-# --- Shared memory that lets the supervisor act for a worker process in which a C call holds the GIL --------
-# No Python code runs in such a process, so it can neither renew its leases nor enforce timeouts. It therefore writes the
-# hard limit of each run beforehand: the time at which the process must be ended if the run is still going. All times are
-# by the monotonic clock, which the processes of a host share.
+# --- The vitals: hard limits, signs of life and lease renewals ----------------------------------------------
 
 # The number of running stream handlers for which the shared memory has room, in addition to the jobs.
 MAX_STREAM_HANDLERS: Final = 1000
-_ANSWERED, _FIRST_RENEWAL, _LAST_RENEWAL, _GRACE_EXTENDED = range(4)
-_LIMIT: Final = struct.Struct("ddqqqq")
-_DUE_AT: Final = struct.Struct("d")
+
+# The indexes in the array of times.
+_ANSWERED: Final = 0  # when the worker process last replied to a liveness check
+_FIRST_RENEWAL: Final = 1  # when the supervisor began its latest series of lease renewals
+_LAST_RENEWAL: Final = 2  # when the supervisor last renewed the leases
+_GRACE_EXTENDED: Final = 3  # when the worker process last said that it waits beyond the grace period
+_TIME_COUNT: Final = 4
+
+_LIMIT: Final = struct.Struct("ddqqqq")  # one record, with the fields of a `HardLimit`
+_DUE_AT: Final = struct.Struct("d")  # only the first field of such a record, which is 0 if the record is free
 
 
 class HardLimit(NamedTuple):
     """A running job or stream handler, and the time (`due_at`) at which its process must be ended if it is still running."""
 
     due_at: float
-    began: float
+    began: float  # when the run started
     thread: int  # the operating system's thread id
     id: int  # the job's id, or 0 for a stream handler
-    claimed_at: int
+    claimed_at: int  # tells this claim of the job from earlier ones; 0 for a stream handler
     max_attempts: int  # 0 if it is not known
 
 
@@ -159,25 +198,38 @@ class Vitals:
 
     def __init__(self, runs: int) -> None:
         """Allocate shared memory for the deadlines of `runs` concurrent jobs."""
-        self._times = SharedArray("d", 4)
+        self._times = SharedArray("d", _TIME_COUNT)
         self._limits = SharedArray("B", _LIMIT.size * (runs + MAX_STREAM_HANDLERS))
-        self._free = list(range(0, len(self._limits), _LIMIT.size))
-        self._offsets: dict[object, int] = {}
+
+        # Only the worker process uses these two. They hold the offsets of the records in `_limits`.
+        self._free_offsets = list(range(0, len(self._limits), _LIMIT.size))
+        self._offsets: dict[object, int] = {}  # by the key that `publish()` was given
 
     # --- in the worker process; `TimeoutWatch` calls the first three under its lock ----------------------------
 
     def publish(self, key: object, held: object, due_at: float) -> None:
-        """Record that a job or stream handler starts in this thread. If it still runs at `due_at`, the process must end."""
+        """
+        Record that a run starts in this thread. If it is still going at `due_at`, the process must be ended.
+
+        `held` is the job's delivery, or a stream handler's lease. `key` names the run in later calls: it is the thread's
+        id for a sync function, and `held` itself for a coroutine.
+        """
         if key not in self._offsets:
-            if not self._free:
+            if not self._free_offsets:  # All records are in use, so only this process can enforce the run's timeout.
                 return
-            self._offsets[key] = self._free.pop()
-        job = (0, 0, 0)
+            self._offsets[key] = self._free_offsets.pop()
+
+        # These stay 0 for a stream handler. `max_attempts` also does if the job's task is not loaded or does not set it.
+        job_id = claimed_at = max_attempts = 0
         if isinstance(held, Delivery):
-            runnable = known(held)
-            job = (held.id, held.claimed_at, (runnable.policy.max_attempts or 0) if runnable else 0)
+            job_id = held.id
+            claimed_at = held.claimed_at
+            if runnable := known(held):
+                max_attempts = runnable.policy.max_attempts or 0
+
         thread = threading.current_thread().native_id or 0
-        _LIMIT.pack_into(self._limits.view, self._offsets[key], due_at, time.monotonic(), thread, *job)
+        offset = self._offsets[key]
+        _LIMIT.pack_into(self._limits.view, offset, due_at, time.monotonic(), thread, job_id, claimed_at, max_attempts)
 
     def postpone(self, key: object, due_at: float) -> None:
         """Move the deadline of a running job or stream handler to `due_at`."""
@@ -187,8 +239,8 @@ class Vitals:
     def withdraw(self, key: object) -> None:
         """Remove the deadline of a job or stream handler that has finished."""
         if key in self._offsets:
-            _DUE_AT.pack_into(self._limits.view, self._offsets[key], 0.0)
-            self._free.append(self._offsets.pop(key))
+            _DUE_AT.pack_into(self._limits.view, self._offsets[key], 0.0)  # 0 marks the record as free.
+            self._free_offsets.append(self._offsets.pop(key))
 
     def answer(self) -> None:
         """Reply to the supervisor's liveness check, to show that this process can still run Python code."""
@@ -223,10 +275,18 @@ class Vitals:
 
     def overdue(self, now: float) -> set[HardLimit]:
         """Return the jobs and stream handlers that are still running at the deadline for ending their process."""
-        return {HardLimit(*fields) for fields in _LIMIT.iter_unpack(bytes(self._limits.view)) if 0.0 < fields[0] <= now}
+        records = _LIMIT.iter_unpack(bytes(self._limits.view))
+        # A record's first field is `due_at`. It is 0 in a free record, and most of them are free.
+        return {HardLimit(*fields) for fields in records if 0.0 < fields[0] <= now}
 
     def renewed(self, sent: float, committed: float, lease: float) -> None:
-        """Record that the supervisor renewed the worker's leases. If they had expired, this renewal starts a new series."""
-        if committed > self._times[_LAST_RENEWAL] + lease:
+        """
+        Record that the supervisor has renewed the worker's leases for `lease` seconds.
+
+        The renewal took effect at some time between `sent` and `committed`. Each use takes the cautious one of the two.
+        """
+        # A series of renewals must have no gap in which another worker could have claimed the jobs.
+        may_have_expired = committed > self._times[_LAST_RENEWAL] + lease
+        if may_have_expired:
             self._times[_FIRST_RENEWAL] = committed
         self._times[_LAST_RENEWAL] = sent

@@ -5,8 +5,10 @@ A worker process enters "loading" before it imports the apps' modules, then "sta
 It skips "stopping" if it is being replaced. A child of the process pool inherits "starting", and enters "child_started" and
 "child_stopped". A process that abandons jobs or is killed never enters its last stage.
 
-The stages in `ONCE` are entered once per `runworker`. A worker process enters them if it can, because it has what "starting"
-has set up. The supervisor enters those that are left at the end.
+Three more stages are entered only once per `runworker`, however many processes it has: `READY` follows "running", `STOPPING`
+follows "stopping", and `STOPPED` follows "stopped". The first process to take the stage's *ticket* enters it (`tickets.py`).
+That is a worker process if possible, because it has what "starting" has set up. The supervisor enters those that are left
+at the end.
 """
 
 from __future__ import annotations
@@ -26,18 +28,27 @@ from django_pgbus.tasks.lookup import MODULES, autodiscover, become_worker
 from django_pgbus.worker import tickets
 from django_pgbus.worker.config import ProcessPlan, WorkerPlan
 
-READY, STOPPING, STOPPED = "worker_ready", "worker_stopping", "worker_stopped"
-ONCE: Final = {"running": READY, "stopping": STOPPING, "stopped": STOPPED}  # by the stage of a process that they follow
+READY: Final = "worker_ready"
+STOPPING: Final = "worker_stopping"
+STOPPED: Final = "worker_stopped"
+# Maps a stage of each process to the stage that follows it once per `runworker`.
+ONCE: Final = {"running": READY, "stopping": STOPPING, "stopped": STOPPED}
 
 
 class Current:
     """What the features may need to know about this process."""
 
+    # The process's configuration. It is None unless the project was loaded for a worker.
     plan: ProcessPlan | None = None
-    child_index = 0  # a child's place in its pool, from 0. A replacement takes that of its predecessor.
-    predecessor: int | None = None  # the pid of that child, if it may still be exiting
-    import_errors: ClassVar[dict[str, Exception]] = {}  # of the apps' `tasks` and `schedules`, by module
-    missing_groups: ClassVar[dict[str, str]] = {}  # the module of each group that it should run, but has not imported
+    # In a child of the process pool: its number in that pool, from 0. A replacement gets the number of its predecessor.
+    child_index = 0
+    # In a child that replaces another: the pid of that other child, if it may still be exiting.
+    predecessor: int | None = None
+    # The errors from importing the apps' `tasks` and `schedules` modules, by module name.
+    import_errors: ClassVar[dict[str, Exception]] = {}
+    # Maps each consumer group that this process should run, but has not imported, to the module that declares it.
+    missing_groups: ClassVar[dict[str, str]] = {}
+    # The stages that this process has entered.
     entered: ClassVar[set[str]] = set()
 
 
@@ -45,39 +56,50 @@ def load_project(name: str, plan: ProcessPlan | None = None) -> None:
     """Import the project's tasks, handlers and schedules, and enter "starting". `name` is that of the worker process."""
     _start_loading(name, plan)
     handlers.autodiscover()
+
+    # This imports the apps' `tasks` modules too. If one fails, the process goes on with an incomplete list of schedules.
     Current.import_errors = schedules.autodiscover()
     schedules.registry.failed_modules = list(Current.import_errors)
     schedules.registry.in_use_by_worker = True
+
     enter("starting", name)
-    Current.missing_groups = _missing_groups(plan) if plan else {}
+    # This comes last, because a feature may import more of the project while it enters "starting".
+    Current.missing_groups = _missing_groups(plan) if plan is not None else {}
 
 
 def preload_project(name: str, plan: ProcessPlan) -> None:
-    """In the supervisor, import what `load_project()` will. Each worker process repeats and reports a failed import."""
-    with contextlib.suppress(Exception, SystemExit):
+    """In the supervisor, import what `load_project()` will, so that the forked worker processes share those modules."""
+    with contextlib.suppress(Exception, SystemExit):  # Each worker process repeats a failed import, and reports it.
         _start_loading(name, plan)
         autodiscover((*MODULES, *schedules.MODULES), send_signal=False)
-    Current.plan = None
+    Current.plan = None  # This process runs no jobs. Each worker process sets its own plan.
 
 
 def _start_loading(name: str, plan: ProcessPlan | None) -> None:
+    """Mark this process as a worker, and enter "loading"."""
     Current.plan = plan
     become_worker()
-    for module in ("hooks", "running"):  # Import them now, because a deployment may replace the files.
-        features.modules(module)
+
+    # Jobs would import these modules of the features on first use. By then, a deployment may have replaced the files.
+    for module_name in ("hooks", "running"):
+        features.modules(module_name)
+
     enter("loading", name)
 
 
 def enter(stage: str, name: str) -> None:
-    """Call the features' `process.on_stage`, in the main thread."""
+    """Tell the features that the worker process called `name` has reached `stage`. Call this in the main thread."""
     Current.entered.add(stage)
-    if stage == READY:
+    if stage == READY:  # Only one process enters it, so each warning is logged once.
         _log_check_warnings()
         _log_missing_groups()
+
     for on_stage in features.attributes("process", "on_stage"):
         on_stage(stage, name)
-    if (once := ONCE.get(stage)) and _may_enter(once):
-        enter(once, name)
+
+    stage_of_runworker = ONCE.get(stage)
+    if stage_of_runworker is not None and _take_ticket_for(stage_of_runworker):
+        enter(stage_of_runworker, name)
 
 
 def _log_check_warnings() -> None:
@@ -89,11 +111,16 @@ def _log_check_warnings() -> None:
 
 def _imported_groups() -> dict[str, str]:
     """Return the module of each consumer group that this process has imported."""
-    return {one.name: one.func.__module__ for one in list(consumers.values())}
+    return {consumer.name: consumer.func.__module__ for consumer in list(consumers.values())}
 
 
 def _missing_groups(plan: ProcessPlan) -> dict[str, str]:
-    """Return the groups to run that only the supervisor has, because its system checks have imported the views."""
+    """
+    Return the module of each consumer group that this process should run, but has not imported.
+
+    Say a group is declared in a module that only a view imports. The supervisor knows it (`plan.known_groups`), because
+    its system checks import the views. A worker process does not import them, and so cannot run the group.
+    """
     imported = _imported_groups()
     return {group: module for group, module in plan.known_groups if plan.follows(group) and group not in imported}
 
@@ -112,23 +139,41 @@ def is_first_process() -> bool:
     return Current.plan is not None and READY in Current.entered
 
 
-def _may_enter(stage: str) -> bool:
-    if stage == STOPPED and not {READY, STOPPING} <= Current.entered:  # Another process may still be running jobs.
+def _take_ticket_for(stage: str) -> bool:
+    """Return whether this process is the one that enters `stage`, which is entered once per `runworker`."""
+    # Unless this process has been there from `READY` to `STOPPING`, it has replaced another process or is being replaced.
+    # That other process may still be running jobs, so leave `STOPPED` to the supervisor.
+    has_entered_earlier_stages = {READY, STOPPING} <= Current.entered
+    if stage == STOPPED and not has_entered_earlier_stages:
         return False
     return tickets.take(Current.plan, stage)
 
 
 @contextlib.contextmanager
 def once_per_worker(plan: WorkerPlan) -> Iterator[WorkerPlan]:
-    """Yield the plan with a ticket for each stage in `ONCE` and for the warnings about forks, and with `known_groups`."""
-    features.modules("process")
+    """
+    In the supervisor, issue the tickets for what must happen once, and afterwards enter the stages that are left.
+
+    Yield the plan with those tickets, and with the consumer groups that the supervisor has imported. Besides the stages
+    in `ONCE`, two warnings about forking the process pool have tickets.
+    """
+    features.modules("process")  # Import the modules with `on_stage()` now. A deployment may replace their files.
+
     with contextlib.ExitStack() as stack:
         names = (*ONCE.values(), tickets.CONNECTION_WARNINGS, tickets.THREAD_WARNINGS)
         issued = {name: stack.enter_context(tickets.issue()) for name in names}
-        given = {name: ticket for name, ticket in issued.items() if name != STOPPED or plan.processes == 1}
-        yield replace(
-            plan, process=replace(plan.process, tickets=given, known_groups=tuple(_imported_groups().items()))
-        )
-        left = [stage for stage in ONCE.values() if tickets.use(issued[stage])]
-    for stage in () if READY in left else left:
+
+        # With several worker processes, only the supervisor knows when the last one has stopped.
+        shared = dict(issued)
+        if plan.processes != 1:
+            del shared[STOPPED]
+
+        known_groups = tuple(_imported_groups().items())
+        yield replace(plan, process=replace(plan.process, tickets=shared, known_groups=known_groups))
+
+        unentered_stages = [stage for stage in ONCE.values() if tickets.use(issued[stage])]
+
+    if READY in unentered_stages:  # No process has ever got as far as "running", so there is no stop to announce.
+        return
+    for stage in unentered_stages:
         enter(stage, plan.name)

@@ -1,4 +1,10 @@
-"""Let only one process of a `runworker` do something. A ticket is a pipe with one byte, which only one process can read."""
+"""
+Let only one process of a `runworker` do something, such as log a warning.
+
+A *ticket* is a pipe that holds one byte, and whose writing end is closed. The first process to read it gets the byte, and
+every later one gets the end of the file at once. The supervisor issues the tickets in `stages.once_per_worker()`, and
+passes them to its worker processes in their plan.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +15,7 @@ from typing import Final
 
 from django_pgbus.worker.config import ProcessPlan
 
+# The tickets for the warnings that the process pool's template was forked with open connections or running threads.
 CONNECTION_WARNINGS: Final = "connection_warnings"
 THREAD_WARNINGS: Final = "thread_warnings"
 
@@ -30,4 +37,6 @@ def take(plan: ProcessPlan | None, name: str) -> bool:
     """Return whether this process is the first to ask for the ticket `name`."""
     if plan is None or plan.tickets is None:  # There is no supervisor, and so no other process.
         return True
-    return name in plan.tickets and use(plan.tickets[name])
+    if name not in plan.tickets:  # The supervisor has kept this ticket for itself.
+        return False
+    return use(plan.tickets[name])
