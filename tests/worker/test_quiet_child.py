@@ -31,7 +31,7 @@ def test_the_worker_sends_a_check_for_news_or_a_deadline(pipe, monkeypatch):
     job = DeliveryFactory()
 
     def checks(*, is_overdue=False):
-        handle._is_checking = False
+        handle._has_unanswered_check = False
         handle._check(job, is_overdue=is_overdue)
         return [check.fields[Delivery].get("discard", False) for check in received(pipe[0])]
 

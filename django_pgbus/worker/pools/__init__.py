@@ -1,6 +1,11 @@
 """
 Where jobs run: threads for sync tasks, one event loop for async ones, and the children of the process pool.
 
+Start with `queue_group.py`. A queue group receives the claimed jobs, and passes each to `threads.py` or `coroutines.py`.
+`throttle.py` limits all the groups of a process together.
+
+The process pool adds two kinds of process:
+
     supervisor -> worker process (claims, leases, outcomes) -> template -> children
 
 For the process pool, read `child_group.py`, `processes.py`, `child.py` and `template.py`. `queues/split_claimer.py`

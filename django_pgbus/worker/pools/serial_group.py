@@ -1,8 +1,11 @@
 """
 The queue group with a count of 1 in a process that has a process pool. It has no sibling.
 
-Its one thread takes the jobs of both pools in order. When it claims ahead, the claim ends before the first job that
-needs a free child, so the group neither overtakes that job nor has to requeue it.
+Such a group promises to run its sync jobs one at a time and in order, which two siblings could not do. So its one thread
+takes the jobs of both pools: it runs a job itself, or waits for the child that does.
+
+When the group claims ahead, the claim ends before the first job that needs a free child, so the group neither overtakes
+that job nor has to requeue it.
 """
 
 from __future__ import annotations
@@ -18,21 +21,26 @@ from django_pgbus.worker.pools.child_group import ChildGroup
 class SerialGroup(ChildGroup):
     """Its one thread either runs a job or waits for the child that does, so sync jobs run in the order of their claims."""
 
-    has_children = False
+    has_children = False  # That flag means that all of a group's jobs run in children. Here only some do.
 
     @property
     def pool(self) -> Pool:
-        """Return the pool that this group claims for."""
+        """Return the pool that this group claims for. It takes the jobs of both."""
         return Pool.EITHER
 
     def close_idle_connections(self) -> None:
-        """End the child and close the thread's connections, if they are idle."""
+        """End the child if it is idle, and wake the thread if it is idle, so that it closes its own connections."""
         super().close_idle_connections()
         self.threads.wake_idle()
 
     def _pass_on(self, delivery: Delivery) -> bool:
-        """Keep every job. `execute()` sends those of `_own_tasks` to the child, and runs the others in this thread."""
+        """
+        Note whether the job's task needs the child. Always return False, because there is no sibling to pass it to.
+
+        `execute()` sends the jobs of `_own_tasks` to the child, and runs the others in this thread.
+        """
         with contextlib.suppress(BaseException):  # `Executor.prepare` meets the same error, and fails the job with it.
-            if self._needs_child(load(delivery)):
+            runnable = load(delivery)
+            if self._needs_child(runnable):
                 self._own_tasks.add(delivery.task)
         return False
