@@ -1,8 +1,12 @@
 """
-Prepare a fork of the imported project, for the process pool and `--preload` alike.
+Prepare a fork of the imported project, for the process pool and `--preload` alike. `pools/template.py` calls this.
 
-A fork shares its parent's connections and has none of its other threads. `prepare()` notes both in the parent, and
-`Inherited.repair()` mends what it can in the fork. The pool warns about the rest, and `--preload` spawns instead.
+A project may open connections and start threads while it is imported. A fork shares its parent's connections and has none
+of its other threads. `prepare()` notes both in the parent, and `Inherited.repair()` mends what it can in the fork. The pool
+warns about the rest, and `--preload` spawns instead.
+
+Logging needs the most care. A *log listener* is a `logging.handlers.QueueListener`, whose thread writes the records from
+a queue. Some *log handlers* send them to a server. This module deals with no other listeners or handlers.
 """
 
 from __future__ import annotations
@@ -32,23 +36,28 @@ from django.db import connections
 from django_pgbus.signals import call_safely
 from django_pgbus.worker.console import flush_datadog, wait_for_queued_records, write_whole_lines
 
-# A fork does not need the worker's threads. Sentry and `multiprocessing` restart theirs on first use.
+# The names of threads that a fork does not miss. It does not need the worker's own threads, and Sentry and
+# `multiprocessing` restart theirs on first use.
 DISPENSABLE_THREADS: Final = re.compile(r"^pgbus-|sentry|^QueueFeederThread$")
+# A fork has its own copy of such a queue, and so needs its own listener.
 LOCAL_QUEUES: Final = (queue.Queue, queue.SimpleQueue)
-SHARED_QUEUES: Final = (multiprocessing.queues.Queue, BaseProxy)  # The parent's listener also reads a fork's records.
+# Such a queue crosses processes, so the parent's listener also reads a fork's records.
+SHARED_QUEUES: Final = (multiprocessing.queues.Queue, BaseProxy)
 NETWORK_HANDLERS: Final = (SocketHandler, SysLogHandler)
 REDIS_MODULES: Final = ("redis.connection", "valkey.connection")  # Each has a `ConnectionPool`.
+STANDARD_DESCRIPTORS: Final = (0, 1, 2)  # standard input, output and error
 
-# What `_instances()` has found, by id. A preloaded process could not find these again, because they are frozen.
-_found: Final[WeakValueDictionary[int, Any]] = WeakValueDictionary()
+# The objects that `_instances()` has found, by id. A preloaded process could not find these again, because
+# `gc.get_objects()` leaves out what `gc.freeze()` has frozen.
+_known_instances: Final[WeakValueDictionary[int, Any]] = WeakValueDictionary()
 
 
 class OpenSocket(NamedTuple):
     """A connection to a server. Two processes that used it would read each other's replies."""
 
     descriptor: int
-    identity: os.stat_result
-    address: str
+    identity: os.stat_result  # shows later whether the descriptor is still this socket, or has been reused
+    address: str  # the server's, for a warning
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,45 +65,60 @@ class Inherited:
     """What a process had when it forked, and what the fork cannot use as it is."""
 
     sockets: list[OpenSocket]
-    threads: Counter[str]
-    listeners: list[QueueListener]
-    handlers: list[SocketHandler | SysLogHandler]
+    threads: Counter[str]  # the threads that the fork should have, as `thread_names()` counts them
+    listeners: list[QueueListener]  # those that the fork must restart
+    handlers: list[SocketHandler | SysLogHandler]  # those that must connect again
 
     @property
     def addresses(self) -> list[str]:
         """Return the servers to which the parent was connected."""
-        return sorted({one.address for one in self.sockets})
+        return sorted({open_socket.address for open_socket in self.sockets})
 
     def lost_threads(self, in_fork: Counter[str]) -> list[str]:
         """Return the names of the threads that nothing has restarted, given the `thread_names()` of a repaired fork."""
         return sorted(self.threads - in_fork)
 
     def repair(self) -> None:
-        """Make this fork independent of its parent."""
+        """In the fork, become independent of the parent's connections, log listeners and random numbers."""
         disconnect(self.sockets)
-        for handler in self.handlers:  # Otherwise it would drop its next record, or all of them, instead of connecting.
+
+        # A closed handler connects again. One whose connection is merely broken would drop its next record, or all of them.
+        for handler in self.handlers:
             call_safely("closing of a log handler's connection", handler.close)
-        call_safely("restart of the log listeners", _restart, self.listeners)
-        if numpy_random := sys.modules.get("numpy.random"):  # Unlike `random`, it repeats its numbers in every fork.
+        call_safely("restart of the log listeners", _restart_listeners, self.listeners)
+
+        # Unlike `random`, NumPy would give every fork the same numbers.
+        if numpy_random := sys.modules.get("numpy.random"):
             numpy_random.seed()
 
 
 def prepare() -> Inherited:
     """Get this process ready to fork, and return what the fork will inherit."""
+    # Close the connections that can be opened again. The collection closes those that nothing refers to.
     close_django_connections()
     gc.collect()
     _close_idle_redis_connections()
-    logging_objects = _instances(QueueListener, *NETWORK_HANDLERS)
+
+    logging_objects = _instances(QueueListener, *NETWORK_HANDLERS)  # The freeze would hide them from this search.
     gc.freeze()  # Otherwise a fork's first collection would copy most of the shared pages.
     wait_for_queued_records()  # A listener that is writing holds locks, which nothing would release in the fork.
     write_whole_lines()  # This also flushes the output, which the fork would repeat.
-    listeners = [one for one in logging_objects if isinstance(one, QueueListener) and _threads_of(one)]
-    serving_forks = [thread for one in listeners if isinstance(one.queue, SHARED_QUEUES) for thread in _threads_of(one)]
+
+    listeners = [candidate for candidate in logging_objects if isinstance(candidate, QueueListener)]
+    running_listeners = [listener for listener in listeners if _running_threads_of(listener)]
+    handlers = [candidate for candidate in logging_objects if isinstance(candidate, NETWORK_HANDLERS)]
+
+    # A listener whose queue crosses processes goes on serving the fork from here, so the fork does not miss its thread.
+    threads_serving_forks = []
+    for listener in running_listeners:
+        if isinstance(listener.queue, SHARED_QUEUES):
+            threads_serving_forks += _running_threads_of(listener)
+
     return Inherited(
         sockets=open_sockets(),
-        threads=thread_names(without=serving_forks),
-        listeners=[one for one in listeners if isinstance(one.queue, LOCAL_QUEUES)],
-        handlers=[one for one in logging_objects if isinstance(one, NETWORK_HANDLERS) and _uses_stream(one)],
+        threads=thread_names(without=threads_serving_forks),
+        listeners=[listener for listener in running_listeners if isinstance(listener.queue, LOCAL_QUEUES)],
+        handlers=[handler for handler in handlers if _has_stream_socket(handler)],
     )
 
 
@@ -102,7 +126,7 @@ def fork() -> int:
     """Do as `os.fork()`, without Python's warning about other threads. `Inherited.lost_threads()` is more exact."""
     with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
         pid = os.fork()
-    if not pid:
+    if pid == 0:
         renew_datadog_exporter()
     return pid
 
@@ -118,17 +142,23 @@ def renew_datadog_exporter() -> None:
         flush_datadog()
 
 
-def _instances(*kinds: type) -> list[Any]:
+def _instances(*classes: type) -> list[Any]:
     """Return the objects of these classes and their subclasses, for libraries that keep no list of them."""
-    # isinstance() would evaluate Django's lazy objects, and an abstract class's issubclass() would cache every class.
-    wanted = set()
-    pending = list(kinds)
-    while pending:
-        kind = pending.pop()
-        wanted.add(id(kind))
-        pending += kind.__subclasses__()
-    _found.update({id(one): one for one in gc.get_objects() if id(type(one)) in wanted})
-    return [one for one in _found.values() if id(type(one)) in wanted]
+    # Compare the ids of classes. isinstance() would evaluate Django's lazy objects, and an abstract class's issubclass()
+    # would cache every class.
+    class_ids = set()
+    unvisited = list(classes)
+    while unvisited:
+        cls = unvisited.pop()
+        class_ids.add(id(cls))
+        unvisited += cls.__subclasses__()
+
+    # Remember the objects. With `--preload`, a worker process searches again, when the supervisor has frozen them and
+    # `gc.get_objects()` leaves them out.
+    _known_instances.update(
+        {id(instance): instance for instance in gc.get_objects() if id(type(instance)) in class_ids}
+    )
+    return [instance for instance in _known_instances.values() if id(type(instance)) in class_ids]
 
 
 # --- Connections --------------------------------------------------------------------------------------------
@@ -138,7 +168,7 @@ def close_django_connections() -> None:
     """Close the database and cache connections that the project has opened while it was imported."""
     for connection in connections.all(initialized_only=True):
         connection.close()
-        if hasattr(connection, "close_pool"):
+        if hasattr(connection, "close_pool"):  # With a psycopg pool, close() only returns the connection to it.
             connection.close_pool()
     caches.close_all()
 
@@ -149,7 +179,10 @@ def _close_idle_redis_connections() -> None:
 
     A connection that is in use, as for a subscription, has state on the server. It stays open and is reported.
     """
-    for module in filter(None, map(sys.modules.get, REDIS_MODULES)):
+    for module_name in REDIS_MODULES:
+        module = sys.modules.get(module_name)
+        if module is None:  # The project has not imported this client.
+            continue
         for pool in _instances(module.ConnectionPool):
             with contextlib.suppress(Exception):  # Some pools lack the argument. Their sockets are reported too.
                 pool.disconnect(inuse_connections=False)
@@ -157,26 +190,34 @@ def _close_idle_redis_connections() -> None:
 
 def open_sockets() -> list[OpenSocket]:
     """Return this process's connections over TCP or to a named Unix socket. Without /proc, none are found."""
-    found = []
-    for descriptor in [int(path.name) for path in Path("/proc/self/fd").glob("*")]:
+    descriptors = [int(path.name) for path in Path("/proc/self/fd").glob("*")]
+    sockets = []
+    for descriptor in descriptors:
         with contextlib.suppress(OSError):  # It is no socket, or is not connected.
             identity = os.fstat(descriptor)
-            is_standard = any(_refers_to(standard, identity) for standard in (0, 1, 2))  # as under systemd
-            if not is_standard and (address := _server_address(descriptor)):
-                found.append(OpenSocket(descriptor, identity, address))
-    return found
+            # Standard output can be a socket too, as under systemd. A fork must keep that one, and any duplicate of it.
+            if any(_refers_to(standard, identity) for standard in STANDARD_DESCRIPTORS):
+                continue
+            if address := _server_address(descriptor):
+                sockets.append(OpenSocket(descriptor, identity, address))
+    return sockets
 
 
 def disconnect(sockets: Iterable[OpenSocket]) -> None:
     """In a fork, make these connections look as if their servers had closed them. The parent's stay open."""
     for descriptor, identity, _ in sockets:
-        if _refers_to(descriptor, identity):  # The client's own fork hook may have connected again.
-            closed, other_end = socket.socketpair()
-            with closed, other_end:
-                os.dup2(closed.fileno(), descriptor, inheritable=False)
+        if not _refers_to(
+            descriptor, identity
+        ):  # The client's own fork hook has closed it, and may have connected again.
+            continue
+        # The client still has the descriptor's number, so do not free it. Put a socket without a peer in its place.
+        replacement, peer = socket.socketpair()
+        with replacement, peer:
+            os.dup2(replacement.fileno(), descriptor, inheritable=False)
 
 
 def _refers_to(descriptor: int, identity: os.stat_result) -> bool:
+    """Return whether a descriptor is open, and is the file or socket for which `os.fstat()` has returned `identity`."""
     try:
         return os.path.samestat(os.fstat(descriptor), identity)
     except OSError:
@@ -184,53 +225,78 @@ def _refers_to(descriptor: int, identity: os.stat_result) -> bool:
 
 
 def _server_address(descriptor: int) -> str | None:
-    # The flag keeps Python from applying its default timeout to the socket.
-    found = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK, fileno=descriptor)
+    """
+    Return the address of the server to which a socket is connected, or None if a fork may share the socket.
+
+    Raise OSError if the descriptor is not a connected socket.
+    """
+    # SOCK_NONBLOCK keeps Python from applying its default timeout to the socket.
+    wrapper = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK, fileno=descriptor)
     try:
-        if found.getsockopt(socket.SOL_SOCKET, socket.SO_TYPE) != socket.SOCK_STREAM:
+        is_stream = wrapper.getsockopt(socket.SOL_SOCKET, socket.SO_TYPE) == socket.SOCK_STREAM
+        if not is_stream:  # Datagrams, as for StatsD, do not get mixed up between processes.
             return None
-        peer = found.getpeername()
+        peer = wrapper.getpeername()
     finally:
-        found.detach()
-    if isinstance(peer, tuple):
-        return f"{peer[0]}:{peer[1]}"
-    # A socket pair has no name, and an inheritable Unix socket is a channel to the program that started the worker.
-    return str(peer) if peer and not os.get_inheritable(descriptor) else None
+        wrapper.detach()  # The descriptor belongs to someone else, and must stay open.
+
+    if isinstance(peer, tuple):  # a TCP connection
+        host, port = peer[:2]
+        return f"{host}:{port}"
+
+    # It is a Unix socket. A socket pair has no name, and an inheritable socket is a channel to the program that started the
+    # worker. Neither leads to a server.
+    if not peer or os.get_inheritable(descriptor):
+        return None
+    return str(peer)
 
 
-def _uses_stream(handler: SocketHandler | SysLogHandler) -> bool:
-    connected = getattr(handler, "sock" if isinstance(handler, SocketHandler) else "socket", None)
-    return isinstance(connected, socket.socket) and connected.type == socket.SOCK_STREAM
+def _has_stream_socket(handler: SocketHandler | SysLogHandler) -> bool:
+    """Return whether a log handler has a connection that `disconnect()` breaks. One that sends datagrams has none."""
+    attribute = "sock" if isinstance(handler, SocketHandler) else "socket"
+    handler_socket = getattr(handler, attribute, None)
+    return isinstance(handler_socket, socket.socket) and handler_socket.type == socket.SOCK_STREAM
 
 
 # --- Threads ------------------------------------------------------------------------------------------------
 
 
 def thread_names(without: Iterable[threading.Thread] = ()) -> Counter[str]:
-    """Count the other threads that a fork would miss, by their names without numbers."""
-    others = set(threading.enumerate()) - {threading.current_thread(), *without}
-    return Counter(re.sub(r"[-_]?\d+", "", one.name) for one in others if not DISPENSABLE_THREADS.search(one.name))
+    """
+    Count the other threads that a fork would miss, by their names.
+
+    The names lose their numbers, so that "Thread-1" in the parent matches the "Thread-2" that replaces it in a fork.
+    """
+    other_threads = set(threading.enumerate()) - {threading.current_thread(), *without}
+    needed_names = [thread.name for thread in other_threads if not DISPENSABLE_THREADS.search(thread.name)]
+    return Counter(re.sub(r"[-_]?\d+", "", name) for name in needed_names)
 
 
-def _threads_of(listener: QueueListener) -> list[threading.Thread]:
+def _running_threads_of(listener: QueueListener) -> list[threading.Thread]:
+    """Return the listener's threads that run in this process. No public attribute has them, so search all attributes."""
     running = threading.enumerate()
     return [value for value in vars(listener).values() if isinstance(value, threading.Thread) and value in running]
 
 
-def _restart(listeners: list[QueueListener]) -> None:
-    """Start the listeners that the project's own fork hooks have not started. Several may share a queue."""
-    stopped = [listener for listener in listeners if not _threads_of(listener)]
-    for listener in stopped:
-        _reset(listener.queue)
-        listener.stop()  # It refuses to start twice.
-        _reset(listener.queue)  # No thread has taken the request to stop.
-    for listener in stopped:
+def _restart_listeners(listeners: list[QueueListener]) -> None:
+    """In a fork, start the listeners that the project's own fork hooks have not started."""
+    without_thread = [listener for listener in listeners if not _running_threads_of(listener)]
+
+    # Each listener still believes that it is running, and refuses to start twice. So stop it first.
+    for listener in without_thread:
+        _reset_queue(listener.queue)
+        listener.stop()
+        _reset_queue(listener.queue)  # stop() has queued a request to stop, which the new thread would obey.
+
+    # Start them only now. Several may share a queue, and one would take another's request to stop.
+    for listener in without_thread:
         listener.start()
 
 
-def _reset(records: Any) -> None:
-    """Empty a queue, whose records the parent handles."""
+def _reset_queue(records: Any) -> None:
+    """In a fork, empty a listener's `Queue` or `SimpleQueue`. The parent writes the records that were in it."""
     if isinstance(records, queue.Queue):
-        queue.Queue.__init__(records, records.maxsize)  # Its old locks would wake the thread that no longer exists.
+        # Give it new locks. The old ones would wake the parent's thread, which does not exist here.
+        queue.Queue.__init__(records, records.maxsize)
     while not records.empty():
         records.get_nowait()
