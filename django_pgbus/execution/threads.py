@@ -2,11 +2,19 @@
 Tell each thread which job it works for, so that `is_cancelled()` and `report_progress()` work in it.
 
 A thread works for the job that started it. A pool's threads work for no job, except during a call or callback that a
-job has submitted. Python passes no context to either, so `patches.py` installs this module's wrappers.
-A daemon thread may go on to serve other jobs, so it leaves its job once that has ended and another job runs.
+job has submitted. A daemon thread may go on to serve other jobs, so it leaves its job once that has ended and another
+job runs. Python passes no context variables to threads or pools, so `patches.py` replaces methods such as `Thread.start()`
+and `ThreadPoolExecutor.submit()` with the wrappers at the end of this module. Each wrapper notes the calling job, and
+makes the other thread run its function through `_run_for()`.
 
-In a worker, the same wrappers add threads to the job's `Scope`, which leaves out daemon threads and closes with the job.
+In a worker, the same wrappers add threads to the run's `Scope`, which leaves out daemon threads and closes with the job.
 A child of the process pool has only one job, and installs only the wrappers that record a `PoolCall`.
+
+    origin      the job that has handed work to a thread
+    original    the method of the standard library that a wrapper replaces
+    pool call   a call that a job has submitted to a `ThreadPoolExecutor`. A workflow stores the error of a step in such a
+                call only if its code may have seen that error (`workflows/failures.py`), so this module records who
+                reads each call's future. The pool call None stands for code outside any, such as the job's own thread.
 """
 
 from __future__ import annotations
@@ -31,79 +39,111 @@ from django_pgbus.conf import get_settings
 from django_pgbus.execution import scope
 from django_pgbus.queues.message import Delivery, Token, current_job, handler_job
 
+# A child of the process pool has its main thread, and one that answers the worker process's checks.
+_OWN_THREADS_OF_CHILD: Final = 2
+
 
 class _Origin(NamedTuple):
     """The job that handed work to a thread."""
 
     job: Delivery
-    in_daemon: bool = False  # the work is that of a daemon thread, or was handed on by one
+    in_daemon: bool = False  # The work is that of a daemon thread, or was handed on by one.
 
 
 class Runner(NamedTuple):
-    """What runs a job's code. For a coroutine, `thread` is that of its event loop, and `scope` lists its other threads."""
+    """Where a job's code is running, so that `sampling.py` can read its stack."""
 
-    thread: int
+    thread: int  # the id of the job's thread or, for a coroutine, of its event loop's thread
+    # Only a coroutine has these:
     task: asyncio.Task[Any] | None = None
-    scope: scope.Scope | None = None
+    scope: scope.Scope | None = None  # lists the threads that run its calls
 
 
 class _ThisThread(threading.local):
-    in_pool_code = False  # threads that start now belong to a pool
-    pool_call: PoolCall | None = None
+    # This thread is inside a method of a pool, so a thread that it starts now belongs to the pool and not to the job.
+    in_pool_code = False
+    pool_call: PoolCall | None = None  # the pool call that this thread is running
 
 
 class PoolCall:
     """A call that a job has submitted to a ThreadPoolExecutor. Workflows need to know who has read its exception."""
 
     def __init__(self) -> None:
-        self.parent = current_pool_call()
+        self.parent = current_pool_call()  # the pool call that has submitted this one
         self._submitted_at = time.monotonic()
-        self._running = threading.Lock()
+        self._held_while_running = threading.Lock()
         self.has_raised = False
-        self.readers: dict[PoolCall | None, float] = {}  # who has read the future, and when
+        # The pool calls that have read this call's finished future, each with the monotonic time of its first read.
+        self.readers: dict[PoolCall | None, float] = {}
 
     def run(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        """Make the call in this thread."""
-        before, _this_thread.pool_call = _this_thread.pool_call, self
-        with self._running:
+        """Make the call in the executor's thread, and record whether it raises."""
+        outer_call = _this_thread.pool_call
+        _this_thread.pool_call = self
+        with self._held_while_running:
             try:
                 return function(*args, **kwargs)
             except BaseException:
                 self.has_raised = True
                 raise
             finally:
-                _this_thread.pool_call = before
+                _this_thread.pool_call = outer_call
 
     def hides_error(self, timeout: float) -> bool:
-        """Return whether the call raises within `timeout` seconds, and the caller cannot have learnt that."""
-        if self._running.acquire(timeout=timeout):
-            self._running.release()
+        """
+        Return whether this call raises within `timeout` seconds, and the code that asks cannot have learnt that.
+
+        Say a workflow runs steps A and B in a pool, and A fails. B cannot be reacting to that error, unless somebody has
+        read A's future and could have told B.
+        """
+        # Wait for this call to end, because its error may still be on the way out of it.
+        if self._held_while_running.acquire(timeout=timeout):
+            self._held_while_running.release()
         if not self.has_raised:
             return False
-        if not (readers := self.readers.copy()):
+
+        readers = self.readers.copy()  # Other threads may add to it.
+        if not readers:
             return True
-        caller = current_pool_call()
-        if caller is None or caller._submitted_at > min(readers.values()):
+
+        asking_call = current_pool_call()
+        if asking_call is None:  # Any reader may have passed the error on to the job's own thread.
             return False
-        for reader in readers:  # A reader passes on what it knows to the calls that it works for.
-            informed = reader
-            while informed is not None and informed is not caller:
-                informed = informed.parent
-            if informed is caller:
-                return False
-        return True
+
+        first_read_at = min(readers.values())
+        if asking_call._submitted_at > first_read_at:  # It may have been submitted because of the error.
+            return False
+
+        # A reader can pass on what it knows to the call that has submitted it, and so on upwards.
+        return not any(asking_call._is_or_has_submitted(reader) for reader in readers)
+
+    def _is_or_has_submitted(self, call: PoolCall | None) -> bool:
+        """Return whether `call` is this call, or was submitted by it, directly or through other pool calls."""
+        while call is not None:
+            if call is self:
+                return True
+            call = call.parent
+        return False
 
 
 _this_thread: Final = _ThisThread()
-# A context variable, because one thread can run an event loop for several jobs.
-_inherited: Final[ContextVar[_Origin | None]] = ContextVar("pgbus_origin", default=None)
-_running: Final[dict[Delivery, Runner]] = {}
-_helpers: Final[dict[Delivery, set[weakref.ref[Any]]]] = {}  # the threads and futures of running jobs
-# The threads that existed when each running job began. Only kept if no patch tracks the threads that jobs start.
+# The origin of the work that `_run_for()` is doing. It is a context variable, because one thread can run an event loop for
+# several jobs.
+_inherited_origin: Final[ContextVar[_Origin | None]] = ContextVar("pgbus_origin", default=None)
+
+# These four have an entry for a job only while it is running in this process.
+_running_jobs: Final[dict[Delivery, Runner]] = {}
+# The threads that each job has started, and the futures of its pool calls.
+_threads_and_futures: Final[dict[Delivery, set[weakref.ref[Any]]]] = {}
+# The threads that existed when each job began. Only kept if no patch tracks the threads that jobs start.
 _earlier_threads: Final[dict[Delivery, set[threading.Thread]]] = {}
-# The failed pool calls whose errors a job has read, until its workflow takes them. One per parent call is enough.
+# The failed pool calls whose errors a job has read, by parent call, until its workflow takes them. One per parent is enough,
+# because code that catches one error also moves past those of the parent's other calls.
 _read_errors: Final[dict[Delivery, dict[PoolCall | None, PoolCall]]] = {}
-_last_ended: Final[deque[Token]] = deque(maxlen=1)
+
+_last_ended: Final[deque[Token]] = deque(
+    maxlen=1
+)  # identifies the job that ended most recently, without keeping it alive
 # Takes a scope, an executor and a call, and returns the call that the executor runs. Only a worker has scopes and sets this.
 prepare_pool_call: Callable[[scope.Scope, Any, Callable[[], Any]], Callable[[], Any]] | None = None
 
@@ -114,77 +154,118 @@ def install() -> None:
 
 
 def job_began(job: Delivery) -> None:
-    """Record that this thread has begun to run `job`."""
-    _running[job] = Runner(threading.get_ident())
+    """Record that this thread runs `job` from now on. For a coroutine, `move_to_task()` follows."""
+    _running_jobs[job] = Runner(threading.get_ident())
+
+    # Without the patch of `Thread.start()`, `has_threads()` has to guess from the threads that appear during the job.
     if "threads" in get_settings().DISABLED_PATCHES:
         _earlier_threads.setdefault(job, set(threading.enumerate()))
 
 
 def runner_of(job: Delivery) -> Runner | None:
-    """Return what runs `job`, or None if it is not running in this process."""
-    return _running.get(job)
+    """Return the thread or asyncio task that runs `job`, or None if it is not running in this process."""
+    return _running_jobs.get(job)
 
 
 def move_to_task(job: Delivery) -> None:
     """Record that the calling asyncio task runs `job` from now on, unless the job has ended."""
-    if job in _running:
-        _running[job] = Runner(threading.get_ident(), asyncio.current_task(), scope.current())
+    if job in _running_jobs:
+        _running_jobs[job] = Runner(threading.get_ident(), asyncio.current_task(), scope.current())
 
 
 def job_ended(job: Delivery) -> None:
-    """Record that the run of `job` has ended."""
+    """Record that the run of `job` has ended, and forget what was kept for it."""
     _last_ended.append(job.token)
-    _running.pop(job, None)
-    _helpers.pop(job, None)
+    _running_jobs.pop(job, None)
+    _threads_and_futures.pop(job, None)
     _earlier_threads.pop(job, None)
     _read_errors.pop(job, None)
 
 
 def take_read_errors(job: Delivery) -> list[PoolCall]:
     """Return the failed pool calls whose errors `job` has read, and forget them."""
-    calls = _read_errors.get(job, {})
-    return [call for parent in list(calls) if (call := calls.pop(parent, None)) is not None]
+    calls_by_parent = _read_errors.get(job, {})
+
+    # The job's other threads may add or take calls meanwhile. Removing them singly returns each call only once.
+    taken = []
+    for parent in list(calls_by_parent):
+        call = calls_by_parent.pop(parent, None)
+        if call is not None:
+            taken.append(call)
+    return taken
 
 
 def has_threads(job: Delivery) -> bool:
     """Return whether a thread that `job` has started, or a call that it has submitted to an executor, is unfinished."""
-    if job is scope.OnlyJob.running:  # A child does not track threads. Two are its own.
-        return threading.active_count() > 2
-    earlier = _earlier_threads.get(job)
-    if earlier is not None and any(_may_be_a_jobs(thread) for thread in set(threading.enumerate()) - earlier):
-        return True
-    helpers = (ref() for ref in list(_helpers.get(job, ())))
-    return any(not one.done() if isinstance(one, Future) else one is not None and one.is_alive() for one in helpers)
+    if job is scope.OnlyJob.running:
+        # This is a child of the process pool. It tracks no threads, because all but its own must be the job's.
+        return threading.active_count() > _OWN_THREADS_OF_CHILD
+
+    earlier_threads = _earlier_threads.get(job)
+    if earlier_threads is not None:
+        # `DISABLED_PATCHES` keeps us from seeing who starts a thread, so any that is newer than the job may be the job's.
+        newer_threads = set(threading.enumerate()) - earlier_threads
+        if any(_may_belong_to_a_job(thread) for thread in newer_threads):
+            return True
+
+    references = list(_threads_and_futures.get(job, ()))
+    return any(_is_unfinished(reference()) for reference in references)
 
 
-def _may_be_a_jobs(thread: threading.Thread) -> bool:
+def _is_unfinished(work: threading.Thread | Future[Any] | None) -> bool:
+    if work is None:  # It has been garbage collected.
+        return False
+    if isinstance(work, Future):
+        return not work.done()
+    return work.is_alive()
+
+
+def _may_belong_to_a_job(thread: threading.Thread) -> bool:
     """Return False for the worker's own threads, and for those of executors, whose calls are always tracked."""
     return not thread.name.startswith(("pgbus", "ThreadPoolExecutor", "asyncio"))
 
 
-def _add_helper(job: Delivery, helper: threading.Thread | Future[Any]) -> None:
-    helpers = _helpers.setdefault(job, set())
-    helpers.add(weakref.ref(helper, helpers.discard))
-    if job not in _running:
-        _helpers.pop(job, None)
+def _track(job: Delivery, work: threading.Thread | Future[Any]) -> None:
+    """Record a thread or future of `job` for `has_threads()`, without keeping it alive."""
+    references = _threads_and_futures.setdefault(job, set())
+    references.add(weakref.ref(work, references.discard))
+
+    # The caller may be a thread that has outlived its job, and then nothing else would remove the entry. Check after
+    # adding it, because the job can end at any moment.
+    if job not in _running_jobs:
+        _threads_and_futures.pop(job, None)
 
 
 def calling_job() -> Delivery | None:
     """Return the job that the caller works for, even if that job has ended, or None."""
-    if (origin := _origin()) is None:
+    origin = _origin()
+    if origin is None:
         return None
+
     job = origin.job
-    if origin.in_daemon and job not in _running and (_running or job.token not in list(_last_ended)):
-        return None
+    if origin.in_daemon and job not in _running_jobs:
+        # Say the job was the first to use a client, whose daemon thread goes on to serve later jobs. Once one of those
+        # has started, the thread must not see the first job's cancellation any more.
+        another_job_has_started = bool(_running_jobs) or job.token not in list(_last_ended)
+        if another_job_has_started:
+            return None
     return job
 
 
 def running_task_or_handler() -> Delivery | None:
-    """Return the job of any kind that the caller works for, or None if there is none or it has ended."""
+    """
+    Return the job of any kind that the caller works for, or None if there is none or it has ended.
+
+    Unlike `calling_job()`, this also finds the job of an event handler.
+    """
+    # `OnlyJob` is set only in a child of the process pool, where every thread works for that job.
     job = scope.OnlyJob.task_or_handler or calling_job() or handler_job.get()
-    if job is None and (within := scope.of_async_job.get() or scope.thread_state.scope):
-        job = within.handler
-    return job if job in _running else None
+    if job is None:
+        # A thread that a handler has started does not inherit `handler_job`, but it shares the handler's scope.
+        run_scope = scope.of_async_job.get() or scope.thread_state.scope
+        if run_scope is not None:
+            job = run_scope.handler
+    return job if job in _running_jobs else None
 
 
 def current_pool_call() -> PoolCall | None:
@@ -193,38 +274,55 @@ def current_pool_call() -> PoolCall | None:
 
 
 def is_importing() -> bool:
-    """Return whether the caller runs as part of an import. A job may be the first to import a module that all jobs use."""
+    """
+    Return whether the caller runs as part of an import.
+
+    A job may be the first to import a module that all jobs use. The threads and pools that it creates are not the job's.
+    """
     frame = inspect.currentframe()
     while frame is not None:
-        # Code that exec() runs, as in the workers of pytest-xdist, has the same kind of frame but is not a module.
-        name = frame.f_globals.get("__name__")
-        if frame.f_code.co_name == "<module>" and name in sys.modules and name not in {"__main__", "__mp_main__"}:
-            return True
+        if frame.f_code.co_name == "<module>":
+            # Such a frame runs top-level code. That can also be the main script, which is on the stack all the time, or
+            # code that exec() runs, as in the workers of pytest-xdist.
+            module_name = frame.f_globals.get("__name__")
+            if module_name in sys.modules and module_name not in {"__main__", "__mp_main__"}:
+                return True
         frame = frame.f_back
     return False
 
 
 def _origin() -> _Origin | None:
-    job, inherited = current_job.get(), _inherited.get()
+    """Return the job that the caller works for, as it is handed on to other threads, or None."""
+    job = current_job.get()  # set where a task's own code runs
+    inherited = _inherited_origin.get()  # set in a thread or call to which a job has handed work
+
+    # Prefer the inherited origin, which knows about daemon threads. The exception is a thread that runs another job
+    # itself, for example with `run_enqueued()`.
     if inherited is not None and (job is None or job is inherited.job):
         return inherited
+
     job = job or scope.running_job()
     return None if job is None else _Origin(job)
 
 
 def _run_for(origin: _Origin | None, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-    job = origin and origin.job
+    """Call `function` so that it works for the job of `origin`, or for no job if that is None."""
+    job = None if origin is None else origin.job
+
     # The context may be another job's: a callback can run in any thread, and from Python 3.14 threads can inherit one.
-    own = current_job.set(job if current_job.get() is job else None)
-    inherited = _inherited.set(origin)
+    # That job's `current_job` would take precedence over `origin`, so clear it during the call.
+    is_context_of_job = current_job.get() is job
+    job_token = current_job.set(job if is_context_of_job else None)
+    origin_token = _inherited_origin.set(origin)
     try:
         return function(*args, **kwargs)
     finally:
-        _inherited.reset(inherited)
-        current_job.reset(own)
+        _inherited_origin.reset(origin_token)
+        current_job.reset(job_token)
 
 
-def _for(origin: _Origin, function: Any) -> Any:
+def _bind(origin: _Origin, function: Callable[..., Any] | None) -> Callable[..., Any] | None:
+    """Return a `function` that works for the job of `origin` in any thread. An optional callback may be None."""
     return None if function is None else partial(_run_for, origin, function)
 
 
@@ -232,13 +330,19 @@ def _for(origin: _Origin, function: Any) -> Any:
 
 
 def _in_job(handler: Callable[..., Any]) -> Callable[[Any], Any]:
-    """Make a patch that calls `handler(origin, original, ...)` in a job, and only the original elsewhere."""
+    """
+    Turn `handler` into a patch: a function that takes a library's method, and returns the method's replacement.
+
+    In a job, the replacement calls `handler(origin, original, ...)`. Elsewhere it only calls the original method.
+    """
 
     def replace(original: Any) -> Any:
         @wraps(original)
         def wrapper(*args: Any, **kwargs: Any) -> Any:
             origin = _origin()
-            return original(*args, **kwargs) if origin is None else handler(origin, original, *args, **kwargs)
+            if origin is None:
+                return original(*args, **kwargs)
+            return handler(origin, original, *args, **kwargs)
 
         return wrapper
 
@@ -246,15 +350,20 @@ def _in_job(handler: Callable[..., Any]) -> Callable[[Any], Any]:
 
 
 def _in_job_or_scope(handler: Callable[..., Any]) -> Callable[[Any], Any]:
-    """Like `_in_job`, with the scope too. Either may be None: tests have no scope, and a stream handler has no job."""
+    """
+    Like `_in_job`, but call `handler(origin, run_scope, original, ...)` if the caller has a job or a scope.
+
+    One of the two may be None: a job that a test runs has no scope, and a stream handler has no job.
+    """
 
     def replace(original: Any) -> Any:
         @wraps(original)
         def wrapper(*args: Any, **kwargs: Any) -> Any:
-            within, origin = scope.current(), _origin()
-            if origin is None and within is None:
+            run_scope = scope.current()
+            origin = _origin()
+            if origin is None and run_scope is None:
                 return original(*args, **kwargs)
-            return handler(origin, within, original, *args, **kwargs)
+            return handler(origin, run_scope, original, *args, **kwargs)
 
         return wrapper
 
@@ -263,146 +372,198 @@ def _in_job_or_scope(handler: Callable[..., Any]) -> Callable[[Any], Any]:
 
 @_in_job_or_scope
 def start_thread(
-    origin: _Origin | None, within: scope.Scope | None, original: Any, thread: Any, /, *args: Any, **kwargs: Any
+    origin: _Origin | None, run_scope: scope.Scope | None, original: Any, thread: Any, /, *args: Any, **kwargs: Any
 ) -> Any:
-    """Make a thread join the calling job and its scope before it runs."""
-    run, was_replaced = thread.run, "run" in vars(thread)
-    call = run
-    if within is not None:
+    """
+    Wrap `Thread.start()`, so that the thread joins the calling job and its scope before it runs.
+
+    A worker sets `thread.pgbus_of_job` when a job creates a thread. It is False for a daemon thread, and during an import.
+    """
+    own_run = thread.run
+    had_run_attribute = "run" in vars(thread)  # Another library may have replaced `run` on this object already.
+    run_for_job = own_run
+
+    if run_scope is not None:
         # A daemon thread, or a thread created outside a job, may serve other jobs too, so it belongs to the process.
-        call = partial(_run_in, within if getattr(thread, "pgbus_of_job", False) else scope.of_process(), thread, call)
+        stops_with_job = getattr(thread, "pgbus_of_job", False)
+        thread_scope = run_scope if stops_with_job else scope.of_process()
+        run_for_job = partial(_run_in_scope, thread_scope, thread, run_for_job)
+
     if origin is not None:
-        # In a worker, `thread.daemon` is inherited from the worker's thread, so the worker records what the job asked for.
-        if not getattr(thread, "pgbus_of_job", not thread.daemon):
+        # In a worker, `thread.daemon` is inherited from the worker's thread, and does not say what the job asked for.
+        is_daemon = not getattr(thread, "pgbus_of_job", not thread.daemon)
+        if is_daemon:
             origin = origin._replace(in_daemon=True)
-        call = partial(_run_for, None if _this_thread.in_pool_code or is_importing() else origin, call)
-        if not _this_thread.in_pool_code:
-            _add_helper(origin.job, thread)
+
+        serves_all_jobs = _this_thread.in_pool_code or is_importing()
+        run_for_job = partial(_run_for, None if serves_all_jobs else origin, run_for_job)
+        if not _this_thread.in_pool_code:  # A pool's thread stays alive while it is idle, so its calls count instead.
+            _track(origin.job, thread)
 
     def replacement(*_args: Any, **_kwargs: Any) -> None:
-        if was_replaced:
-            thread.run = run
+        # The new thread first undoes the replacement, so that the Thread object does not keep the job alive.
+        if had_run_attribute:
+            thread.run = own_run
         else:
             vars(thread).pop("run", None)
-        call()
+        run_for_job()
 
-    # Other wrappers expect a method. Some call it as one, and others call its function with the thread.
+    # Other libraries' wrappers expect a method. Some call it as one, and others call its function with the thread.
     thread.run = MethodType(replacement, thread)
+
     if _this_thread.in_pool_code and getattr(sys.flags, "thread_inherit_context", False):
-        # On free-threaded Python, the thread would show this job's context variables to every later job.
+        # On free-threaded Python, a new thread copies its starter's context. A pool's thread would then show this job's
+        # context variables to every later job, so start it from an empty context.
         return Context().run(original, thread, *args, **kwargs)
     return original(thread, *args, **kwargs)
 
 
-def _run_in(within: scope.Scope, thread: threading.Thread, run: Callable[[], None]) -> None:
-    scope.thread_state.scope = within
-    within.threads[thread] = time.monotonic()
+def _run_in_scope(run_scope: scope.Scope, thread: threading.Thread, run: Callable[[], None]) -> None:
+    """Call a new thread's `run()`, so that the statements and subprocesses that it starts belong to `run_scope`."""
+    scope.thread_state.scope = run_scope
+    run_scope.threads[thread] = time.monotonic()
     try:
         run()
     finally:
-        within.threads.pop(thread, None)
+        run_scope.threads.pop(thread, None)
 
 
 def _call_pool(original: Any, /, *args: Any, **kwargs: Any) -> Any:
-    """Call a method that may start a pool's threads, which can go on to serve other jobs."""
-    before, _this_thread.in_pool_code = _this_thread.in_pool_code, True
+    """Call a method that may start a pool's threads. They can go on to serve other jobs, so they must not join this one."""
+    was_in_pool_code = _this_thread.in_pool_code
+    _this_thread.in_pool_code = True  # `start_thread()` reads this.
     try:
         return original(*args, **kwargs)
     finally:
-        _this_thread.in_pool_code = before
+        _this_thread.in_pool_code = was_in_pool_code
 
 
 @_in_job
 def create_pool(origin: _Origin, original: Any, /, *args: Any, **kwargs: Any) -> Any:
-    """Keep the threads of a new `multiprocessing` pool out of the job."""
+    """Wrap the constructor of a `multiprocessing` pool, to keep the pool's threads out of the job."""
     return _call_pool(original, *args, **kwargs)
 
 
 @_in_job_or_scope
 def submit_to_processes(
-    origin: _Origin | None, within: scope.Scope | None, original: Any, executor: Any, /, *args: Any, **kwargs: Any
+    origin: _Origin | None, run_scope: scope.Scope | None, original: Any, executor: Any, /, *args: Any, **kwargs: Any
 ) -> Any:
-    """Give the processes that `submit()` starts on demand to the job only if it has created the pool."""
-    send = partial(_call_pool, original, executor, *args, **kwargs)
-    return send() if within is None or getattr(executor, "pgbus_scope", None) is within else scope.for_process(send)
+    """Wrap `ProcessPoolExecutor.submit()`, which starts the pool's processes on demand, to decide whose they are."""
+    submit_call = partial(_call_pool, original, executor, *args, **kwargs)
+    if run_scope is None:
+        return submit_call()
+
+    job_created_pool = getattr(executor, "pgbus_scope", None) is run_scope  # `isolation/interception.py` sets this.
+    if job_created_pool:
+        return submit_call()
+
+    # Other jobs use this pool too, so stopping this job must not terminate the pool's processes.
+    return scope.for_process(submit_call)
 
 
 @_in_job_or_scope
 def submit(
-    origin: _Origin | None, within: scope.Scope | None, original: Any, executor: Any, /, *args: Any, **kwargs: Any
+    origin: _Origin | None, run_scope: scope.Scope | None, original: Any, executor: Any, /, *args: Any, **kwargs: Any
 ) -> Any:
-    """Make an executor's call work for the calling job, and have its connections cleaned up after that job."""
-    if not args and "fn" in kwargs:  # Some wrappers accept the function by name.
+    """
+    Wrap `ThreadPoolExecutor.submit()`, so that the call works for the calling job.
+
+    In a worker, the database connections that the call uses are also cleaned up after that job.
+    """
+    if not args and "fn" in kwargs:  # Some libraries' wrappers of submit() accept the function by name.
         args = (kwargs.pop("fn"),)
-    if not args or type(executor).__name__ == "InterpreterPoolExecutor":  # That executor pickles the call.
+
+    # Without a function, the original raises the TypeError. An InterpreterPoolExecutor, which is a subclass, pickles the
+    # call, and our wrappers cannot be pickled.
+    if not args or type(executor).__name__ == "InterpreterPoolExecutor":
         return _call_pool(original, executor, *args, **kwargs)
+
     pool_call = PoolCall()
-    function = partial(args[0], *args[1:], **kwargs) if callable(args[0]) else args[0]  # The future gets the TypeError.
-    if within is not None and prepare_pool_call is not None:
-        function = prepare_pool_call(within, executor, function)
+    # partial() would refuse what is not callable here. Pass that on, so that the future gets the TypeError as usual.
+    function = partial(args[0], *args[1:], **kwargs) if callable(args[0]) else args[0]
+    if run_scope is not None and prepare_pool_call is not None:
+        function = prepare_pool_call(run_scope, executor, function)  # adds the cleanup of connections
     if origin is not None:
         function = partial(pool_call.run, function)
+    function = partial(_run_for, origin, function)
+
     # An executor thread that starts now will also serve other jobs, so it must not be recorded in this job's scope.
-    future = scope.outside_job(partial(_call_pool, original, executor, partial(_run_for, origin, function)))
+    future = scope.outside_job(partial(_call_pool, original, executor, function))
     if origin is not None:
-        future.pgbus_call = pool_call
-        _add_helper(origin.job, future)
+        future.pgbus_call = pool_call  # for `read_future()`
+        _track(origin.job, future)
     return future
 
 
 @_in_job
 def read_future(origin: _Origin, original: Any, future: Any, /, *args: Any, **kwargs: Any) -> Any:
-    """Record who has read the outcome of a pool call."""
+    """Wrap `Future.result()` and `Future.exception()`, to record who has read the outcome of a pool call."""
     try:
         return original(future, *args, **kwargs)
     finally:
-        if (call := getattr(future, "pgbus_call", None)) is not None and future.done():
-            call.readers.setdefault(current_pool_call(), time.monotonic())
-            if call.has_raised:
-                _add_read_error(origin.job, call)
-        del future  # The future holds its exception, whose traceback holds this frame.
+        pool_call = getattr(future, "pgbus_call", None)  # None unless a job has submitted the call
+        if pool_call is not None and future.done():  # A read that has timed out has learnt nothing.
+            pool_call.readers.setdefault(current_pool_call(), time.monotonic())
+            if pool_call.has_raised:
+                _add_read_error(origin.job, pool_call)
+        del future  # Avoid a reference cycle: the future holds its exception, whose traceback holds this frame.
 
 
 def _add_read_error(job: Delivery, call: PoolCall) -> None:
+    """Record that `job` has read the error of a pool call, and tell its workflow."""
     _read_errors.setdefault(job, {})[call.parent] = call
-    if job.workflow is not None:  # Otherwise the job's first workflow call takes the error.
+
+    # A job becomes a workflow only with its first workflow call, which then takes the errors that were read before it.
+    if job.workflow is not None:
         job.workflow.take_read_errors()
-    if job not in _running:
+
+    if job not in _running_jobs:  # This thread has outlived its job, so nothing else would remove the entry.
         _read_errors.pop(job, None)
 
 
 @_in_job
 def add_callback(origin: _Origin, original: Any, future: Any, /, *args: Any, **kwargs: Any) -> Any:
-    """Make a future's callback work for the calling job."""
-    args = patches.change_argument(args, kwargs, 0, "fn", partial(_for, origin))
+    """Wrap `Future.add_done_callback(fn)`, so that the callback works for the calling job."""
+    args = patches.change_argument(args, kwargs, position=0, name="fn", change=partial(_bind, origin))
     return original(future, *args, **kwargs)
 
 
 @_in_job
 def create_result(origin: _Origin, original: Any, result: Any, /, *args: Any, **kwargs: Any) -> Any:
-    """Make the callbacks of a `multiprocessing` pool work for the calling job."""
-    for position, name in ((1, "callback"), (2, "error_callback")):
-        args = patches.change_argument(args, kwargs, position, name, partial(_for, origin))
+    """
+    Wrap `ApplyResult(pool, callback, error_callback)`, so that both callbacks work for the calling job.
+
+    A `multiprocessing` pool creates this object in `apply_async()`, `map_async()` and the like.
+    """
+    bind_to_job = partial(_bind, origin)
+    args = patches.change_argument(args, kwargs, position=1, name="callback", change=bind_to_job)
+    args = patches.change_argument(args, kwargs, position=2, name="error_callback", change=bind_to_job)
     return original(result, *args, **kwargs)
 
 
 def _apply(origin: _Origin, original: Any, pool: Any, /, *args: Any, **kwargs: Any) -> Any:
-    if isinstance(pool, ThreadPool):  # Other pools pickle the function.
-        args = patches.change_argument(args, kwargs, 0, "func", partial(_for, origin))
+    """Wrap `apply_async(func)`, `map(func)` and the like of a `multiprocessing` pool, so that `func` works for the job."""
+    if isinstance(pool, ThreadPool):  # Other pools pickle the function, and run it in another process.
+        args = patches.change_argument(args, kwargs, position=0, name="func", change=partial(_bind, origin))
     return original(pool, *args, **kwargs)
 
 
-apply: Final = _in_job(_apply)
+apply: Final = _in_job(_apply)  # `imap()` needs the undecorated function.
 
 
 @_in_job
 def imap(origin: _Origin, original: Any, pool: Any, /, *args: Any, **kwargs: Any) -> Any:
-    """Make the pool's thread that reads the iterable work for the calling job."""
+    """
+    Wrap `imap(func, iterable)` of a `multiprocessing` pool, so that both arguments work for the calling job.
+
+    One of the pool's own threads reads the iterable, which may be a generator with the job's code.
+    """
 
     def items(iterable: Iterable[Any]) -> Iterator[Any]:
-        iterator, end = iter(iterable), object()
-        while (item := _run_for(origin, next, iterator, end)) is not end:
+        iterator = iter(iterable)
+        exhausted = object()
+        while (item := _run_for(origin, next, iterator, exhausted)) is not exhausted:
             yield item
 
-    args = patches.change_argument(args, kwargs, 1, "iterable", items)
+    args = patches.change_argument(args, kwargs, position=1, name="iterable", change=items)
     return _apply(origin, original, pool, *args, **kwargs)
