@@ -1,4 +1,15 @@
-"""Find and terminate the subprocesses that a job started, including their descendants."""
+"""
+Find and terminate the subprocesses (*programs*) that a job started, including their descendants.
+
+When a job is stopped, its `Scope` calls `end()` in a background thread. A job's processes are found in three ways:
+
+- By pid. The scope records what `subprocess` and `multiprocessing` start, and `children_of()` finds the rest.
+- As the descendants of those processes, in the system's process table.
+- By their *mark*, an environment variable that descendants inherit. Say a job runs `sh -c "convert ... &"`. Once the shell
+  has exited, only the mark ties `convert` to the job.
+
+All of this reads Linux's /proc. Other systems have only the recorded pids and their descendants, which `ps` lists.
+"""
 
 from __future__ import annotations
 
@@ -17,19 +28,23 @@ from typing import Any, Final, NamedTuple
 from django_pgbus import internals
 from django_pgbus.queues.run_state import LOCAL, RunState
 
-# The environment variable that tags a job's subprocesses. Their descendants inherit it, so they can be found even after
-# their parent has exited.
-MARKER_VARIABLE: Final = "PGBUS_RUN"
+MARKER_VARIABLE: Final = "PGBUS_RUN"  # the environment variable that holds the mark
 GRACE_SECONDS: Final = 2.0  # how long to wait after SIGTERM before sending SIGKILL
 KILL_WAIT_SECONDS: Final = 3.0  # how long to wait for the exit after SIGKILL; uninterruptible I/O can take longer
-POLL_SECONDS: Final = 0.02
+POLL_SECONDS: Final = 0.02  # how often `end()` checks which processes are left
 # A process that started this much later than recorded is a different one with a reused pid.
 START_TOLERANCE_SECONDS: Final = 1.0
 PROC: Final = Path("/proc")
 
+# Indexes into the fields of /proc/PID/stat that follow the command's name; see proc(5).
+_STATE_FIELD: Final = 0
+_PARENT_PID_FIELD: Final = 1
+_START_TICKS_FIELD: Final = 19  # clock ticks between the system's boot and the start of the process
+_EXITED_STATES: Final = frozenset({b"Z", b"X"})  # zombie and dead
+
 
 class Programs(RunState):
-    """Whether a run has started a subprocess. See `stop_signal.py`."""
+    """Whether a run has started a subprocess. If so, `stop_signal.py` may blame its failure on the worker's shutdown."""
 
     were_started: bool = field(default=False, metadata=LOCAL)
 
@@ -37,115 +52,194 @@ class Programs(RunState):
 class ProcessInfo(NamedTuple):
     """A running process."""
 
-    parent: int
-    started: float | None  # monotonic start time, rounded down to a clock tick; None without /proc
+    parent_pid: int
+    started_at: float | None  # monotonic start time, rounded down to a clock tick; None without /proc
 
 
 def marked_environment(env: Mapping[Any, Any] | None, mark: str) -> Mapping[Any, Any] | None:
-    """Return Popen's `env` with MARKER_VARIABLE added. An `env` without PATH is minimal on purpose and is left unchanged."""
-    full = _inherited_environment() if env is None else env
-    if full is None or (env is not None and not any(name in ("PATH", b"PATH") for name in env)):
-        return env
-    return {**{os.fsdecode(name): value for name, value in full.items()}, MARKER_VARIABLE: mark}
+    """Return Popen's argument `env` with MARKER_VARIABLE added, or unchanged if the program is to get no mark."""
+    environment: Mapping[Any, Any] | None
+    if env is None:  # The program inherits this process's environment.
+        environment = _inherited_environment()
+        if environment is None:
+            return None
+    else:
+        has_path = any(name in ("PATH", b"PATH") for name in env)
+        if not has_path:  # Such an environment is minimal on purpose.
+            return env
+        environment = env
+
+    # Popen also accepts names as bytes. Decode them, so that the mark replaces an earlier one of either type.
+    variables = {os.fsdecode(name): value for name, value in environment.items()}
+    return {**variables, MARKER_VARIABLE: mark}
 
 
 def _inherited_environment() -> dict[str, str] | None:
-    """Return the C library's environment, or None. `os.environ` lacks what os.putenv() and C code have set."""
+    """
+    Return the environment that a subprocess would inherit, or None if it cannot be read.
+
+    That is the C library's. `os.environ` lacks what os.putenv() and C code have set.
+    """
     try:
         import ctypes
 
+        # C's `environ` is an array of b"NAME=value" that ends with NULL, which ctypes returns as None.
         environ = ctypes.POINTER(ctypes.c_char_p).in_dll(ctypes.CDLL(None), "environ")
-        # This line runs no Python code, so it keeps the GIL: no other thread can call os.putenv() and move the array.
-        entries = list(iter(map(environ.__getitem__, itertools.count()).__next__, None))
+        read_next_entry = map(environ.__getitem__, itertools.count()).__next__
+        # Unlike a loop, this line runs no Python code, so it keeps the GIL: no other thread can call os.putenv() and
+        # move the array meanwhile.
+        entries = list(iter(read_next_entry, None))
     except (ImportError, OSError, ValueError):
         return None
-    return {name: value for name, _, value in (os.fsdecode(entry).partition("=") for entry in entries) if name}
+
+    split_entries = (os.fsdecode(entry).partition("=") for entry in entries)
+    return {name: value for name, _, value in split_entries if name}
 
 
-def children_of(thread_id: int | None, since: float) -> list[int]:
-    """Return the processes that a thread of this process has started since a monotonic time. Linux only."""
-    if not internals.has(*internals.SHARED_SERVERS):  # Any of them could be a server that other jobs need.
+def children_of(native_thread_id: int | None, since: float) -> list[int]:
+    """Return the pids of the processes that a thread of this process has started since a monotonic time. Linux only."""
+    # multiprocessing starts helper processes that all jobs share. If this version of Python hides their pids, any of the
+    # thread's processes could be one of them, and none may be terminated.
+    if not internals.has(*internals.SHARED_SERVERS):
         return []
+
     try:
-        children = [int(pid) for pid in (PROC / f"self/task/{thread_id}/children").read_text().split()]
-    except OSError:
+        pids = [int(pid) for pid in (PROC / f"self/task/{native_thread_id}/children").read_text().split()]
+    except OSError:  # The thread has ended, or the system has no such file.
         return []
-    earliest = since - 1 / os.sysconf("SC_CLK_TCK")
-    return [pid for pid in children if (found := _read(pid)) and (found.started or 0.0) >= earliest]
+
+    # Start times are rounded down to a clock tick, so a process can seem up to one tick older than it is.
+    tick_seconds = 1 / os.sysconf("SC_CLK_TCK")
+    return [pid for pid in pids if _has_started_since(pid, since - tick_seconds)]
 
 
-def end(known: Mapping[int, float], marks: Iterable[str]) -> None:
+def _has_started_since(pid: int, since: float) -> bool:
+    """Return whether a process is running, and has started at the monotonic time `since` or later."""
+    process = _read_process(pid)
+    if process is None or process.started_at is None:
+        return False
+    return process.started_at >= since
+
+
+def end(recorded: Mapping[int, float], marks: Iterable[str]) -> None:
     """
     Send SIGTERM to processes and their descendants, then SIGKILL after a grace period, and wait until they exit.
 
-    known: process ids, each with a monotonic time at which the process existed.
+    recorded: process ids, each with a monotonic time at which the process existed.
     marks: values of MARKER_VARIABLE. Processes that have one of them in their environment are terminated too.
     """
-    entries = {f"{MARKER_VARIABLE}={mark}".encode() for mark in marks}
-    if not known and not entries:
+    mark_entries = {f"{MARKER_VARIABLE}={mark}".encode() for mark in marks}
+    if not recorded and not mark_entries:
         return
+
     table = _process_table()
-    targets = {pid for pid, at in known.items() if pid in table and _is_same(table[pid], at)} - _shared_servers()
+    targets = {pid for pid, seen_at in recorded.items() if pid in table and _is_same_process(table[pid], seen_at)}
+    targets -= _shared_servers()
+
     kill_at = time.monotonic() + GRACE_SECONDS
-    terminated: set[int] = set()
+    give_up_at = kill_at + KILL_WAIT_SECONDS
+    signalled: set[int] = set()
     while True:
-        targets = _with_descendants((targets & table.keys()) | _marked(table, entries), table)
+        # Search again in each round, because a process may start others while it shuts down.
+        still_running = targets & table.keys()
+        targets = _with_descendants(still_running | _marked_processes(table, mark_entries), table)
         now = time.monotonic()
-        if not targets or now > kill_at + KILL_WAIT_SECONDS:
+        if not targets or now > give_up_at:
             return
-        for pid in sorted(targets if now >= kill_at else targets - terminated):
-            with contextlib.suppress(OSError):  # The process has exited, or runs as another user.
-                os.kill(pid, signal.SIGKILL if now >= kill_at else signal.SIGTERM)
-        terminated |= targets
+
+        if now >= kill_at:
+            _send_signal(targets, signal.SIGKILL)
+        else:
+            _send_signal(targets - signalled, signal.SIGTERM)  # A second SIGTERM could cut a program's cleanup short.
+        signalled |= targets
+
         time.sleep(POLL_SECONDS)
         table = _process_table()
 
 
-def _is_same(process: ProcessInfo, at: float) -> bool:
-    return process.parent == os.getpid() if process.started is None else process.started <= at + START_TOLERANCE_SECONDS
+def _send_signal(pids: set[int], signal_number: signal.Signals) -> None:
+    for pid in sorted(pids):
+        with contextlib.suppress(OSError):  # The process has exited, or runs as another user.
+            os.kill(pid, signal_number)
+
+
+def _is_same_process(process: ProcessInfo, seen_at: float) -> bool:
+    """Return whether `process` is the one that had its pid at the monotonic time `seen_at`. The system reuses pids."""
+    if process.started_at is None:  # Without /proc, the only evidence is that this process has started it.
+        return process.parent_pid == os.getpid()
+    return process.started_at <= seen_at + START_TOLERANCE_SECONDS
 
 
 def _shared_servers() -> set[int | None]:
-    """Return the helper processes that multiprocessing starts on first use and that all jobs share."""
-    server = getattr(sys.modules.get("multiprocessing.forkserver"), "_forkserver", None)
-    tracker = getattr(sys.modules.get("multiprocessing.resource_tracker"), "_resource_tracker", None)
-    return {getattr(server, "_forkserver_pid", None), getattr(tracker, "_pid", None)}
+    """
+    Return the pids of the helper processes that multiprocessing starts on first use and that all jobs share.
+
+    The set has None for one that has not been started. Python offers these pids only as private attributes.
+    """
+    fork_server = getattr(sys.modules.get("multiprocessing.forkserver"), "_forkserver", None)
+    resource_tracker = getattr(sys.modules.get("multiprocessing.resource_tracker"), "_resource_tracker", None)
+    return {getattr(fork_server, "_forkserver_pid", None), getattr(resource_tracker, "_pid", None)}
 
 
 def _with_descendants(pids: set[int], table: Mapping[int, ProcessInfo]) -> set[int]:
-    while more := {pid for pid, process in table.items() if process.parent in pids} - pids:
-        pids = pids | more
-    return pids
+    """Return `pids` together with the pids of all their descendants."""
+    while True:
+        next_generation = {pid for pid, process in table.items() if process.parent_pid in pids} - pids
+        if not next_generation:
+            return pids
+        pids = pids | next_generation
 
 
-def _marked(pids: Iterable[int], entries: set[bytes]) -> set[int]:
-    found = set()
-    for pid in pids if entries else ():
-        with contextlib.suppress(OSError):
-            if not entries.isdisjoint((PROC / f"{pid}/environ").read_bytes().split(b"\0")):
-                found.add(pid)
-    return found
+def _marked_processes(pids: Iterable[int], mark_entries: set[bytes]) -> set[int]:
+    """Return those of `pids` whose environment has one of `mark_entries`, which look like b"PGBUS_RUN=4f2a"."""
+    if not mark_entries:
+        return set()
+
+    marked = set()
+    for pid in pids:
+        with contextlib.suppress(OSError):  # The process has exited or is another user's, or there is no /proc.
+            if not mark_entries.isdisjoint((PROC / f"{pid}/environ").read_bytes().split(b"\0")):
+                marked.add(pid)
+    return marked
 
 
 def _process_table() -> dict[int, ProcessInfo]:
-    if not (PROC / "self/stat").exists():
+    """Return all running processes of the system, by pid."""
+    has_proc = (PROC / "self/stat").exists()
+    if not has_proc:
         return _table_from_ps()
+
     pids = (int(entry.name) for entry in PROC.iterdir() if entry.name.isdigit())
-    return {pid: process for pid in pids if (process := _read(pid))}
+    return {pid: process for pid in pids if (process := _read_process(pid)) is not None}
 
 
-def _read(pid: int) -> ProcessInfo | None:
+def _read_process(pid: int) -> ProcessInfo | None:
+    """Return what /proc says about a process, or None if it has exited."""
     try:
-        fields = (PROC / f"{pid}/stat").read_bytes().rpartition(b")")[2].split()
+        # The line reads "PID (COMMAND) STATE PARENT ...". COMMAND can itself contain spaces and parentheses.
+        _, _, after_command = (PROC / f"{pid}/stat").read_bytes().rpartition(b")")
     except OSError:
         return None
-    if not fields or fields[0] in {b"Z", b"X"}:
+
+    fields = after_command.split()
+    if not fields or fields[_STATE_FIELD] in _EXITED_STATES:
         return None
-    age = time.clock_gettime(time.CLOCK_BOOTTIME) - int(fields[19]) / os.sysconf("SC_CLK_TCK")
-    return ProcessInfo(int(fields[1]), time.monotonic() - age)
+
+    # /proc counts from the system's boot, which is not the monotonic clock. Convert the start time by way of the age.
+    started_after_boot = int(fields[_START_TICKS_FIELD]) / os.sysconf("SC_CLK_TCK")
+    age = time.clock_gettime(time.CLOCK_BOOTTIME) - started_after_boot
+    return ProcessInfo(parent_pid=int(fields[_PARENT_PID_FIELD]), started_at=time.monotonic() - age)
 
 
 def _table_from_ps() -> dict[int, ProcessInfo]:
+    """Return the running processes of a system without /proc, such as macOS, by pid."""
+    # List all processes (-A). The "=" after each column's name leaves out the heading.
     listing = subprocess.run(["/bin/ps", "-A", "-o", "pid=,ppid=,stat="], capture_output=True, text=True, check=False)
-    rows = (line.split() for line in listing.stdout.splitlines())
-    return {int(pid): ProcessInfo(int(parent), None) for pid, parent, state in rows if not state.startswith("Z")}
+
+    table = {}
+    for line in listing.stdout.splitlines():
+        pid, parent_pid, state = line.split()
+        is_zombie = state.startswith("Z")
+        if not is_zombie:
+            table[int(pid)] = ProcessInfo(parent_pid=int(parent_pid), started_at=None)
+    return table

@@ -244,7 +244,7 @@ def test_a_sample_that_blocks_delays_only_the_next_sample(monkeypatch):
         unblock.wait(TIMEOUT_SECONDS)
         return dict.fromkeys(jobs, FRAMES)
 
-    monkeypatch.setattr(sampling, "_find", blocked)
+    monkeypatch.setattr(sampling, "_take_sample", blocked)
     put()
     job = claim_one()
     job.started, job.started_at = True, 0.0
@@ -293,7 +293,7 @@ def test_python_3_11_collects_no_garbage_while_it_fetches_a_frame(monkeypatch, i
     monkeypatch.setattr(sampling, "sys", old_python)
     monkeypatch.setattr(sampling, "CoroutineType", Fetched)
     if in_coroutine:
-        calls = sampling._awaits(SimpleNamespace(get_coro=lambda: coroutine))
+        calls = sampling._calls_of_coroutine(SimpleNamespace(get_coro=lambda: coroutine))
     else:
         calls = sampling._calls_by_thread({1})[1]
     assert [call.code for call in calls] == [hang.__code__]
@@ -304,7 +304,7 @@ def test_python_3_11_collects_no_garbage_while_it_fetches_a_frame(monkeypatch, i
 def test_a_sample_that_fails_is_reported_and_the_next_one_is_taken(monkeypatch):
     reported = []
     monkeypatch.setattr(signals, "report_error", lambda part, error: reported.append(error))
-    monkeypatch.setattr(sampling, "_find", lambda jobs: dict.fromkeys(jobs, FRAMES) if reported else 1 / 0)
+    monkeypatch.setattr(sampling, "_take_sample", lambda jobs: dict.fromkeys(jobs, FRAMES) if reported else 1 / 0)
     put()
     job = claim_one()
     job.started, job.started_at = True, 0.0
