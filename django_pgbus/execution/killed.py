@@ -32,34 +32,48 @@ def fail_timed_out(
     The supervisor calls this after the process has exited. The job is rescheduled, or dead-lettered if it has no
     attempts left. Return that outcome, or None if the job has been requeued or claimed again, or if an operator has
     discarded the job. If `claimed_at` is None, any claim with this delivery number matches. `max_attempts` is the task's
-    limit, which the job's own options override.
+    limit, which the job's own options override. `id` and `delivery` are the job's id and the number of its claim.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
-    held = recover.find_claim(id, delivery, claimed_at)
-    if held is None:
+    job = recover.find_claim(id, delivery, claimed_at)
+    if job is None:
         return None
-    call = concluding.reopened(held, worker, ran_for)
-    request = operation_sql.DISCARD_REQUESTS.row(ids=[id])
-    error = call.error = timeout_error(ran_for, was_forced=request is not None and request.interrupt_requested)
+
+    # The run's state is gone with its process, so build the call and its error from what the database has.
+    call = concluding.reopened(job, worker, ran_for)
+    cancel_request = operation_sql.DISCARD_REQUESTS.row(ids=[id])
+    was_forced = cancel_request is not None and cancel_request.interrupt_requested
+    error = timeout_error(ran_for, was_forced=was_forced)
+    call.error = error
+
+    # The error was never raised, so it has no traceback. Store the job's last recorded stack, which shows where it hung.
     stack = stacks.read(id)
     traceback = stacks.as_traceback(stack.frames if stack else (), str(error))
+
     failure = describe(error)
-    if call.runnable is not None:
+    if call.runnable is not None:  # Add the error to the TaskResult that a backoff function and receivers get.
         send_safely(call.runnable.remember, call, failure.path, failure.traceback)
+
     outcome = deciding.after_worker_killed(
         call, error, traceback, max_attempts=max_attempts, ran_for=ran_for, worker=worker
     )
     store = end.transition_for(outcome)
-    discarded_by_id = store([outcome], outcome.ended)
-    if id not in discarded_by_id:
+    was_discarded_by_id = store([outcome], outcome.ended)
+    if id not in was_discarded_by_id:  # The claim has ended since it was read, so nothing was stored.
         return None
-    call.defer_timeout(endings.timed_out, None, held, hard=True)
-    if discarded_by_id[id]:
-        call.defer_ending(endings.discarded, None, held)
-        concluding.conclude_stored(call, Cancelled(delivery=held, ran_for=ran_for))
+
+    call.defer_timeout(endings.timed_out, sender=None, delivery=job, hard=True)
+
+    # A job with a cancel request was archived as discarded, instead of being retried or dead-lettered.
+    if was_discarded_by_id[id]:
+        call.defer_ending(endings.discarded, sender=None, delivery=job)
+        concluding.conclude_stored(call, Cancelled(delivery=job, ran_for=ran_for))
         return None
-    delay = outcome.delay if isinstance(outcome, Rescheduled) else None
-    call.defer_ending(endings.failed, None, call, error, failure, delay, outcome.reason)
+
+    delay = outcome.delay if isinstance(outcome, Rescheduled) else None  # A dead letter has no retry.
+    call.defer_ending(
+        endings.failed, sender=None, call=call, error=error, failure=failure, delay=delay, reason=outcome.reason
+    )
     concluding.conclude_stored(call, outcome)
     return outcome
