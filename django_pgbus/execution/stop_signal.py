@@ -3,6 +3,9 @@ Recognize a job that has failed because the signal that stops the worker also re
 
 Heroku and systemd signal every process. Programs report that in many ways, so any failure of a job that has started one
 is blamed on the stop. The job is requeued, and a failure of its own repeats on the next worker.
+
+A *program* is a subprocess that a job has started. It may get the signal before this process does, and Python runs signal
+handlers only in the main thread. The job's thread therefore waits a little before it decides that no signal has come.
 """
 
 from __future__ import annotations
@@ -28,43 +31,79 @@ ARRIVAL_SECONDS: Final = 0.5
 HANDLER_SECONDS: Final = 0.1
 # How long such a job then waits for a main thread that is starved, or that sleeps because another thread got the signal.
 MAIN_THREAD_SECONDS: Final = 2.0
+# How often the job's thread looks whether the signal has arrived, and whether the main thread has woken up.
+SIGNAL_POLL_SECONDS: Final = 0.01
+WAKEUP_POLL_SECONDS: Final = 0.002
+# `subprocess` reports a program that signal N has ended as -N. A shell reports it as this number plus N.
+SHELL_SIGNAL_OFFSET: Final = 128
 
 
 class StopSignal:
     """Whether this worker process has received a stop signal. The signal handler sets it, and so cannot use a lock."""
 
     received = False
-    waker: tuple[int, Callable[[], None]] | None = None  # a process id, and what wakes the main thread of that process
-    wakeups = 0  # Python runs pending signal handlers before the main thread counts one.
+    # A process id, and the function that wakes the main thread of that process. `worker/shutdown.py` sets it.
+    waker: tuple[int, Callable[[], None]] | None = None
+    # How often the main thread has woken up. Python runs pending signal handlers before that thread can count a wake-up.
+    wakeups = 0
 
 
 class Grace(RunState):
     """How long a stopping process waits for a run."""
 
-    # The job is running, and the process waits for its end unless a grace period was given.
+    # True while a job runs that may outlast the default grace period, as a Celery task may. The process then waits for the
+    # job's end, unless the operator has given a grace period explicitly.
     is_extended: bool = field(default=False, metadata=FLAG_TO_WORKER)
 
 
 def is_to_blame(delivery: Delivery, error: BaseException) -> bool:
-    """Return whether the run that raised `error` is to be requeued without using an attempt."""
-    if not Excuses.of(delivery).are_allowed or isinstance(error, GiveUp | TaskTimeout):
+    """Return whether a stop signal explains `error`, so that the job is to be requeued without using an attempt."""
+    if not Excuses.of(delivery).are_allowed:  # This run must not be repeated without counting.
         return False
+    if isinstance(error, GiveUp | TaskTimeout):  # These have a known cause.
+        return False
+
     programs = Programs.of(delivery)
-    codes = {code for number in (signal.SIGTERM, signal.SIGHUP) for code in (-number, 128 + number)}
-    is_terminated = isinstance(error, BrokenExecutor) or (
-        isinstance(error, CalledProcessError) and error.returncode in codes
-    )
-    deadline = time.monotonic() + (ARRIVAL_SECONDS if is_terminated else HANDLER_SECONDS * programs.were_started)
+    is_terminated = _shows_terminated_program(error)
+    if is_terminated:
+        _wait_for_signal(ARRIVAL_SECONDS)
+    elif programs.were_started:
+        _wait_for_signal(HANDLER_SECONDS)
+    else:
+        return False  # The job has no program that the signal could have reached.
+    return _has_received()
+
+
+def _shows_terminated_program(error: BaseException) -> bool:
+    """Return whether `error` says that a pool has lost a process, or that a stop signal has ended a program."""
+    if isinstance(error, BrokenExecutor):
+        return True
+    if not isinstance(error, CalledProcessError):
+        return False
+    stop_signals = (signal.SIGTERM, signal.SIGHUP)
+    return any(error.returncode in (-number, SHELL_SIGNAL_OFFSET + number) for number in stop_signals)
+
+
+def _wait_for_signal(seconds: float) -> None:
+    """Return once this process has received a stop signal, or after `seconds`."""
+    deadline = time.monotonic() + seconds
     while not StopSignal.received and time.monotonic() < deadline:
-        time.sleep(0.01)
-    return (is_terminated or programs.were_started) and _has_received()
+        time.sleep(SIGNAL_POLL_SECONDS)
 
 
 def _has_received() -> bool:
     """Return whether a stop signal has arrived, after letting the main thread run its handler."""
-    if not StopSignal.received and StopSignal.waker and StopSignal.waker[0] == os.getpid():
-        seen, deadline = StopSignal.wakeups, time.monotonic() + MAIN_THREAD_SECONDS
-        StopSignal.waker[1]()
-        while StopSignal.wakeups == seen and time.monotonic() < deadline:
-            time.sleep(0.002)
+    waker = StopSignal.waker
+    if StopSignal.received or waker is None:
+        return StopSignal.received
+
+    # A forked process inherits its parent's waker, which would wake the wrong process.
+    waker_pid, wake_main_thread = waker
+    if waker_pid == os.getpid():
+        # Once the main thread has counted another wake-up, it has also run the handler of any pending signal.
+        wakeups_before = StopSignal.wakeups
+        deadline = time.monotonic() + MAIN_THREAD_SECONDS
+        wake_main_thread()
+        while StopSignal.wakeups == wakeups_before and time.monotonic() < deadline:
+            time.sleep(WAKEUP_POLL_SECONDS)
     return StopSignal.received
