@@ -1,10 +1,16 @@
 """
 Run a job inside its middleware; see `tasks/middleware.py`.
 
-A sync job is wrapped by `run_inside`, outside the transaction of a transactional task. An async job has no transaction, so
+When a job is enqueued, each middleware may capture a *context*, such as the active language, which is stored with the job.
+In the worker, the middleware's `wrap()` or `awrap()` returns a context manager that restores it. A *layer* is a middleware
+together with its stored context, and an *observer* is a layer whose middleware defines `on_outcome()`.
+
+A sync job is wrapped by `run_inside()`, outside the transaction of a transactional task. An async job has no transaction, so
 its function is replaced by one that enters the middleware first. Middleware may replace a job's exception by raising
-another, but cannot suppress it: the job would then succeed without a result. Whether a failed job is retried
-is decided after the middleware has exited, so `context_of` restores the context for the backoff function and the report.
+another, but cannot suppress it: the job would then succeed without a result.
+
+Whether a failed job is retried is decided after the middleware has exited. So `context_of()` enters it again, for the
+backoff function and for the *report*, which is the sending of the signals about the run's ending.
 """
 
 from __future__ import annotations
@@ -47,17 +53,26 @@ Layers = Sequence[tuple[Middleware, Any]]  # each middleware with its context, o
 
 def attach(call: Call, runnable: Runnable) -> None:
     """Prepare `call` to run inside the middleware. Raises if a middleware or the stored context cannot be loaded."""
-    stored = context_in(call.delivery.payload)
-    layers = [(one, stored.get(name)) for name, one in installed().items()]
-    call.observers = [layer for layer in layers if type(layer[0]).on_outcome is not Middleware.on_outcome]
-    if runnable.is_async:  # The proxy avoids a cycle, which would keep the arguments in memory.
+    context_by_name = context_in(call.delivery.payload)
+    layers = [(middleware, context_by_name.get(name)) for name, middleware in installed().items()]
+
+    # An observer is a middleware whose class overrides `on_outcome()`.
+    call.observers = [
+        (middleware, context)
+        for middleware, context in layers
+        if type(middleware).on_outcome is not Middleware.on_outcome
+    ]
+
+    if runnable.is_async:
+        # The call refers to the new function, which refers to the call. A weak proxy avoids that cycle, which would keep
+        # the job's arguments in memory until the next garbage collection.
         call.runnable = _wrapped_async(runnable, layers, job_of(call), weakref.proxy(call))
     else:
-        call.layers = layers
+        call.layers = layers  # The executor then calls `run_inside()`.
 
 
 def job_of(call: Call) -> JobInfo:
-    """Return the public description of a call whose arguments have been decoded. It is built once per run."""
+    """Return the public description of a call whose arguments have been decoded. It is built once, and kept in `info`."""
     delivery = call.delivery
     job: JobInfo = delivery.info or JobInfo(
         id=delivery.id,
@@ -82,35 +97,54 @@ def applies_to(delivery: Delivery) -> bool:
 
 @contextmanager
 def context_of(call: Call) -> Iterator[None]:
-    """Run a backoff function or a report in the job's context. If the middleware raises, the block runs all the same."""
+    """
+    Run a backoff function or a report in the job's context. `acontext_of()` is the twin for the event loop.
+
+    The run has ended by then, so nothing is raised from here: errors of the middleware and of the block are only logged.
+    """
     with _logging_errors(call), ExitStack() as entered:
+        # The inner handler lets the block run even if a middleware cannot be entered.
         with _logging_errors(call):
-            for one, context in _carriers(call):
-                entered.enter_context(one.wrap(context, job_of(call)))
+            for middleware, context in _layers_to_enter_again(call):
+                entered.enter_context(middleware.wrap(context, job_of(call)))
         yield
 
 
 @asynccontextmanager
 async def acontext_of(call: Call) -> AsyncIterator[None]:
-    """See context_of()."""
+    """
+    Run the report of an async job's success in the job's context, and only log the errors of the middleware and the block.
+
+    This is the twin of `context_of()`. It calls `awrap()` instead of `wrap()`, because it runs in the event loop.
+    """
     with _logging_errors(call):
         async with AsyncExitStack() as entered:
+            # The inner handler lets the block run even if a middleware cannot be entered.
             with _logging_errors(call):
-                for one, context in _carriers(call):
-                    await entered.enter_async_context(one.awrap(context, job_of(call)))
+                for middleware, context in _layers_to_enter_again(call):
+                    await entered.enter_async_context(middleware.awrap(context, job_of(call)))
             yield
 
 
-def _carriers(call: Call) -> Layers:
+def _layers_to_enter_again(call: Call) -> Layers:
     """Return the middleware that has captured a context. The rest, such as a timer, is entered only once for a run."""
-    if call.is_entering or not applies_to(call.delivery):  # An entry that has failed or hung is not repeated.
+    # The flag is still set if a middleware has raised or hung when the run entered it. It would probably do so again.
+    if call.is_entering:
         return ()
-    stored = context_in(call.delivery.payload)
-    return [(one, stored[name]) for name, one in installed().items() if stored.get(name) is not None]
+    if not applies_to(call.delivery):
+        return ()
+
+    context_by_name = context_in(call.delivery.payload)
+    return [
+        (middleware, context_by_name[name])
+        for name, middleware in installed().items()
+        if context_by_name.get(name) is not None
+    ]
 
 
 @contextmanager
 def _logging_errors(call: Call) -> Iterator[None]:
+    """Log and suppress whatever the block raises. After a run has ended, middleware cannot change its outcome."""
     try:
         yield
     except asyncio.CancelledError:
@@ -121,26 +155,32 @@ def _logging_errors(call: Call) -> Iterator[None]:
 
 def send_outcome(call: Call, outcome: Outcome) -> None:
     """Call `on_outcome()` of the middleware, innermost first. An error is logged, and does not change the outcome."""
-    described = _described(call, outcome)
-    call.error = None  # Its traceback refers to the call.
-    observers, call.observers = call.observers, ()
-    for one, context in reversed(observers):
+    job_outcome = _public_outcome(call, outcome)
+    call.error = None  # The error's traceback refers to the call, so keeping it would make a reference cycle.
+
+    # Take the observers from the call, so that each is told only once.
+    observers = call.observers
+    call.observers = ()
+    for middleware, context in reversed(observers):
         with _logging_errors(call):
-            one.on_outcome(context, job_of(call), described)
+            middleware.on_outcome(context, job_of(call), job_outcome)
 
 
-def _described(call: Call, outcome: Outcome) -> JobOutcome:
+def _public_outcome(call: Call, outcome: Outcome) -> JobOutcome:
+    """Translate the worker's outcome into the `JobOutcome` that `on_outcome()` receives."""
     match outcome:
         case Success() | Committed():
             return JobOutcome(state="succeeded", return_value=call.value)
         case Cancelled():
             return JobOutcome(state="cancelled", error=call.error)
-        case Rescheduled(reason="snoozed"):
+        case Rescheduled(reason="snoozed"):  # This includes a failure that uses no attempt.
             return JobOutcome(state="snoozed", delay=outcome.delay)
         case Rescheduled():
             return JobOutcome(state="retrying", error=call.error, delay=outcome.delay)
         case DeadLettered():
             return JobOutcome(state="expired" if outcome.reason == EXPIRED else "failed", error=call.error)
+
+    # The job has lost its lease, or is requeued.
     return JobOutcome(state="interrupted")
 
 
@@ -151,36 +191,42 @@ def run_inside(call: Call, attempt: Callable[[], T], watch: TimeoutWatch, on_arm
     """
     Enter the middleware, call `attempt`, exit the middleware, and return the result of `attempt`.
 
-    Entering counts towards the job's timeout. Exiting is subject only to the later hard limit, at which the process is
-    ended, because interrupting it could leave the job's context behind in the thread. An error on exit is raised,
-    unless the job has already committed.
+    `watch` enforces the job's time limits, and `on_armed` tells the worker that a new limit has been set.
+    `_wrapped_async()` is the twin for async jobs.
     """
     runnable = call.runnable
     assert runnable is not None
-    timeout, result = runnable.policy.timeout, None
+    timeout = runnable.policy.timeout
+    result = None
+
     try:
+        # The stacks exit in reverse order, so `hard_limit` is still in force while `entered` exits the middleware.
         with ExitStack() as hard_limit, ExitStack() as entered:
             try:
                 if timeout is None:
                     _enter(call, runnable, entered)
                 else:
-                    _within(call, timeout, partial(_enter, call, runnable, entered), watch, on_armed)
+                    _enter_within_timeout(call, timeout, partial(_enter, call, runnable, entered), watch, on_armed)
                 result = attempt()
             finally:
+                # Interrupting a middleware's exit could leave the job's context behind in this thread. So the exit is
+                # subject only to the later hard limit, at which the process is ended.
                 hard_limit.enter_context(watch.awaiting(call.delivery, timeout, on_armed))
     except BaseException as error:
+        # Say a transactional job has committed its work and its success, and a middleware then raises on exit. The job
+        # cannot fail any more, so the error is only logged.
         if not isinstance(result, Committed):
             raise
         report_error(f"middleware of {call.delivery.task}", describe(error, scrub=call.scrub).exc_info)
     return result
 
 
-def _within(
+def _enter_within_timeout(
     call: Call, timeout: float, enter: Callable[[], None], watch: TimeoutWatch, on_armed: Callable[[], None]
 ) -> None:
     """Enter the middleware by calling `enter` under the job's timeout, and record how much of the timeout that used."""
     try:
-        watch.arm(call.delivery, timeout)
+        watch.arm(call.delivery, timeout)  # Until disarm(), the watch may raise an exception in this thread.
         on_armed()
         enter()
     finally:
@@ -189,35 +235,46 @@ def _within(
         except BaseException:
             watch.disarm()  # The timeout or cancellation exception may have cut the first disarm() call short.
             raise
+
+    # The executor subtracts this from the timeout of the function.
     call.entered_in = time.monotonic() - call.began
 
 
 def _enter(call: Call, runnable: Runnable, entered: ExitStack) -> None:
+    """Enter each middleware of a sync job, outermost first, and push its exit onto `entered`."""
     job = job_of(call)
-    outer = depth(connections[database()]) if runnable.policy.transactional or runnable.needs_autocommit else None
+
+    # The worker relies on the commits of a transactional job or a Celery task. Inside a middleware's transaction, their
+    # writes could still be rolled back. So count the open atomic() blocks, to notice a middleware that adds one.
+    must_commit_itself = runnable.policy.transactional or runnable.needs_autocommit
+    atomic_blocks_before = depth(connections[database()]) if must_commit_itself else None
+
+    # If a middleware raises or hangs, the flag stays set, and `context_of()` does not enter the middleware again.
     call.is_entering = True
-    for one, context in call.layers:
-        manager = one.wrap(context, job)
+    for middleware, context in call.layers:
+        manager = middleware.wrap(context, job)
         if not isinstance(manager, AbstractContextManager):
-            raise _not_a_manager(one, "wrap", manager, "contextmanager")
+            raise _not_a_manager(middleware, "wrap", manager, "contextmanager")
         manager.__enter__()
-        entered.push(partial(_exit, manager))
-        if outer is not None and depth(connections[database()]) > outer:
-            # A middleware has opened a transaction, so the worker would rely on writes that can still be rolled back.
+        entered.push(partial(_exit_without_suppressing, manager))
+
+        if atomic_blocks_before is not None and depth(connections[database()]) > atomic_blocks_before:
             raise ImproperlyConfigured(
-                f"{type(one).__qualname__}.wrap() opened a transaction around the job {job.path}, which must commit its "
-                f"own writes. Do not use atomic() on the database {database()!r} there."
+                f"{type(middleware).__qualname__}.wrap() opened a transaction around the job {job.path}, which must "
+                f"commit its own writes. Do not use atomic() on the database {database()!r} there."
             )
     call.is_entering = False
 
 
-def _exit(manager: AbstractContextManager[Any], *raised: Any) -> None:
-    manager.__exit__(*raised)
+def _exit_without_suppressing(manager: AbstractContextManager[Any], *exc_info: Any) -> None:
+    """Exit a middleware and ignore its return value, so that it cannot suppress the job's exception."""
+    manager.__exit__(*exc_info)
 
 
-def _not_a_manager(one: Middleware, method: str, found: object, decorator: str) -> TypeError:
+def _not_a_manager(middleware: Middleware, method: str, returned: object, decorator: str) -> TypeError:
+    """Return the error for a `wrap()` or `awrap()` that has returned no context manager, usually for lack of a decorator."""
     return TypeError(
-        f"{type(one).__qualname__}.{method}() must return a context manager, got {type(found).__name__}. "
+        f"{type(middleware).__qualname__}.{method}() must return a context manager, got {type(returned).__name__}. "
         f"Decorate it with @contextlib.{decorator}."
     )
 
@@ -226,24 +283,33 @@ def _not_a_manager(one: Middleware, method: str, found: object, decorator: str) 
 
 
 def _wrapped_async(runnable: Runnable, layers: Layers, job: JobInfo, call: Call) -> Runnable:
-    """Return a copy of the task or handler (`runnable`) for one run, whose function runs inside the middleware."""
+    """
+    Return a copy of the task or handler (`runnable`) for one run, whose function runs inside the middleware.
+
+    This is the twin of `run_inside()`, and needs less. The middleware is part of the function here, so the function's
+    timeout covers it. An async job has no transaction, so nothing checks for one.
+    """
 
     async def func(*args: Any, **kwargs: Any) -> Any:
         async with AsyncExitStack() as entered:
+            # If a middleware raises or hangs, the flag stays set, and `context_of()` does not enter the middleware again.
             call.is_entering = True
-            for one, context in layers:
-                manager = one.awrap(context, job)
+            for middleware, context in layers:
+                manager = middleware.awrap(context, job)
                 if not isinstance(manager, AbstractAsyncContextManager):
-                    raise _not_a_manager(one, "awrap", manager, "asynccontextmanager")
+                    raise _not_a_manager(middleware, "awrap", manager, "asynccontextmanager")
                 await manager.__aenter__()
-                entered.push_async_exit(partial(_aexit, manager))
+                entered.push_async_exit(partial(_aexit_without_suppressing, manager))
             call.is_entering = False
+
             return await runnable.func(*args, **kwargs)
 
-    own = copy.copy(runnable)
-    own.func = func
-    return own
+    # All jobs of the task share `runnable`, so change a copy.
+    wrapped = copy.copy(runnable)
+    wrapped.func = func
+    return wrapped
 
 
-async def _aexit(manager: AbstractAsyncContextManager[Any], *raised: Any) -> None:
-    await manager.__aexit__(*raised)
+async def _aexit_without_suppressing(manager: AbstractAsyncContextManager[Any], *exc_info: Any) -> None:
+    """Exit a middleware and ignore its return value, as `_exit_without_suppressing()` does for a sync job."""
+    await manager.__aexit__(*exc_info)
