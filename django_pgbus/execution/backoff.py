@@ -1,4 +1,11 @@
-"""Compute how long a job waits before it is retried."""
+"""
+Compute how long a job waits before it is retried. Tasks, handlers and workflow steps all use this.
+
+After a failure, the wait comes from the `backoff` function that the task or handler declares, or else from the `BACKOFF_*`
+settings. A job that raises `TryLater`, to say that a service is down, uses no attempt and has a shorter series of waits.
+
+*Jitter* varies a wait at random, so that jobs that have failed together do not all return together.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +24,14 @@ from django_pgbus.tasks.policy import MAX_BACKOFF_SECONDS, Backoff
 TRY_LATER_SECONDS: Final = (1.0, 2.0, 4.0, 8.0, 16.0, 30.0)
 # The shortest wait after TryLater, so that `delay=0` does not call a failing service in a tight loop.
 MIN_TRY_LATER_SECONDS: Final = 0.05
+# How often the default delay is doubled at most. Without a limit, the power would overflow after very many failures.
+MAX_DOUBLINGS: Final = 64
 
 
 def delay(
     backoff: Backoff | None,
     exception: BaseException,
-    subject: Any,
+    result_or_event: Any,
     failures: int,
     *,
     path: str,
@@ -31,19 +40,20 @@ def delay(
     """
     Return the seconds to wait after `failures` failed attempts, or None if the job should not be retried.
 
-    `backoff` is the function that the task or handler declares, if any. It is called with the exception and `subject`
-    (the TaskResult or Event), and its result is neither capped nor jittered. If it raises, exits or returns an invalid
-    value, the default delay applies and `backoff_broken` is sent, so that a bug in it cannot lose the job. `scrub` masks
-    the job's secrets in that signal.
+    backoff: the function that the task or handler declares, if any. Its result is neither capped nor jittered.
+    result_or_event: the TaskResult, Event or Entry to pass to that function. It is None if the payload is invalid.
+    path, scrub: the name of the task or handler, and the function that masks the job's secrets, for `backoff_broken`.
     """
     if isinstance(exception, GiveUp):
         return None
-    if backoff is None or subject is None:
+    if backoff is None or result_or_event is None:
         return default_delay(failures)
+
     try:
-        returned = backoff(exception, subject)
-        return None if returned is None else _seconds(returned)
-    except BaseException as error:  # Includes SystemExit, in case the backoff function calls sys.exit().
+        returned = backoff(exception, result_or_event)
+        return None if returned is None else _validated_seconds(returned)
+    except BaseException as error:
+        # The function has raised, called sys.exit() or returned an invalid value. A bug in it must not lose the job.
         signals.backoff_broken.send_robust(sender=None, task=path, exception=describe(error, scrub=scrub).exc_info)
         return default_delay(failures)
 
@@ -51,17 +61,19 @@ def delay(
 def default_delay(failures: int) -> float:
     """Return BACKOFF_BASE, doubled for each further failure up to BACKOFF_CAP, and varied by BACKOFF_JITTER."""
     settings = get_settings()
-    doublings = min(max(failures - 1, 0), 64)
+    doublings = min(max(failures - 1, 0), MAX_DOUBLINGS)
     wait = min(settings.BACKOFF_BASE * 2.0**doublings, settings.BACKOFF_CAP)
     return wait * random.uniform(1 - settings.BACKOFF_JITTER, 1 + settings.BACKOFF_JITTER)  # noqa: S311
 
 
 def try_later_in(error: BaseException) -> TryLater | None:
     """Return `error` if it is a TryLater. For an exception group, return its TryLater with the longest delay, if any."""
-    if isinstance(error, BaseExceptionGroup):
-        found = [one for member in error.exceptions if (one := try_later_in(member)) is not None]
-        return max(found, key=lambda one: one.seconds or 0.0, default=None)
-    return error if isinstance(error, TryLater) else None
+    if not isinstance(error, BaseExceptionGroup):
+        return error if isinstance(error, TryLater) else None
+
+    of_each_member = (try_later_in(member) for member in error.exceptions)
+    try_laters = [try_later for try_later in of_each_member if try_later is not None]
+    return max(try_laters, key=lambda try_later: try_later.seconds or 0.0, default=None)
 
 
 def delay_of(error: TryLater) -> float | None:
@@ -70,21 +82,31 @@ def delay_of(error: TryLater) -> float | None:
 
 
 def try_later_delay(tries: int) -> float:
-    """Return the default wait after `tries` consecutive TryLater exceptions."""
-    wait = TRY_LATER_SECONDS[min(max(tries, 1), len(TRY_LATER_SECONDS)) - 1]
-    return wait * random.uniform(0.75, 1.0)  # noqa: S311
+    """Return the default wait after `tries` consecutive TryLater exceptions. The last of the listed waits repeats."""
+    position = min(max(tries, 1), len(TRY_LATER_SECONDS))  # counted from 1
+    wait = TRY_LATER_SECONDS[position - 1]
+    return wait * random.uniform(0.75, 1.0)  # noqa: S311  (jitter, not cryptography)
 
 
 def snooze_seconds(error: BaseException, deliveries: int) -> float | None:
     """Return how long Snooze or TryLater postpones a job that was claimed `deliveries` times. None for other errors."""
     if isinstance(error, Snooze):
         return error.seconds
-    if (found := try_later_in(error)) is None:
+
+    try_later = try_later_in(error)
+    if try_later is None:
         return None
-    return delay_of(found) or try_later_delay(deliveries)
+
+    requested_delay = delay_of(try_later)
+    if requested_delay is not None:
+        return requested_delay
+
+    # TryLater uses no attempt, so the number of the job's claims serves as the number of its tries.
+    return try_later_delay(deliveries)
 
 
-def _seconds(returned: object) -> float:
+def _validated_seconds(returned: object) -> float:
+    """Return a backoff function's result in seconds. Raise TypeError or ValueError if it is not a valid delay."""
     seconds = as_seconds(returned)
     if seconds is None:
         raise TypeError(f"backoff must return seconds, a timedelta or None, got {type(returned).__name__}.")
