@@ -13,9 +13,9 @@ success deletes it. Once the count reaches the limit, the breaker is *open*:
    `at_most`, the next probe starts beside it.
 4. If the probe fails, the wait doubles. If any probe succeeds, the row is deleted and the parked jobs are released.
 
-A breaker cannot tell an outage from a job that always fails, so it excuses each job only for a limited time. Until
-then, a matching error never takes the job's last attempt, even if the breaker is closed. The job's stored
-errors carry its `record`: what has failed, what was excused and what was counted since its last success.
+A breaker cannot tell an outage from a job that always fails, so it grants each job uncounted retries only for a limited
+time. Until then, a matching error never takes the job's last attempt, even if the breaker is closed. The job's stored
+errors carry its `record`: its failures, its uncounted waits and its attempts since its last success.
 
 `hooks.py` has what happens to a job, and `state.py` the changes of a key's row. The promotion sweep calls `promote` for
 every key with parked jobs, which repairs any step that a crash has left out.

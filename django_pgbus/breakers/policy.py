@@ -19,7 +19,8 @@ from django_pgbus.tasks.rules import Key, Rule, count_problem
 MAX_AFTER: Final = 10_000
 FIRST_WAIT_SECONDS: Final = 1.0
 MAX_WAIT_SECONDS: Final = 86_400
-EXCUSED_WAITS: Final = 12  # a job is excused until the waits after its own failures add up to this many times `at_most`
+# A job gets uncounted retries until the waits after its own failures add up to this many times `at_most`.
+EXCUSED_WAITS: Final = 12
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

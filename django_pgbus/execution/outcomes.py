@@ -1,4 +1,20 @@
-"""The outcomes that a run can have, and the functions that build them."""
+"""
+The outcomes that a run can have, and the functions that build them.
+
+An *outcome* is a value that says how a run has ended. The executor and `deciding.py` build it, and the completer stores it
+later. `jobs/outcomes.py` defines the four that are stored:
+
+    Success         The function has returned.
+    Rescheduled     The job runs again later. The reason "retry" uses an attempt, and "snoozed" does not.
+    DeadLettered    The job has failed for good. With the reason EXPIRED or EXPECTED, it is archived instead.
+    Cancelled       The job was cancelled.
+
+This module adds `Committed`, `Superseded` and `Requeued`, and the exceptions by which a run asks for a certain outcome.
+
+To *prepare a report* is to leave a function of `endings.py` in the call, with `Call.defer_ending()`. That function sends the
+signals, and `concluding.py` calls it once it knows that the outcome will be stored. `sender` is the sender of those signals.
+In an outcome, `ran_for` is the length of the run in seconds, and `ended` is the monotonic time of its end.
+"""
 
 from __future__ import annotations
 
@@ -44,11 +60,14 @@ class Superseded(BareOutcome):
 class Requeued(BareOutcome):
     """The run was stopped by a shutdown, or a feature kept it from starting. It does not count as an attempt."""
 
-    gained: str | None = None  # the constraints to store first, if the task has rules that the job lacks
+    # Say a deploy has added a concurrency limit to the task since the job was enqueued. These are then the job's new
+    # constraints, as JSON. They are stored first, so that the limit applies before the job runs.
+    gained: str | None = None
 
 
 Outcome = StoredOutcome | Requeued | Committed | Superseded
 
+# The outcome of a run that the worker has stopped, for each reason to stop it.
 _OUTCOME_OF_STOP: Final[dict[Stop, type[Superseded | Cancelled | Requeued]]] = {
     Stop.LEASE_LOST: Superseded,
     Stop.CANCELLED: Cancelled,
@@ -57,25 +76,31 @@ _OUTCOME_OF_STOP: Final[dict[Stop, type[Superseded | Cancelled | Requeued]]] = {
 
 
 class NotCalled(Snooze):
-    """The worker postpones a job before calling its function."""
+    """The worker postpones a job before calling its function, for example because its rate limit has no token for it."""
 
 
 class RetryAs(BaseException):
     """
     Fails the attempt with `error`, and retries the job after `delay` seconds whatever its policy says.
 
-    The job takes the payload, queue and priority of `replacement` in the transaction that stores the failure.
+    This is raised when a Celery task retries itself, which it may do with other arguments or in another queue. The job takes
+    the payload, queue and priority of `replacement` in the transaction that stores the failure.
     """
 
     def __init__(self, error: BaseException, replacement: NewJob, delay: float) -> None:
         super().__init__("The job is retried.")
-        self.error, self.replacement, self.delay = error, replacement, delay
+        self.error = error
+        self.replacement = replacement
+        self.delay = delay
 
 
 def is_failure(outcome: Outcome) -> bool:
     """Return whether the run has used an attempt and failed, in a way that its task does not expect."""
     if isinstance(outcome, DeadLettered):
-        return not outcome.not_run and outcome.reason != EXPECTED
+        has_used_attempt = not outcome.not_run
+        return has_used_attempt and outcome.reason != EXPECTED
+
+    # The other reason, "snoozed", uses no attempt.
     return isinstance(outcome, Rescheduled) and outcome.reason == "retry"
 
 
@@ -84,50 +109,65 @@ def outcome_if_skipped(delivery: Delivery) -> Superseded | Cancelled | None:
     # The lease may have expired unnoticed, for example while this process was suspended.
     if delivery.may_be_taken_over(time.monotonic()):
         return Superseded(delivery=delivery, ran_for=0.0)
-    if delivery.discard:
+    if delivery.discard:  # A request to cancel the job has reached this worker.
         return Cancelled(delivery=delivery, ran_for=0.0)
     return None
 
 
 def outcome_if_cancelled(call: Call) -> Superseded | Cancelled | Requeued | None:
     """Return an outcome if a lost lease, a cancel request or a shutdown stopped the run, otherwise None."""
-    if (stop := aborting.stop_of(call.delivery)) is None:
+    stop = aborting.stop_of(call.delivery)
+    if stop is None:
         return None
-    return _OUTCOME_OF_STOP[stop](delivery=call.delivery, ran_for=time.monotonic() - call.began)
+
+    outcome_class = _OUTCOME_OF_STOP[stop]
+    return outcome_class(delivery=call.delivery, ran_for=time.monotonic() - call.began)
 
 
 class ErrorDetails(RunState):
-    """What features add to the stored error of a run."""
+    """What features add to the stored error of a run. A circuit breaker keeps its count of the job's failures there."""
 
+    # Further keys of the error's JSON object. `LOCAL` means that they stay in the process that runs the job.
     members: dict[str, Any] = field(default_factory=dict, metadata=LOCAL)
 
 
 def error_entry(delivery: Delivery, error: BaseException, traceback: str, worker: str) -> dict[str, Any]:
     """Return the entry for a failed attempt in its job's error history."""
     entry = {"exception": path_of(error), "traceback": traceback, "worker": worker, "attempt": delivery.attempts}
-    return entry | for_error_entry(delivery.payload) | ErrorDetails.of(delivery).members
+
+    # Add the job's own `max_attempts`, if it has one, because lists of jobs read the errors but never the payload.
+    entry |= for_error_entry(delivery.payload)
+    return entry | ErrorDetails.of(delivery).members
 
 
 def outcome_of_failure(
     call: Call, entry: dict[str, Any], delay: float | None, reason: str, ended: float, retry: RetryAs | None = None
 ) -> Rescheduled | DeadLettered:
-    """Return a retry after `delay` seconds, or a dead letter if `delay` is None. `entry` is the error to store."""
-    not_run = call.ends_lost_attempt and delay is None
-    if not_run:
-        entry = entry | {"attempt": call.delivery.attempts - 1}
-    delivery, ran_for, error_json = call.delivery, ended - call.began, json.dumps(entry)
-    if delay is None:
-        return DeadLettered(
-            delivery=delivery, reason=reason, error=error_json, ran_for=ran_for, ended=ended, not_run=not_run
+    """
+    Return a retry after `delay` seconds, or a dead letter if `delay` is None.
+
+    `entry` is the error to store. `retry` is given if a Celery task has retried itself, and has the job's next payload.
+    """
+    delivery = call.delivery
+    ran_for = ended - call.began
+    if delay is not None:
+        return Rescheduled(
+            delivery=delivery,
+            delay=delay,
+            reason=reason,
+            error=json.dumps(entry),
+            ran_for=ran_for,
+            ended=ended,
+            replacement=retry.replacement if retry else None,
         )
-    return Rescheduled(
-        delivery=delivery,
-        delay=delay,
-        reason=reason,
-        error=error_json,
-        ran_for=ran_for,
-        ended=ended,
-        replacement=retry.replacement if retry else None,
+
+    # Say a Celery task's worker died in attempt 1, and the task must not run again. This claim was counted as
+    # attempt 2 but has run nothing, so the error belongs to attempt 1, and `not_run` undoes the count.
+    not_run = call.ends_lost_attempt
+    if not_run:
+        entry = entry | {"attempt": delivery.attempts - 1}
+    return DeadLettered(
+        delivery=delivery, reason=reason, error=json.dumps(entry), ran_for=ran_for, ended=ended, not_run=not_run
     )
 
 
@@ -143,10 +183,14 @@ def record_for_tracing(trace: tracing.Running, outcome: Outcome) -> Outcome:
         case DeadLettered():
             trace.outcome = "dead"
         case Rescheduled():
+            # An uncounted retry that a circuit breaker has granted is stored as a snooze, but is traced as a failure.
             trace.outcome = "snoozed" if outcome.is_snooze else "failed"
+
+    # Take the error from its stored form, in which the job's secrets are masked.
     if isinstance(outcome, (Rescheduled, DeadLettered)) and outcome.error is not None:
         entry = json.loads(outcome.error)
-        trace.exception, trace.traceback = entry["exception"], entry["traceback"]
+        trace.exception = entry["exception"]
+        trace.traceback = entry["traceback"]
     return outcome
 
 
@@ -156,9 +200,9 @@ def record_for_tracing(trace: tracing.Running, outcome: Outcome) -> Outcome:
 
 
 def expires_within(call: Call, delay: float) -> bool:
-    """Return whether the job's deadline has passed, or will have passed in `delay` seconds."""
-    left = seconds_left(call)
-    return left is not None and delay >= left
+    """Return whether the job's deadline, from its `expires` option, has passed or will have passed in `delay` seconds."""
+    remaining = seconds_left(call)
+    return remaining is not None and delay >= remaining
 
 
 def seconds_left(call: Call) -> float | None:
@@ -167,11 +211,16 @@ def seconds_left(call: Call) -> float | None:
     deadline = options_in(delivery.payload).deadline(delivery.enqueued_at)
     if deadline is None:
         return None
+
+    # The job's limits would not let it start before its deadline, so it counts as expired already.
     if delivery.too_late:
         return 0.0
-    # `claimed_at` comes from the database's clock. This machine's clock only measures the time since the claim.
+
+    # The deadline is a time on the database's clock, from which this machine's clock may differ. So start from the
+    # database's time of the claim, and use this machine's clock only to measure how long ago the claim was sent.
     elapsed = time.monotonic() - min(call.began, delivery.held_since)
-    return deadline - (delivery.claimed_at / 1e6 + elapsed)
+    database_now = delivery.claimed_at / 1e6 + elapsed  # `claimed_at` is in microseconds.
+    return deadline - database_now
 
 
 def expire(
@@ -180,7 +229,8 @@ def expire(
     """
     Prepare the report of an expired job, and return the outcome that archives it.
 
-    `failure` and its stored `entry` describe an attempt that has just failed. Without them, no attempt is counted.
+    Pass `failure` and its stored error, `entry`, if an attempt has just failed and its retry would come too late. Without
+    them, the job has expired before a run or during a snooze, and no attempt is counted.
     """
     ended = time.monotonic()
     call.defer_ending(endings.expired, sender, call, failure)
@@ -204,7 +254,7 @@ class Suspension(BaseException):
 
 
 class StepPending(Suspension):
-    """The workflow waits at a step, for at most `seconds`."""
+    """The workflow waits at a step, for at most `seconds`. `wait` names the step, and the messages that end the wait."""
 
     def __init__(self, seconds: float, wait: AwaitedStep) -> None:
         super().__init__(f"The workflow waits at step {wait.step!r}.")
@@ -216,12 +266,12 @@ class WorkerStopping(Suspension):
     """The worker is stopping, so the workflow is requeued before its next step."""
 
 
-class StepExcused(Suspension):
-    """A step has raised `error`, and a feature has excused the failure. See `hooks.excuses`."""
+class UncountedStepRetry(Suspension):
+    """A step has raised `error`, and a feature, such as a circuit breaker, lets it run again without using an attempt."""
 
-    def __init__(self, error: BaseException, excuse: UncountedRetry) -> None:
+    def __init__(self, error: BaseException, uncounted_retry: UncountedRetry) -> None:
         super().__init__("The step runs again later.")
-        self.excuse = excuse
+        self.uncounted_retry = uncounted_retry
         self.error = error
 
 
@@ -234,19 +284,30 @@ class Restarting(Suspension):
 
 
 def restarted(call: Call, successor: NewJob) -> Success:
-    """Return the outcome of a run that has called restart(), and prepare its report."""
-    ended, result = time.monotonic(), {"restarted_as": str(successor.id)}
+    """Return the outcome of a workflow that has called restart(), and prepare its report."""
+    ended = time.monotonic()
+    result = {"restarted_as": str(successor.id)}
+
+    # The transaction that stores the success also enqueues `next_link`, as it does for the next task of a chain.
     call.delivery.next_link = successor
     call.defer_ending(endings.succeeded, call, result)
-    return Success(call.delivery, json.dumps(result), ended - call.began, ended)
+    return Success(delivery=call.delivery, result=json.dumps(result), ran_for=ended - call.began, ended=ended)
 
 
 def snoozed(sender: type, call: Call, seconds: float, wait: AwaitedStep | None = None) -> Rescheduled | DeadLettered:
-    """Return the outcome of a run that asked to continue after `seconds`, and prepare its report."""
-    if (left := seconds_left(call)) is not None and seconds >= left:
-        if left <= 0 or wait is None or not (wait.key or any(key for _, key in wait.also)):
+    """
+    Return the outcome of a run that asked to continue after `seconds`, and prepare its report.
+
+    `wait` is given for a workflow that waits at a step. A job that could not continue before its deadline expires instead.
+    """
+    until_deadline = seconds_left(call)
+    if until_deadline is not None and seconds >= until_deadline:
+        if until_deadline <= 0 or not _may_be_woken_by_message(wait):
             return expire(sender, call)
-        seconds = left  # A message may wake the job in time. Otherwise the job expires at its deadline.
+        # Say a workflow waits up to a day for a message, and expires in an hour. The message may still come in time, so
+        # the job waits for that hour, and expires only then.
+        seconds = until_deadline
+
     ended = time.monotonic()
     call.defer_ending(endings.snoozed, sender, call.delivery, seconds)
     return Rescheduled(
@@ -260,22 +321,36 @@ def snoozed(sender: type, call: Call, seconds: float, wait: AwaitedStep | None =
     )
 
 
+def _may_be_woken_by_message(wait: AwaitedStep | None) -> bool:
+    """Return whether a message can end the wait early. A step that only sleeps has no message key."""
+    if wait is None:
+        return False
+    if wait.key:
+        return True
+
+    # An async workflow can wait at several steps at once. `also` lists the other steps.
+    return any(message_key for _step, message_key in wait.also)
+
+
 # --- Replace the outcome of a finished run when it cannot be stored, so that the job's work is not repeated -
 
 NOT_RETRIED: Final = "The function has already returned, so the job is not retried."
+MAX_DATABASE_MESSAGE_CHARACTERS: Final = 300  # how much of the database's refusal a stored error quotes
 
 
 def is_rejected_data(error: BaseException) -> bool:
-    """Return whether the database rejected the values of a statement."""
+    """Return whether the database rejected the values of a statement, so that repeating it would not help."""
     # SQLSTATE classes: 22 invalid data, 23 constraint violation, 54 size limit, P0 raised by a trigger.
     return (sqlstate(error) or "").startswith(("22", "23", "54", "P0"))
 
 
 def bad_result(error: BaseException) -> InvalidPayload:
     """Return the error to record for a return value that could not be encoded."""
-    if isinstance(error, InvalidPayload):
+    if isinstance(error, InvalidPayload):  # Its message already says what is wrong with the value.
         error.args = (f"{error} {NOT_RETRIED}",)
         return error
+
+    # Encoding a lazy value or a custom mapping runs the project's code, which may raise anything.
     wrapped = InvalidPayload(f"Encoding the return value raised {type(error).__name__}. {NOT_RETRIED}", path="result")
     wrapped.__cause__ = error
     return wrapped
@@ -283,37 +358,54 @@ def bad_result(error: BaseException) -> InvalidPayload:
 
 def refused_result(error: BaseException) -> InvalidPayload:
     """Return the error to record for a result that the database refused."""
-    return InvalidPayload(f"The database refused to store the result ({_reason(error)}). {NOT_RETRIED}", path="result")
+    message = f"The database refused to store the result ({_database_message(error)}). {NOT_RETRIED}"
+    return InvalidPayload(message, path="result")
 
 
 def substitute(outcome: StoredOutcome, error: BaseException) -> StoredOutcome:
     """
-    Return the outcome to write after the database rejected `outcome` with `error`.
+    Return the outcome to write after the database rejected the values in `outcome` with `error`.
 
-    A success becomes a dead letter. A retry or a dead letter is kept, but without its traceback.
+    A success becomes a dead letter, because a retry would repeat the job's work. A retry or a dead letter is kept, but
+    without its traceback.
     """
-    delivery = outcome.delivery
     if isinstance(outcome, Success):
-        described = describe(refused_result(error))
-        refused = {"exception": described.path, "traceback": described.traceback, "attempt": delivery.attempts}
-        return DeadLettered(
-            delivery=delivery, reason="gave_up", error=json.dumps(refused), ran_for=outcome.ran_for, ended=outcome.ended
-        )
-    if isinstance(outcome, Cancelled) or outcome.error is None:
+        return _dead_letter_for_refused_result(outcome, error)
+    if isinstance(outcome, Cancelled) or outcome.error is None:  # The outcome has no text that could be left out.
         return outcome
-    entry: dict[str, Any] = {"exception": "", "attempt": delivery.attempts}
+
+    # Keep the other keys of the stored error, unless its JSON is itself invalid.
+    entry: dict[str, Any] = {"exception": "", "attempt": outcome.delivery.attempts}
     with contextlib.suppress(ValueError):
         entry |= json.loads(outcome.error)
-    entry["exception"] = _ascii(str(entry["exception"]))
-    entry["traceback"] = _ascii(f"The database refused to store the traceback ({_reason(error)}); see the worker log.")
+
+    # The database may have refused a character that its encoding lacks, so use only ASCII.
+    entry["exception"] = _escaped_to_ascii(str(entry["exception"]))
+    entry["traceback"] = _escaped_to_ascii(
+        f"The database refused to store the traceback ({_database_message(error)}); see the worker log."
+    )
     return replace(outcome, error=json.dumps(entry))
 
 
-def _reason(error: BaseException) -> str:
-    """Return only the database's primary message, because DETAIL and CONTEXT can quote the job's arguments."""
-    primary = getattr(getattr(error.__cause__ or error, "diag", None), "message_primary", None)
-    return f"{sqlstate(error)}: {primary[:300]}" if primary else path_of(error)
+def _dead_letter_for_refused_result(success: Success, error: BaseException) -> DeadLettered:
+    """Return the dead letter that replaces a success whose result the database has refused with `error`."""
+    delivery = success.delivery
+    failure = describe(refused_result(error))
+    entry = {"exception": failure.path, "traceback": failure.traceback, "attempt": delivery.attempts}
+    return DeadLettered(
+        delivery=delivery, reason="gave_up", error=json.dumps(entry), ran_for=success.ran_for, ended=success.ended
+    )
 
 
-def _ascii(text: str) -> str:
+def _database_message(error: BaseException) -> str:
+    """Return the SQLSTATE and only the primary message, because DETAIL and CONTEXT can quote the job's arguments."""
+    driver_error = error.__cause__ or error  # Django wraps psycopg's exception in one of its own.
+    diagnostics = getattr(driver_error, "diag", None)
+    primary_message = getattr(diagnostics, "message_primary", None)
+    if not primary_message:  # The error has not come from the server, so name its class.
+        return path_of(error)
+    return f"{sqlstate(error)}: {primary_message[:MAX_DATABASE_MESSAGE_CHARACTERS]}"
+
+
+def _escaped_to_ascii(text: str) -> str:
     return text.encode("ascii", "backslashreplace").decode()

@@ -247,7 +247,7 @@ class History:
 
 
 def used_attempt(entry: dict[str, Any]) -> bool:
-    """Return whether the run of a stored error was counted, which it is unless a breaker or a shortage has excused it."""
+    """Return whether the run of a stored error was counted, which it is unless it got an uncounted retry."""
     return not (entry.get("excused") or entry.get("shortages"))
 
 

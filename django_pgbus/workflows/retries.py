@@ -16,7 +16,7 @@ from django.db import transaction
 
 from django_pgbus.conf import database
 from django_pgbus.execution import backoff
-from django_pgbus.execution.outcomes import StepExcused
+from django_pgbus.execution.outcomes import UncountedStepRetry
 from django_pgbus.execution.runnable import Call, load
 from django_pgbus.jobs import hooks
 from django_pgbus.postgres.idle_transactions import bounded
@@ -41,9 +41,9 @@ def retry_later(run: WorkflowRun, name: str, error: Exception, max_attempts: int
     failures = 1 + (0 if earlier is None else decode(earlier)["failures"])
     is_last = failures >= max_attempts
     if delivery.constraints is not None and load(delivery).policy.retries(error):
-        excuses = hooks.excuses(delivery, error, may_retry=True, is_last=is_last)
-        if excuse := next(filter(None, excuses), None):
-            run.halt(StepExcused(error, excuse))
+        answers = hooks.excuses(delivery, error, may_retry=True, is_last=is_last)
+        if uncounted_retry := next(filter(None, answers), None):
+            run.halt(UncountedStepRetry(error, uncounted_retry))
     if is_last or (delay := _delay(run, error, failures)) is None:
         run.exhausted.add(name)
         return

@@ -230,7 +230,7 @@ def _outcome(stored: Checkpoint) -> Any:
 
 def _store(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
     """Store the value of a step whose function has returned. Outlast an outage, or the function would run again."""
-    with run.bookkeeping(may_excuse=False):
+    with run.bookkeeping(may_retry_uncounted=False):
         write = partial(_write, run, name, _encoded(run, name, value), atomic=False)
         return until_stored(write, run.delivery, lambda: run.is_stopped_for_good)
 

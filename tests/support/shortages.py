@@ -53,7 +53,7 @@ def work(statement="SELECT 1"):
 @pytest.fixture(autouse=True)
 def _short_waits(monkeypatch):
     calls.clear()
-    backing_off._first_excused_at.cache_clear()
+    backing_off._first_shortage_at.cache_clear()
     monkeypatch.setattr(shortages, "RETRY_SECONDS", 0.02)
     monkeypatch.setattr(shortages, "delay_after", lambda excuses: 0.1)
     monkeypatch.setattr(backoff, "TRY_LATER_SECONDS", (0.1,))

@@ -344,7 +344,7 @@ def test_an_entry_is_not_excused_for_ever(transactional, monkeypatch):
     with a_worker(**FOLLOW):
         until(lambda: len(calls) > 3)
         assert not execute("SELECT 1 FROM pgbus_stream_exceptions")
-        monkeypatch.setattr(backing_off, "MAX_EXCUSED_SECONDS", 0.0)
+        monkeypatch.setattr(backing_off, "MAX_UNCOUNTED_SECONDS", 0.0)
         until(lambda: execute("SELECT 1 FROM pgbus_stream_exceptions WHERE status = 'dead'"))
 
 
