@@ -74,7 +74,7 @@ last two.
 Call (`runnable.py`)
 --------------------
 
-A `Call` can exist without a `JobRun`: `concluding.reopened()` builds one to report a run that has crashed or is over.
+A `Call` can exist without a `JobRun`: `concluding.rebuild_call()` builds one to report a run that has crashed or is over.
 `runnable`, `args`, `kwargs`, `worker` and `result_or_event` are the function and its input. `began` is the time from which
 the run time is measured. Each step that must not count, such as an import, moves it forward.
 
@@ -98,8 +98,8 @@ the run time is measured. Each step that must not count, such as an import, move
 JobRun (below)
 --------------
 
-- `encode()` and `archive()` set `JobRun.returned`, and `deciding.py` reads it.
-- `deciding.py` both sets and reads `JobRun.retry` and `JobRun.excuse`.
+- `encode()` and `archive()` set `JobRun.result_is_unstorable`, and `deciding.py` reads it.
+- `deciding.py` both sets and reads `JobRun.retry` and `JobRun.uncounted_retry`.
 - `JobRun.outcome` is set as soon as the outcome is chosen, and is read if the worker's own code fails after that.
 
 Scope (`scope.py`)
@@ -169,11 +169,11 @@ class JobRun:
     call: Call
     # True if the function returned a result that cannot be stored. The job is then not retried, because a retry would
     # repeat its effects.
-    returned: bool = False
+    result_is_unstorable: bool = False
     # The retry that the task has asked for itself, as Celery's `retry()` does. It overrules the task's retry rules.
     retry: outcomes.RetryAs | None = None
     # The retry that a feature, such as an open circuit breaker, has already granted when a workflow's step failed.
-    excuse: UncountedRetry | None = None
+    uncounted_retry: UncountedRetry | None = None
     # The outcome, once it is chosen. It stands even if the worker's own code fails afterwards.
     outcome: Outcome | None = None
 
@@ -248,7 +248,7 @@ class JobRun:
             # Encoding a lazy value or a custom mapping runs the project's code, which may raise anything.
             invalid_result = outcomes.bad_result(error)
 
-        self.returned = True  # The function has done its work, so it must not be retried.
+        self.result_is_unstorable = True  # The function has done its work, so it must not be retried.
         raise invalid_result
 
     def note_work_done(self) -> None:
@@ -278,5 +278,5 @@ class JobRun:
             if has_reached_commit():
                 raise
 
-            self.returned = True
+            self.result_is_unstorable = True
             raise outcomes.refused_result(error) from None

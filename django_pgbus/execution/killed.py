@@ -2,7 +2,7 @@
 End a run on behalf of a worker process that was killed at the job's hard time limit, or after a forced cancellation.
 
 A thread cannot be killed, so a job that ignores its timeout ends its whole process. Normally the process gives its other
-jobs the grace period and then exits by itself (`worker/process.py`). The supervisor kills one that cannot
+jobs the grace period and then exits by itself (`worker/draining.py`). The supervisor kills one that cannot
 (`worker/supervisor/hard_timeouts.py`). In both cases the supervisor then calls `fail_timed_out()`.
 """
 
@@ -41,7 +41,7 @@ def fail_timed_out(
         return None
 
     # The run's state is gone with its process, so build the call and its error from what the database has.
-    call = concluding.reopened(job, worker, ran_for)
+    call = concluding.rebuild_call(job, worker, ran_for)
     cancel_request = operation_sql.DISCARD_REQUESTS.row(ids=[id])
     was_forced = cancel_request is not None and cancel_request.interrupt_requested
     error = timeout_error(ran_for, was_forced=was_forced)
@@ -53,7 +53,7 @@ def fail_timed_out(
 
     failure = describe(error)
     if call.runnable is not None:  # Add the error to the TaskResult that a backoff function and receivers get.
-        send_safely(call.runnable.remember, call, failure.path, failure.traceback)
+        send_safely(call.runnable.record_failure, call, failure.path, failure.traceback)
 
     outcome = deciding.after_worker_killed(
         call, error, traceback, max_attempts=max_attempts, ran_for=ran_for, worker=worker

@@ -21,7 +21,7 @@ from typing import Final
 
 from django_pgbus.exceptions import GiveUp, TaskTimeout
 from django_pgbus.execution.programs import Programs
-from django_pgbus.execution.shortages import Excuses
+from django_pgbus.execution.shortages import UncountedRetries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.run_state import FLAG_TO_WORKER, RunState
 
@@ -58,7 +58,7 @@ class Grace(RunState):
 
 def is_to_blame(delivery: Delivery, error: BaseException) -> bool:
     """Return whether a stop signal explains `error`, so that the job is to be requeued without using an attempt."""
-    if not Excuses.of(delivery).are_allowed:  # This run must not be repeated without counting.
+    if not UncountedRetries.of(delivery).are_allowed:  # This run must not be repeated without counting.
         return False
     if isinstance(error, GiveUp | TaskTimeout):  # These have a known cause.
         return False

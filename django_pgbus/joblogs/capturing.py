@@ -21,7 +21,7 @@ from typing import Any, Final
 from django_pgbus.conf import get_settings
 from django_pgbus.execution import threads
 from django_pgbus.execution.outcomes import Committed, Outcome
-from django_pgbus.execution.runnable import known, without_secrets
+from django_pgbus.execution.runnable import runnable_if_loaded, without_secrets
 from django_pgbus.interrupts import shielded
 from django_pgbus.joblogs import redaction
 from django_pgbus.joblogs.buffer import MAX_HEAD, MAX_TAIL, Buffer, Excerpt, Pending, text_of
@@ -148,7 +148,7 @@ def buffer_of(job: Delivery) -> Buffer:
     """Return the log of a run, which is created on first use."""
     if (log := log_of(job)) is not None:
         return log
-    runnable = known(job)
+    runnable = runnable_if_loaded(job)
     keep = (runnable.policy.keep_log if runnable else None) or get_settings().KEEP_LOG
     return RunLog.of(job, buffer=Buffer(keep)).buffer  # All of the job's threads get the same buffer.
 

@@ -64,7 +64,7 @@ def work(plan: WorkerPlan) -> int:
 
     with contextlib.closing(ShutdownRequests()) as shutdown:
         shutdown.install()
-        while shutdown.level == ShutdownStage.RUN:
+        while shutdown.stage == ShutdownStage.RUN:
             needs_restart = _run_child(shutdown)
             if not needs_restart:
                 break
@@ -119,7 +119,7 @@ def _run_child(shutdown: ShutdownRequests) -> bool:
 
     # The child has exited by itself. After a syntax error, for example, a restart is useless until a file is saved.
     has_failed = exit_code not in {0, RELOAD_CODE}
-    if has_failed and shutdown.level == ShutdownStage.RUN:
+    if has_failed and shutdown.stage == ShutdownStage.RUN:
         sys.stderr.write(f"The worker exited with code {exit_code}. It restarts when you save a Python file.\n")
         while not _wait_for_change(times_at_start, shutdown):
             pass
@@ -153,12 +153,12 @@ def _requeue(worker: uuid.UUID) -> None:
     repairs = DatabaseRepairs()
     try:
         # This process does not know which jobs the child held, so the repair finds them by the worker's id.
-        Repair(ending=ExitReason.STOPPED, worker=worker, held=[]).make(repairs)
+        Repair(ending=ExitReason.STOPPED, worker=worker, held=[]).carry_out(repairs)
     except Error as error:  # No job is lost: the leases will expire.
         if sqlstate(error) not in UNDEFINED_OBJECT:  # Before `migrate`, there are no jobs to requeue.
             signals.loop_failed.send_robust(sender=None, part="reloader", exception=error)
     finally:
-        repairs.rest()
+        repairs.disconnect()
 
 
 # --- the child ------------------------------------------------------------------------------------------------
@@ -181,7 +181,7 @@ def _work_as_child(plan: WorkerPlan, worker: uuid.UUID) -> int:
         shutdown = shutdown_requests()
         with contextlib.suppress(Error):  # The worker's threads report a database error, and keep trying.
             wait_for_migrations(shutdown, seconds=math.inf)
-        if shutdown.level == ShutdownStage.RUN:
+        if shutdown.stage == ShutdownStage.RUN:
             # `MAIN` is the main function of a worker process. The two Nones say that there is no supervisor.
             code = import_string(MAIN)(plan.process, worker, None, None, plan.name)
             if code == THREAD_FAILED:  # Django's autoreloader would keep the process alive without a worker.

@@ -74,7 +74,7 @@ def _supervise(plan: WorkerPlan, preloader: Preloader | None) -> int:
     try:
         # If the worker processes keep failing to start, this shuts the supervisor down and keeps the reason.
         start_failures = StartFailures(lambda: shutdown.ask(ShutdownStage.DRAIN))
-        supervisor = Supervisor(plan, wishes=shutdown, starts=start_failures, preloader=preloader)
+        supervisor = Supervisor(plan, shutdown=shutdown, start_failures=start_failures, preloader=preloader)
         if plan.health is not None:
             health = _open_health(plan.health, supervisor)
 
@@ -92,7 +92,7 @@ def _supervise(plan: WorkerPlan, preloader: Preloader | None) -> int:
         if health is not None:
             health.close()
         shutdown.restore()
-        shutdown.level = ShutdownStage.RUN  # A test may start another worker in this process.
+        shutdown.stage = ShutdownStage.RUN  # A test may start another worker in this process.
 
 
 @contextlib.contextmanager
@@ -151,7 +151,7 @@ def _await_database(shutdown: ShutdownRequests) -> None:
             raise CannotStart(f"The database lacks migrations of django-pgbus: run {migrate_command(database())}.")
 
         # A shutdown request ends the wait early, so the tables may not exist yet.
-        if shutdown.level == ShutdownStage.RUN:
+        if shutdown.stage == ShutdownStage.RUN:
             _check_privileges()
     except OperationalError as error:
         problem = "refuses the connection" if is_login_failure(error) else "cannot be reached"

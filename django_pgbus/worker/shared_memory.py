@@ -26,7 +26,7 @@ from collections.abc import Callable, Sequence
 from multiprocessing import reduction
 from typing import Any, Final, Literal, NamedTuple
 
-from django_pgbus.execution.runnable import known
+from django_pgbus.execution.runnable import runnable_if_loaded
 from django_pgbus.queues.message import Delivery
 
 
@@ -224,7 +224,7 @@ class Vitals:
         if isinstance(held, Delivery):
             job_id = held.id
             claimed_at = held.claimed_at
-            if runnable := known(held):
+            if runnable := runnable_if_loaded(held):
                 max_attempts = runnable.policy.max_attempts or 0
 
         thread = threading.current_thread().native_id or 0

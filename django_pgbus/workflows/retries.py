@@ -41,7 +41,7 @@ def retry_later(run: WorkflowRun, name: str, error: Exception, max_attempts: int
     failures = 1 + (0 if earlier is None else decode(earlier)["failures"])
     is_last = failures >= max_attempts
     if delivery.constraints is not None and load(delivery).policy.retries(error):
-        answers = hooks.excuses(delivery, error, may_retry=True, is_last=is_last)
+        answers = hooks.grant_uncounted_retry(delivery, error, may_retry=True, is_last=is_last)
         if uncounted_retry := next(filter(None, answers), None):
             run.halt(UncountedStepRetry(error, uncounted_retry))
     if is_last or (delay := _delay(run, error, failures)) is None:

@@ -198,7 +198,9 @@ def _failed(run: WorkflowRun, name: str, error: Exception, max_attempts: int | N
     run.has_failed_step = True
     if isinstance(error, WorkflowError) or error is run.delivery.halt:  # A mistake in the code repeats by itself.
         return
-    is_postponed = try_later_in(error) is not None or shortages.excuse(run.delivery, error) is not None
+    is_postponed = (
+        try_later_in(error) is not None or shortages.reason_for_uncounted_retry(run.delivery, error) is not None
+    )
     is_stopped = run.is_stopped or stop_signal.is_to_blame(run.delivery, error)
     if isinstance(error, (*INTERRUPTS, Snooze)) or is_postponed or is_stopped:
         run.stop_at_next_step(error)  # These concern the run, and the step must run again.

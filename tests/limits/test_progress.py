@@ -139,7 +139,7 @@ class SlowQueue:
         self.succeeded = set()
 
     def fail_in_outage(self, job):
-        breaker_hooks.excuses(job, ConnectionError(), may_retry=True)
+        breaker_hooks.grant_uncounted_retry(job, ConnectionError(), may_retry=True)
         fail(job)
 
     def start(self, claimed):

@@ -55,7 +55,7 @@ def _short_waits(monkeypatch):
     calls.clear()
     backing_off._first_shortage_at.cache_clear()
     monkeypatch.setattr(shortages, "RETRY_SECONDS", 0.02)
-    monkeypatch.setattr(shortages, "delay_after", lambda excuses: 0.1)
+    monkeypatch.setattr(shortages, "delay_after", lambda retry_number: 0.1)
     monkeypatch.setattr(backoff, "TRY_LATER_SECONDS", (0.1,))
     monkeypatch.setattr(shortages.Demand, "anyone", 0.0)
     monkeypatch.setattr(shortages.Demand, "worker", 0.0)

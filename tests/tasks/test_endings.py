@@ -239,7 +239,7 @@ def test_a_pick_up_that_fails_for_good_is_reported_like_any_failure(function):
 
 @pytest.mark.parametrize(("expires", "reason", "sent"), [(3600, "snoozed", 1), (60, "expired", 0)])
 def test_a_job_waits_after_a_failed_pick_up_unless_it_would_expire(monkeypatch, expires, reason, sent):
-    monkeypatch.setattr(shortages, "delay_after", lambda excuses: 900.0)
+    monkeypatch.setattr(shortages, "delay_after", lambda retry_number: 900.0)
     plain.using(expires=expires).enqueue()
     delivery = claim_one()
     delivery.not_picked_up = DiskFull()

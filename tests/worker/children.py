@@ -188,7 +188,7 @@ def silent(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports:
     demands.install(supervised=True)
 
     def a_job_in_python(depth: int = 0) -> None:
-        while depth < 40 and demands.level < ShutdownStage.DRAIN:
+        while depth < 40 and demands.stage < ShutdownStage.DRAIN:
             a_job_in_python(depth + 1)
             if depth:
                 return

@@ -16,7 +16,7 @@ def slot(state=None, *, stalled=False, failures=0, heard=0.0, is_replaced=False)
     if state is not None:
         ledger = ReportedState()
         if state:
-            ledger.enter(("state", state))
+            ledger.record(("state", state))
         child = SimpleNamespace(reported=ledger, pid=7, reported_at=NOW - heard)
     return SimpleNamespace(
         name="w",

@@ -58,7 +58,7 @@ class Recorder:
     def hand_back_unreported(self, worker, last_claimed_at):
         pass
 
-    def rest(self):
+    def disconnect(self):
         pass
 
 
@@ -73,7 +73,7 @@ class Running:
         plan = process_plan(**{"queue_groups": queue_groups, "grace": 30.0, **given})
         self.supervisor = Supervisor(
             WorkerPlan(process=plan, name="w", processes=processes),
-            wishes=self.wishes,
+            shutdown=self.wishes,
             repairer=self.recorder,
             renew=self.renewals.append,
             main=f"tests.worker.{main}" if "." in main else f"tests.worker.children.{main}",

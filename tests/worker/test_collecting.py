@@ -119,7 +119,7 @@ def test_the_first_outcome_after_a_quiet_period_is_written_promptly(completer):
 
 
 def test_a_process_that_waits_to_exit_writes_promptly(completer):
-    completer.prompt = True
+    completer.process_exits_soon = True
     completer.put(success())
     assert completer.after(0.004) == [1]
 
@@ -180,7 +180,7 @@ def test_during_a_pause_reports_do_not_wake_the_supervisor_but_are_read_when_it_
         child.reader, child.reported, child.pacing = ReportReader(reader), ReportedState(), ReadPacing(10.0, 0.0)
         child.process, child._stacks, child.sentinel_fired = mock.Mock(), mock.Mock(closed=True), True
         child.pacing.paused_until = 2.0
-        assert (child.watched(1.0), child.watched(2.0)) == ([], [reader.fileno()])
+        assert (child.descriptors_to_watch(1.0), child.descriptors_to_watch(2.0)) == ([], [reader.fileno()])
         Reporter(Reports(writer), HeldDeliveries()).claimed([job(id=7)])
         child.read_reports(set())
     assert [held.id for held in child.reported.held()] == [7]

@@ -63,13 +63,13 @@ def reconnect(request):
             loop.disconnect()
             loop.connect()
         else:
-            repairs.rest()
+            repairs.disconnect()
             repairs._connect()
         return execute("SHOW lock_timeout")[0][0]
 
     yield reconnect
     loop.disconnect()
-    repairs.rest()
+    repairs.disconnect()
     listener.close()
 
 

@@ -31,7 +31,7 @@ class Stuck:
     def put(self, deliveries: list[Any], **how: Any) -> None:
         self.buffer += deliveries
 
-    def take_back(self) -> list[Any]:
+    def remove_buffered(self) -> list[Any]:
         back, self.buffer = self.buffer, []
         return back
 

@@ -26,7 +26,7 @@ def pipe():
 def entered(*messages):
     ledger = ReportedState()
     for message in messages:
-        ledger.enter(message)
+        ledger.record(message)
     return ledger
 
 
@@ -90,7 +90,7 @@ def test_the_child_state_lists_the_held_jobs():
     )
     assert ledger.held() == [HeldJob(1, 5, True, False), HeldJob(3, 1, False, False)]
     assert ledger.running == [1]
-    assert (ledger.done, ledger.phase, len(ledger)) == (1, "running", 2)
+    assert (ledger.jobs_ended, ledger.phase, len(ledger)) == (1, "running", 2)
 
 
 def test_a_start_reported_after_the_end_is_ignored():
@@ -125,8 +125,8 @@ def test_bookkeeping_is_cheap():
     began = time.thread_time()
     for first in range(0, 20_000, 100):
         ids = list(range(first, first + 100))
-        ledger.enter(("claimed", {None: [(id, 1, False, None) for id in ids]}))
-        ledger.enter(("started", ids))
-        ledger.enter(("ended", ids))
+        ledger.record(("claimed", {None: [(id, 1, False, None) for id in ids]}))
+        ledger.record(("started", ids))
+        ledger.record(("ended", ids))
     assert time.thread_time() - began < 0.25  # for a second's worth of jobs; measured 0.02
     assert len(ledger) == 0

@@ -41,8 +41,8 @@ def test_a_server_error_reschedules_the_job_and_the_others_run(code, monkeypatch
 def test_a_server_error_that_lasts_is_reported_and_finally_uses_an_attempt(monkeypatch):
     refused = enqueue(one, "a")
     refuse(monkeypatch, refused, "57014")
-    monkeypatch.setattr(shortages, "delay_after", lambda excuses: 0.0)
-    monkeypatch.setattr(shortages, "MAX_EXCUSES", 2)
+    monkeypatch.setattr(shortages, "delay_after", lambda retry_number: 0.0)
+    monkeypatch.setattr(shortages, "MAX_UNCOUNTED_RETRIES", 2)
 
     def has_used_an_attempt():
         job = operations.find(refused)

@@ -58,9 +58,9 @@ def test_an_incomplete_table_of_running_jobs_is_not_trusted():
 
 def test_a_start_whose_report_was_not_sent_is_known_from_shared_memory():
     ledger = ReportedState()
-    ledger.enter(("claimed", {None: [(1, 1, False, None), (2, 1, False, None), (3, 1, False, None)]}))
-    ledger.enter(("started", [1]))
-    ledger.ran = frozenset({2})
+    ledger.record(("claimed", {None: [(1, 1, False, None), (2, 1, False, None), (3, 1, False, None)]}))
+    ledger.record(("started", [1]))
+    ledger.ids_on_scoreboard = frozenset({2})
     assert ledger.held() == [
         HeldJob(1, 1, started=True, suspect=False, running=False),
         HeldJob(2, 1, started=True, suspect=False, running=True),

@@ -290,7 +290,7 @@ def test_a_failure_of_the_task_itself_uses_an_attempt(body):
 
 
 def test_a_job_is_not_excused_for_ever(monkeypatch):
-    monkeypatch.setattr(shortages, "MAX_EXCUSES", 2)
+    monkeypatch.setattr(shortages, "MAX_UNCOUNTED_RETRIES", 2)
     with a_worker():
         id = int(plain.enqueue(DISK_FULL).id)
         until(lambda: state(id) == "dead" and shortage() is Shortage.DISK_FULL)

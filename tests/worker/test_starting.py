@@ -111,7 +111,7 @@ def test_a_role_without_privileges_is_refused(monkeypatch, wishes):
 
 def ledger(*, started=False, error=None, away=False):
     books = ReportedState()
-    books.enter(("state", {"state": "running" if started else "starting"}))
+    books.record(("state", {"state": "running" if started else "starting"}))
     books.start_error = error and (error, away)
     return books
 

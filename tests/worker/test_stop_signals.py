@@ -25,7 +25,7 @@ def test_sighup_drains_only_a_process_that_it_would_have_killed(before, stage, s
             shutdown.install(supervised=supervised)
             assert signal.getsignal(signal.SIGHUP) != signal.SIG_DFL
             signal.raise_signal(signal.SIGHUP)
-            assert shutdown.settle() == stage
+            assert shutdown.read_requests() == stage
         assert signal.getsignal(signal.SIGHUP) == before
     finally:
         signal.signal(signal.SIGHUP, original)

@@ -50,7 +50,7 @@ def test_the_supervisor_gives_up_if_it_cannot_create_a_process(monkeypatch):
     starts, wishes = StartFailures(lambda: wishes.ask(ShutdownStage.DRAIN)), ShutdownRequests()
     plan = WorkerPlan(process=process_plan(), name="w", processes=2)
     with closing(wishes):
-        Supervisor(plan, wishes=wishes, repairer=Recorder(), starts=starts).run()
+        Supervisor(plan, shutdown=wishes, repairer=Recorder(), start_failures=starts).run()
     assert "the reason" in starts.failure
 
 
@@ -422,7 +422,7 @@ def script(tmp_path, main, argument, before="", then=""):
         plan = process_plan(queue_groups=(QueueGroupSpec(queues=({argument!r},), threads=1),), grace=600.0)
         supervisor = Supervisor(
             WorkerPlan(process=plan, name="w"),
-            wishes=shutdown_requests(), repairer=recorder, main="tests.worker.children.{main}",
+            shutdown=shutdown_requests(), repairer=recorder, main="tests.worker.children.{main}",
         )
         code = supervisor.run()
         print("calls", *[call[0] for call in recorder.calls], flush=True)
@@ -460,7 +460,7 @@ def test_signals_within_two_seconds_count_as_one(monkeypatch):
     for now in (100.0, 100.2, 101.9, 102.0, 103.9, 104.0):
         monkeypatch.setattr("django_pgbus.worker.shutdown.time", mock.Mock(monotonic=lambda now=now: now))
         requests._on_supervisor_signal(signal.SIGTERM, None)
-        levels.append(requests.level)
+        levels.append(requests.stage)
     requests.close()
     assert levels == [1, 1, 1, 2, 2, 3]
 

@@ -57,7 +57,7 @@ def test_a_job_of_either_pool_costs_one_claim(pools, clock, size):  # noqa: F811
     for name in names:
         id = put(name)
         run_for_a_while(w, clock)
-        assert [job.id for job in getattr(w, name).take_back()] == [id]
+        assert [job.id for job in getattr(w, name).remove_buffered()] == [id]
     assert len(w.claims) == len(names)
 
 
@@ -92,7 +92,7 @@ def test_a_late_commit_and_an_expired_lease_are_found_behind_the_other_backlog(p
         assert tasks_in(getattr(w, free)) == []
         slow.commit()
     w.settle()
-    assert [job.task for job in getattr(w, free).take_back()] == [free]
+    assert [job.task for job in getattr(w, free).remove_buffered()] == [free]
     expire_leases(abandoned)
     w.settle()
     w.settle()
@@ -114,7 +114,7 @@ def test_either_pool_claims_an_unknown_task_until_it_is_known(pools):
 def test_the_bytes_of_a_claim_do_not_depend_on_the_number_of_tasks(pools, monkeypatch, tmp_path, count):
     put("child")  # The first claim prepares the statement.
     w = pools(process_tasks=["child", *(f"shop.tasks.task_{n}" for n in range(1, count))])
-    w.child.take_back()
+    w.child.remove_buffered()
     run, trace = Statement._run, tmp_path / "trace"
 
     def traced(statement, params, read):

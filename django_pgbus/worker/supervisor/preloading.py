@@ -75,7 +75,7 @@ class Preloader:
     """The supervisor's handle on its template. Create it before the supervisor starts threads or handles signals."""
 
     def __init__(self) -> None:
-        self._template = TemplateProcess(_run_forked, answer_seconds=ANSWER_SECONDS, orphans=True)
+        self._template = TemplateProcess(_run_forked, answer_seconds=ANSWER_SECONDS, forks_twice=True)
         self._is_abandoned = False
 
         # Several processes cannot share one connection, so a fork could not use those that the project has opened.

@@ -69,8 +69,8 @@ class ReportedState:
         self._claims: dict[int, tuple[int | None, ClaimedJob]] = {}  # the held jobs, as id: (claimed_at, job)
         self._started: set[int] = set()  # the ids of the held jobs whose start was reported
         # The ids of the running jobs, as last read from the scoreboard. None if it is unread or not reliable.
-        self.ran: frozenset[int] | None = None
-        self.done = 0  # how many jobs the process has settled or requeued
+        self.ids_on_scoreboard: frozenset[int] | None = None
+        self.jobs_ended = 0  # how many jobs the process has settled or requeued
         self.last_claimed_at = 0  # the time of the latest claim that was reported
         # The leases on stream entries that the process last reported, by consumer group. Some may have ended since.
         self.ranges: dict[str, list[LeaseId]] = {}
@@ -105,7 +105,7 @@ class ReportedState:
             "start_error": self._on_start_error,
         }
 
-    def enter(self, message: tuple[Any, ...]) -> None:
+    def record(self, message: tuple[Any, ...]) -> None:
         """Update this record with one report from the worker process. Unknown kinds of report are ignored."""
         kind, content = message
         if handler := self._handlers.get(kind):
@@ -125,7 +125,7 @@ class ReportedState:
     @property
     def running(self) -> list[int]:
         """Return the ids of the held jobs that have started, by either source, oldest claim first."""
-        on_scoreboard = self.ran or ()
+        on_scoreboard = self.ids_on_scoreboard or ()
         return [id for id in self._claims if id in self._started or id in on_scoreboard]
 
     def __len__(self) -> int:
@@ -140,7 +140,7 @@ class ReportedState:
     @property
     def has_had_work(self) -> bool:
         """Return whether the process has ever claimed a job or a range of a stream."""
-        return bool(self.done or self._claims or self.ranges)
+        return bool(self.jobs_ended or self._claims or self.ranges)
 
     def held(self) -> list[HeldJob]:
         """
@@ -148,7 +148,7 @@ class ReportedState:
 
         A job that the scoreboard lists as running counts as started, even if the process has not reported its start.
         """
-        on_scoreboard = self.ran  # None if the scoreboard is not reliable
+        on_scoreboard = self.ids_on_scoreboard  # None if the scoreboard is not reliable
         jobs = []
         for claimed_at, (id, delivery, suspect, constraint) in self._claims.values():
             is_running = None if on_scoreboard is None else id in on_scoreboard
@@ -183,7 +183,7 @@ class ReportedState:
 
     def _on_ended(self, ids: list[int]) -> None:
         """Forget the jobs that the process has settled or requeued."""
-        self.done += len(ids)
+        self.jobs_ended += len(ids)
         self._started.difference_update(ids)
         for id in ids:
             self._claims.pop(id, None)

@@ -108,7 +108,7 @@ class ProcessSlot:
 
         # Say every new process recycles at once, without any job. Replacing it here would restart it in a tight loop, so
         # let it exit first. It is then replaced with a backoff.
-        has_had_jobs = supervised.reported.done > 0 or supervised.reported.holds_jobs
+        has_had_jobs = supervised.reported.jobs_ended > 0 or supervised.reported.holds_jobs
         is_new = now <= supervised.began + QUICK_EXIT_SECONDS
         if is_new and not has_had_jobs:
             return
@@ -153,18 +153,18 @@ class Supervisor:
         self,
         plan: WorkerPlan,
         *,
-        wishes: ShutdownRequests | None = None,
+        shutdown: ShutdownRequests | None = None,
         repairer: Repairer | None = None,
         main: str = MAIN,
-        starts: StartFailures | None = None,
+        start_failures: StartFailures | None = None,
         renew: Callable[[Renewal], None] | None = None,
         preloader: Preloader | None = None,
     ) -> None:
         """
         Prepare the supervisor. No process starts before `run()`.
 
-        wishes: the source of stop requests. The caller installs its signal handlers.
-        starts: decides when to give up on processes that cannot start. Without it, they are restarted indefinitely.
+        shutdown: the source of stop requests. The caller installs its signal handlers.
+        start_failures: decides when to give up on processes that cannot start. Without it, the supervisor never does.
         preloader: forks the processes under `--preload`. Without it, they are spawned.
         main: the path of the function that each process runs.
         repairer, renew: for tests, replacements for the database work of `recovery.py` and `lease_renewal.py`.
@@ -176,7 +176,7 @@ class Supervisor:
             ProcessSlot(f"{plan.name}:{number}" if plan.processes > 1 else plan.name)
             for number in range(plan.processes)
         ]
-        self._shutdown = wishes or shutdown_requests()
+        self._shutdown = shutdown or shutdown_requests()
 
         # The two threads that use the database.
         self._repairs = RepairLoop(repairer or DatabaseRepairs(), self._shutdown.poke)
@@ -186,7 +186,7 @@ class Supervisor:
         # How processes are started.
         self._main = main
         self._preloader = preloader
-        self._start_failures = starts
+        self._start_failures = start_failures
         self._subscriptions_are_stored = False  # whether a worker process has already stored the event subscriptions
         self._process_tasks = plan.process.process_tasks  # the tasks that are known to need the process pool
 
@@ -253,7 +253,7 @@ class Supervisor:
 
         # After a third stop signal, wait only briefly. Look at the request and not at `self.stage`, which also becomes
         # KILL when the grace period has run out.
-        if self._shutdown.level == ShutdownStage.KILL:
+        if self._shutdown.stage == ShutdownStage.KILL:
             exit_at -= FINAL_REPAIR_SECONDS - REPAIR_AFTER_KILL_SECONDS
         return now >= exit_at
 
@@ -265,7 +265,7 @@ class Supervisor:
         # The server ends idle transactions. Ping those of the background threads, which may be waiting for slow code.
         idle_transactions.keep_alive()
 
-        requested_stage = self._shutdown.settle()
+        requested_stage = self._shutdown.read_requests()
         if requested_stage > self.stage:
             self._enter_stage(requested_stage, now)
 
@@ -308,7 +308,9 @@ class Supervisor:
     def _wait(self) -> None:
         """Wait for a report, a process exit, a signal or the next deadline, and read the reports that arrived."""
         now = time.monotonic()
-        descriptors = [descriptor for supervised in self._all_supervised() for descriptor in supervised.watched(now)]
+        descriptors = [
+            descriptor for supervised in self._all_supervised() for descriptor in supervised.descriptors_to_watch(now)
+        ]
         ready = wait([self._shutdown.fileno(), *descriptors], self._seconds_to_wait(now))
 
         for supervised in self._all_supervised():
@@ -564,7 +566,7 @@ class Supervisor:
             # A thread failed. The count of jobs proves nothing here, because it includes those that were only requeued.
             was_healthy = lifetime > HEALTHY_THREADS_AFTER_SECONDS
         else:
-            was_healthy = supervised.reported.done > 0 or lifetime > HEALTHY_AFTER_SECONDS
+            was_healthy = supervised.reported.jobs_ended > 0 or lifetime > HEALTHY_AFTER_SECONDS
 
         # Replace a process at once after a deliberate exit, unless it exited right after its start without doing a job.
         # That could repeat in a tight loop, so it counts as a failure.

@@ -121,7 +121,7 @@ class SupervisedProcess:
             their_stacks.close()
             their_echoes.close()
 
-    def watched(self, now: float) -> list[int]:
+    def descriptors_to_watch(self, now: float) -> list[int]:
         """Return the file descriptors of this process that should wake the main loop when they become readable."""
         descriptors = []
         # The sentinel signals the exit. It and the pipes stay readable once the process has closed its end, and would
@@ -153,7 +153,7 @@ class SupervisedProcess:
         state_reports_before = self.reported.state_report_count
         bytes_before = self.reader.bytes_read
         for message in self.reader.read():
-            self.reported.enter(message)
+            self.reported.record(message)
 
         # The heartbeat thread reports the state even if it could not reach the database. Such a report shows that the
         # process is alive, but not that its leases were renewed.
@@ -195,7 +195,7 @@ class SupervisedProcess:
 
     def _read_scoreboard(self) -> None:
         """Update the record with the jobs that are running at this moment, since the reports of starts are delayed."""
-        self.reported.ran = self._scoreboard.running()
+        self.reported.ids_on_scoreboard = self._scoreboard.running()
 
     def probe(self) -> None:
         """
@@ -249,7 +249,7 @@ class SupervisedProcess:
     def read_last_reports_and_close(self) -> None:
         """Complete the record of a process that has exited, then close its pipes and its process handle."""
         for message in self.reader.read_to_the_end():
-            self.reported.enter(message)
+            self.reported.record(message)
         self._read_scoreboard()  # After a crash, it shows which jobs were running.
 
         self.reader.close()
