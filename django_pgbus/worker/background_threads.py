@@ -67,7 +67,8 @@ class BackgroundThreads:
             if loop is loops.inboxes and not has_inboxes:
                 continue
 
-            loop.outage = self._outage
+            loop.outage = self._outage  # The loops share it, so that a database outage is reported once.
+            # The thread runs the loop through `_health_of_loops.run()`, which records an exception that ends it.
             thread = threading.Thread(
                 target=self._health_of_loops.run, args=[loop.run], name=f"pgbus-{loop.part}", daemon=True
             )

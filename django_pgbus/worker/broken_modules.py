@@ -34,6 +34,8 @@ class BrokenModules:
         if not self._unchecked:
             return
 
+        # `_unchecked` has the import errors of the process's start, by module. A module is needed if it belongs to the
+        # same app as one of those, and an earlier release had tasks in it for a queue that this process serves.
         affected_apps = [module.rpartition(".")[0] for module in self._unchecked]  # `shop` for `shop.tasks`
         for module, queues in task_modules.queues_by_module().items():
             is_needed = is_in_apps(module, affected_apps) and any(self._plan.serves(queue) for queue in queues)
@@ -45,6 +47,8 @@ class BrokenModules:
             if error:
                 self._broken_at_start.add(module)
                 self._add(module, describe_import_error(error))
+
+        # The failed imports that have led to no needed module stop counting as broken.
         self._unchecked = {}
 
     def note(self, need: Need | None) -> None:
@@ -54,17 +58,19 @@ class BrokenModules:
         `check()` misses a module that is imported only on first use, and a job whose caller has chosen another queue.
         """
         if need is not None and need.broken_module:
-            self.unrun_jobs += 1
+            self.unrun_jobs += 1  # This makes a `--burst` exit with a failure.
             self._add(need.broken_module, need.import_error)
 
     def note_success(self, task: str) -> None:
         """Learn from a job that has succeeded that its module can be imported again."""
+        # A module that was broken at the start stays so, because only a restart would declare its schedules and rules.
         for module in self.names - self._broken_at_start:
             if task.startswith(f"{module}."):
                 self.names.discard(module)
 
     def troubles(self) -> list[str]:
         """Return the reasons for `/ready`. They omit the errors, because that endpoint is public."""
+        # An import that has failed at the start counts too, until `check()` has shown whether the process needs it.
         return [f"cannot import {module}" for module in sorted({*self._unchecked, *self.names})]
 
     def _add(self, module: str, error: str) -> None:

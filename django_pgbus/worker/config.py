@@ -92,6 +92,7 @@ class QueueGroupSpec:
             return None
 
         rank = next((rank for rank, pattern in enumerate(self.queues) if _matches(pattern, queue)), None)
+        # None means that no pattern matches. The first pattern has no earlier one with which to share its rank.
         if rank is None or rank == 0:
             return rank
 
@@ -133,7 +134,8 @@ class ProcessPlan:
     beat: float  # the time between two heartbeats
     poll: float  # the time between two polls of an idle process
     grace: float  # how long running jobs may take to finish in a shutdown
-    is_grace_given: bool = False  # by `--grace` or SHUTDOWN_GRACE
+    # Whether `--grace` or SHUTDOWN_GRACE was set. If not, a Celery task may outlast the grace period.
+    is_grace_given: bool = False
     burst: bool = False  # exit when no job is left
     reload: bool = False  # restart when the code changes
     pool: str = THREAD  # for the sync jobs whose task does not choose
@@ -144,12 +146,15 @@ class ProcessPlan:
     max_jobs: int | None = None
     max_memory: int | None = None
     max_age: float | None = None
-    child_max_jobs: int | None = None  # for each child, unless `max_jobs` is set
-    child_max_memory: int | None = None  # for each child, unless `max_memory` is set
+    # A child of the process pool is replaced when it reaches one of these two. If `max_jobs` or `max_memory` is set, that
+    # limit also applies to each child, in place of the one here.
+    child_max_jobs: int | None = None
+    child_max_memory: int | None = None
     log_level: int | None = None  # of the `django_pgbus` logger, unless the project has set one
     given_log_level: int | None = None  # `-l`, which is also the level of the loggers that Celery sets up
     streams: tuple[str, ...] = ()  # patterns of STREAM/GROUP
-    # The consumer groups that the supervisor has imported, as (STREAM/GROUP, module).
+    # The consumer groups that the supervisor has imported, as (STREAM/GROUP, module). The process warns of those that it
+    # should run but has not imported.
     known_groups: tuple[tuple[str, str], ...] = ()
     inboxes: tuple[str, ...] = ()  # keys of the INBOXES setting
     declares: bool = True  # whether the process restores the subscriptions that an operator has removed
@@ -198,7 +203,7 @@ class ProcessPlan:
 
     @property
     def of_child(self) -> ProcessPlan:
-        """Return this plan with the limits of a child of the process pool."""
+        """Return this plan with the limits of a child of the process pool. Those of the worker process win if set."""
         return replace(
             self, max_jobs=self.max_jobs or self.child_max_jobs, max_memory=self.max_memory or self.child_max_memory
         )
@@ -324,7 +329,7 @@ def make_plan(
     if concurrency is not None:
         _check_concurrency(concurrency, threads, processes, settings.QUEUES if queues is None else queues)
 
-    # What the worker serves.
+    # What the worker serves. Until it is parsed, `queues` of None stands for the setting QUEUES.
     streams_only = streams is not None and queues is None and not events
     if events:
         queues = ANY_EVENT_QUEUE if queues is None else f"{queues}; {ANY_EVENT_QUEUE}"
@@ -343,12 +348,15 @@ def make_plan(
     # Asking the features imports the project's tasks. The reloader has no children, and its first process must survive a
     # task module that cannot be imported.
     hooks = () if reload or streams_only else features.attributes("planning", "pool_defaults")
+    # The first feature that has an answer wins.
     defaults = next(filter(None, (hook(pool) for hook in hooks)), pool_defaults or PoolDefaults())
     if pool:
         pool = CELERY_POOLS.get(pool, pool)
 
     def queue_groups_of(process_number: int) -> tuple[QueueGroupSpec, ...]:
         """Return the queue groups of one process, with the sizes for groups that have no count of their own."""
+        # `--threads` is the size of both pools in each process. Without it, the processes divide a total among them:
+        # `-c`, or else a feature's. A total of children does not apply to threads, which then use THREADS.
         share = _share_of_process(concurrency or defaults.threads or defaults.children, process_number, processes)
         if threads is not None:
             group_threads = group_children = threads
@@ -369,6 +377,8 @@ def make_plan(
         raise ValueError(f"A worker needs at least one process, got {processes}.")
     shares = () if streams_only else tuple(map(queue_groups_of, range(processes)))
 
+    # A feature's tasks that run in children, such as Celery's, matter only to a worker that serves a task queue. It then
+    # starts its children in advance, and may preload the project.
     patterns = [pattern for groups in shares for group in groups for pattern in group.queues]
     serves_task_queues = any(not pattern.startswith(EVENT_QUEUE) for pattern in patterns)
     forks_tasks = serves_task_queues and bool(defaults.tasks)
@@ -415,7 +425,7 @@ def _share_of_process(total: int | None, process_number: int, processes: int) ->
     """Return one process's share of `total` threads or children. Without a total, the processes share the CPUs."""
     if not total:
         return math.ceil(usable_cpus() / processes)
-    # Deal them out in turn: of 5, the first of two processes gets the numbers 0, 2 and 4.
+    # Deal them out in turn: of 5, the first of two processes gets the numbers 0, 2 and 4. Each process needs at least one.
     return max(1, len(range(process_number, total, processes)))
 
 
@@ -549,6 +559,7 @@ def _pattern(name: str) -> str:
 
 
 def _threads(number: str, part: str) -> int:
+    """Parse the count after a queue group's colon, or raise ValueError. `part` is the whole group, for the message."""
     digits = number.strip()
     if not (digits.isascii() and digits.isdigit()):
         raise ValueError(f"Invalid queue group {part.strip()!r}: expected a thread count after ':', got {digits!r}.")

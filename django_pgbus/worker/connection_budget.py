@@ -31,6 +31,7 @@ class ConnectionBudget:
 
         # A routed group turns its entries into jobs, and so needs no thread of its own.
         routed_names = [consumer.name for consumer in consumers.values() if consumer.route_to is not None]
+        # Look for each name between its separators, because the list cannot be split at its commas.
         routed_groups = sum(f", {name}, " in f", {self.streams}, " for name in routed_names)
         return all_groups - routed_groups
 

@@ -47,6 +47,7 @@ class Declarer:
         self._broken_modules = broken_modules
         self._first_heartbeat = first_heartbeat
         self._wake_heartbeat = wake_heartbeat
+        # False in a process that replaces one which has already stored the subscriptions.
         self._restores_removed_subscriptions = plan.declares
         self.must_check_queue_names = False  # The main thread sets this in one process of each `runworker`.
 
@@ -54,12 +55,15 @@ class Declarer:
         """Store this code's release and its event subscriptions, and return how many subscriptions there are."""
         own.store_for_worker(all_kinds())
 
-        # A release is in force once a worker's row names it, and the first heartbeat inserts that row. If the heartbeat
-        # is late, the update finds no row. The heartbeat then names the release itself, and a sweep catches up.
+        # The subscriptions are derived from the releases in force, and this release is in force once a worker's row names
+        # it. The first heartbeat inserts that row. If it is late, the update finds no row. A later heartbeat then names
+        # the release, and the sweep that reconciles the subscriptions adds those of this release.
         self._first_heartbeat.wait(FIRST_BEAT_SECONDS)
-        sql.NAME_RELEASE.count(worker=self._worker, release=own.fingerprint())
+        sql.NAME_RELEASE.count(worker=self._worker, release=own.fingerprint())  # `count()` runs the UPDATE.
 
-        # The stored releases show whether the failed imports matter to this process. A heartbeat reports the result.
+        # Say an app's `tasks` module could not be imported at this process's start, which keeps the process from being
+        # ready. Earlier releases have stored the queues of that module's tasks. If this process serves none of them, it
+        # can be ready after all. The heartbeat tells the supervisor.
         self._broken_modules.check()
         self._wake_heartbeat()
 

@@ -72,6 +72,9 @@ def describe(*, from_command_line: bool) -> Project:
     script, module = _entry_point() if can_rerun_entry_point else (None, None)
 
     configured, overridden = _settings_set_in_code()
+
+    # A test may also have changed the server and its credentials (`ADDRESS`). Outside tests, each process reads those
+    # from the settings, because the credentials may have been rotated.
     database_keys = ("NAME", *ADDRESS) if for_test else ("NAME",)
     return Project(
         script=script,
@@ -79,8 +82,10 @@ def describe(*, from_command_line: bool) -> Project:
         databases={
             alias: {key: connections[alias].settings_dict[key] for key in database_keys} for alias in connections
         },
+        # Under a test, the worker must not connect to an alias that has no test database, and so has real data.
         forbidden=tuple(under_test.real_aliases()) if for_test else (),
         configured={} if script or module else _pickled(configured),  # The entry point configures them again.
+        # Like the test itself, its jobs keep their emails in memory, unless the test has overridden that.
         overridden=_pickled({**_test_mail(), **overridden}) if for_test else {},
     )
 
@@ -140,6 +145,7 @@ def set_up(project: Project | None) -> None:
     if not settings.configured:
         _load_settings(project)
 
+    # Under a test, repeat its `override_settings()`. The signal makes Django and pgbus drop what they have cached.
     for name, pickled in project.overridden.items():
         value = pickle.loads(pickled)  # noqa: S301  (from our own supervisor)
         setattr(settings, name, value)
@@ -147,7 +153,7 @@ def set_up(project: Project | None) -> None:
 
     for alias, values in project.databases.items():
         _use_supervisors_database(alias, values)
-    under_test.forbid(project.forbidden)
+    under_test.forbid(project.forbidden)  # Under a test, connecting to an alias without a test database raises.
 
     if not apps.ready:  # A rerun of `manage.py` has set Django up already.
         django.setup()

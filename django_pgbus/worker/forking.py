@@ -117,6 +117,7 @@ def prepare() -> Inherited:
     return Inherited(
         sockets=open_sockets(),
         threads=thread_names(without=threads_serving_forks),
+        # The fork has its own copy of a local queue, and so must start its own thread to read it.
         listeners=[listener for listener in running_listeners if isinstance(listener.queue, LOCAL_QUEUES)],
         handlers=[handler for handler in handlers if _has_stream_socket(handler)],
     )
@@ -126,7 +127,7 @@ def fork() -> int:
     """Do as `os.fork()`, without Python's warning about other threads. `Inherited.lost_threads()` is more exact."""
     with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
         pid = os.fork()
-    if pid == 0:
+    if pid == 0:  # This is the fork.
         renew_datadog_exporter()
     return pid
 
@@ -206,10 +207,10 @@ def open_sockets() -> list[OpenSocket]:
 def disconnect(sockets: Iterable[OpenSocket]) -> None:
     """In a fork, make these connections look as if their servers had closed them. The parent's stay open."""
     for descriptor, identity, _ in sockets:
-        if not _refers_to(
-            descriptor, identity
-        ):  # The client's own fork hook has closed it, and may have connected again.
+        # Skip a socket that its client's own fork hook has closed. The number may belong to a new connection by now.
+        if not _refers_to(descriptor, identity):
             continue
+
         # The client still has the descriptor's number, so do not free it. Put a socket without a peer in its place.
         replacement, peer = socket.socketpair()
         with replacement, peer:

@@ -48,6 +48,7 @@ def announce_code() -> None:
 
 def report_unused_queues(plan: ProcessPlan) -> None:
     """Send `queue_unused` for each name or prefix in `--queues` that neither the code nor the database knows."""
+    # With no queue to match, every pattern is unmatched, except `*` and `@*`, which are never reported.
     has_only_wildcards = not plan.unmatched_queues(())
     if has_only_wildcards:
         return
@@ -57,6 +58,7 @@ def report_unused_queues(plan: ProcessPlan) -> None:
     if not plan.unmatched_queues(used):
         return
     try:
+        # Add the queues that the database has seen, and those that a stored schedule or subscription will fill.
         used.update(stats.names(MAX_ROWS))
         used.update(row.queue for row in sql.AWAITED_QUEUES.rows(max_rows=MAX_ROWS))
     except DatabaseError:  # The warning could be wrong, and the worker's threads report an outage themselves.
@@ -102,5 +104,6 @@ def _queues_in_code() -> set[str]:
 def _nearest(pattern: str, queues: Collection[str]) -> str | None:
     """Return the queue whose name is most like `pattern`, to suggest it in case of a typing error."""
     by_folded_name = {queue.casefold(): queue for queue in sorted(queues)}
+    # With a cutoff of 0, even a distant name is suggested, so there is no match only if there is no queue.
     matches = get_close_matches(pattern.removesuffix(ANY_QUEUE).casefold(), by_folded_name, n=1, cutoff=0)
     return by_folded_name[matches[0]] if matches else None

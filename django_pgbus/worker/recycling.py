@@ -68,6 +68,7 @@ def reason_to_recycle(plan: ProcessPlan, *, jobs: int, memory: int, age: float, 
 
 def resident_memory() -> int:
     """Return this process's resident memory in bytes. Without /proc, return its peak memory instead."""
+    # The result is 0 without /proc.
     if memory := resident_memory_of("self"):
         return memory
 

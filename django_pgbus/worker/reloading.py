@@ -106,11 +106,13 @@ def _run_child(shutdown: ShutdownRequests) -> bool:
     """Run one child, and return whether to start another. If the child fails, wait for a change first."""
     times_at_start = source_files()  # Read them first, to notice a change while the child starts.
     worker_id = uuid.uuid4()
+    # The first variable makes Django's autoreloader watch files in the child, instead of starting a child of its own.
     environment = {**os.environ, autoreload.DJANGO_AUTORELOAD_ENV: "true", WORKER_VARIABLE: str(worker_id)}
     child = subprocess.Popen(autoreload.get_child_arguments(), env=environment, close_fds=False)
 
     try:
         while (exit_code := child.poll()) is None:
+            # If the reason is a stop request, the caller sees that and starts no other child.
             if _wait_for_change(times_at_start, shutdown):
                 return True
     finally:
@@ -205,7 +207,7 @@ def _work_as_child(plan: WorkerPlan, worker: uuid.UUID) -> int:
     console.discard_hung_up_output()
 
     # Stop the worker before the interpreter shuts down, because no thread can be started after that.
-    for thread in worker_threads:
+    for thread in worker_threads:  # There is one, or none if Django has not started it yet.
         shutdown_requests().ask(ShutdownStage.DRAIN)
         thread.join(DRAIN_SECONDS)
         if thread.is_alive():

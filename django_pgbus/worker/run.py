@@ -40,6 +40,7 @@ def work(plan: WorkerPlan) -> int:
     The process's signal handlers are replaced until this returns. Raise `CannotStart` if the worker fails to start.
     """
     try:
+        # Check that the private names of other libraries on which a worker relies still exist.
         internals.require(*internals.REQUIRED_BY_WORKER)
         project = _prepare_project(plan)
     except ImproperlyConfigured as error:
@@ -50,6 +51,8 @@ def work(plan: WorkerPlan) -> int:
 
     console.announce_start(plan)
     plan = dataclasses.replace(plan, process=dataclasses.replace(plan.process, project=project))
+    # With `--preload`, the worker processes are forked from the imported project. If not, `preloader` is None. The
+    # tickets let only one of the processes take each step that the whole `runworker` needs once.
     with preloaded(plan) as preloader, stages.once_per_worker(plan) as plan_with_tickets:
         return _supervise(plan_with_tickets, preloader)
 

@@ -274,7 +274,7 @@ class Vitals:
         return float(self._times[_GRACE_EXTENDED])
 
     def overdue(self, now: float) -> set[HardLimit]:
-        """Return the jobs and stream handlers that are still running at the deadline for ending their process."""
+        """Return the jobs and stream handlers that are still running at their hard limit. This is not about leases."""
         records = _LIMIT.iter_unpack(bytes(self._limits.view))
         # A record's first field is `due_at`. It is 0 in a free record, and most of them are free.
         return {HardLimit(*fields) for fields in records if 0.0 < fields[0] <= now}
@@ -285,7 +285,8 @@ class Vitals:
 
         The renewal took effect at some time between `sent` and `committed`. Each use takes the cautious one of the two.
         """
-        # A series of renewals must have no gap in which another worker could have claimed the jobs.
+        # A series of renewals must have no gap in which another worker could have claimed the jobs. If the previous
+        # renewal may have expired before this one took effect, a new series begins.
         may_have_expired = committed > self._times[_LAST_RENEWAL] + lease
         if may_have_expired:
             self._times[_FIRST_RENEWAL] = committed

@@ -58,9 +58,10 @@ def load_project(name: str, plan: ProcessPlan | None = None) -> None:
     handlers.autodiscover()
 
     # This imports the apps' `tasks` modules too. If one fails, the process goes on with an incomplete list of schedules.
+    # `failed_modules` then keeps the maintenance from marking that app's schedules as removed.
     Current.import_errors = schedules.autodiscover()
     schedules.registry.failed_modules = list(Current.import_errors)
-    schedules.registry.in_use_by_worker = True
+    schedules.registry.in_use_by_worker = True  # A schedule that is declared after this is reported as undiscovered.
 
     enter("starting", name)
     # This comes last, because a feature may import more of the project while it enters "starting".
@@ -163,7 +164,7 @@ def once_per_worker(plan: WorkerPlan) -> Iterator[WorkerPlan]:
         names = (*ONCE.values(), tickets.CONNECTION_WARNINGS, tickets.THREAD_WARNINGS)
         issued = {name: stack.enter_context(tickets.issue()) for name in names}
 
-        # With several worker processes, only the supervisor knows when the last one has stopped.
+        # With several worker processes, only the supervisor knows when the last one has stopped, so it keeps that ticket.
         shared = dict(issued)
         if plan.processes != 1:
             del shared[STOPPED]
@@ -171,6 +172,7 @@ def once_per_worker(plan: WorkerPlan) -> Iterator[WorkerPlan]:
         known_groups = tuple(_imported_groups().items())
         yield replace(plan, process=replace(plan.process, tickets=shared, known_groups=known_groups))
 
+        # The worker processes have exited. A ticket that is still unused means that none of them has entered its stage.
         unentered_stages = [stage for stage in ONCE.values() if tickets.use(issued[stage])]
 
     if READY in unentered_stages:  # No process has ever got as far as "running", so there is no stop to announce.

@@ -114,7 +114,7 @@ class ProcessStatus:
         """Return what both the worker's row and the supervisor are told."""
         return {
             "running": sum(group.running for group in self._groups),
-            "superseded": self._completer.superseded,
+            "superseded": self._completer.superseded,  # how many runs have lost their lease since the start
             "state": self.state,
             "listening": self._listener.is_receiving,
         }
@@ -137,7 +137,8 @@ class ProcessStatus:
         if self._completer.delayed.is_lasting or self._throttle.has_delayed_writes:
             return Shortage.DELAYED_WRITES
 
-        # A job was recently put off because its task's rules, such as a new limit, could not be applied to it.
+        # A job was recently put off because its task's rules, such as a new limit, could not be added to it ("bound") or
+        # acquired. `unbound_until` is the time until which the status shows that.
         if time.monotonic() < self._completer.unbound_until:
             return Shortage.NEW_RULES
         return None

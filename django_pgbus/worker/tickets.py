@@ -34,7 +34,7 @@ def use(ticket: Connection) -> bool:
 
 
 def take(plan: ProcessPlan | None, name: str) -> bool:
-    """Return whether this process is the first to ask for the ticket `name`."""
+    """Return whether this process is the first to ask for the ticket `name`. Asking uses the ticket up."""
     if plan is None or plan.tickets is None:  # There is no supervisor, and so no other process.
         return True
     if name not in plan.tickets:  # The supervisor has kept this ticket for itself.
