@@ -80,6 +80,7 @@ def exit_reason(
     # After a hard timeout, either the process exits by itself or the supervisor kills it.
     if code in {HARD_TIMEOUT, -signal.SIGKILL} and timed_out:
         return ExitReason.TIMED_OUT
+    # A job could exit with this code too, so it counts only if the process has announced it.
     if code == leaving == THREAD_FAILED:
         return ExitReason.FAILED
 
@@ -144,8 +145,9 @@ class StartFailures:
 
     def ended(self, name: str, reported: ReportedState, code: int, others: list[ReportedState]) -> None:
         """Record that a process exited without being asked to. `others` are the states of the processes still running."""
+        # One process that has got through its start-up shows that the project can be loaded.
         self._any_has_started |= any(map(_has_started, [reported, *others]))
-        if _has_started(reported):
+        if _has_started(reported):  # Whatever has ended this process, it was not a failed start.
             del self._failures_in_a_row[name]  # A `Counter` ignores a missing key.
             return
 

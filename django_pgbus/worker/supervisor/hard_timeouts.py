@@ -3,6 +3,7 @@ Enforce hard timeouts from the supervisor when a worker process cannot, because 
 
 A worker process writes a `HardLimit` to shared memory for each run that has a timeout. It names the run's thread and
 the time (`due_at`) at which the process must be ended if the run is still going. After that time the run is *overdue*.
+In this module, that word never refers to a lease.
 
 A run may be overdue only because another run holds the GIL. Killing the process would then restart a healthy job, so
 the supervisor waits. A thread that is waiting for the GIL can be recognised in /proc: it wakes up every 5 ms and uses
@@ -84,7 +85,7 @@ class HardTimeoutMonitor:
             # Leave the kill to an early next check, so that the log can show where the run was stuck.
             self._run_to_kill = stuck_run
             self._next_check_at = now + STACK_DUMP_SECONDS
-            self._supervised.stacks.clear()
+            self._supervised.stacks.clear()  # Drop any earlier dump. The main loop reads the new one into this buffer.
             self._supervised.force_stack_dump()
         return self._next_check_at
 
@@ -107,7 +108,9 @@ class HardTimeoutMonitor:
             if run in earlier_readings
         }
 
-        # A run can be held up by a healthy one only if there is one: a job that is not overdue, or a stream handler.
+        # A run can be held up by a healthy one only if there is one: a running job that is not overdue, or a stream
+        # handler. `held()` lists the claimed jobs, and `ranges` has an entry for each consumer group that the process has
+        # worked for.
         healthy_job_ids = {job.id for job in supervised.held() if job.running} - {run.id for run in overdue}
         has_other_work = bool(healthy_job_ids or supervised.reported.ranges)
 
@@ -132,7 +135,7 @@ class HardTimeoutMonitor:
             id=stuck_run.id,
             max_attempts=stuck_run.max_attempts or None,  # Shared memory has 0 for an unknown limit.
             ran_for=now - stuck_run.began,
-            claimed_at=stuck_run.claimed_at,
+            claimed_at=stuck_run.claimed_at,  # This tells the delivery from others of the same job.
         )
         supervised.kill_for_timeout()
 

@@ -118,7 +118,7 @@ class Preloader:
                 return None
 
             _send(channel, (target, name, os.getpid()))  # `_run_forked()` receives this.
-            unless_started.pop_all()
+            unless_started.pop_all()  # The start has succeeded, so keep the channel open.
         return Adopted(pid, channel)
 
     def close(self) -> None:
@@ -137,7 +137,7 @@ class Preloader:
         # process's exit code before that.
         while intermediate.exitcode is None:
             if self._template.is_lost or time.monotonic() > deadline:
-                raise TimeoutError
+                raise TimeoutError  # `start()` then abandons preloading.
             time.sleep(POLL_SECONDS)
 
         if not channel.poll(max(0.0, deadline - time.monotonic())):
@@ -158,7 +158,7 @@ def preloaded(plan: WorkerPlan) -> Iterator[Preloader | None]:
         preloader = None
         if plan.preload and not under_test.is_test_run():  # A fork would inherit the test's mocks.
             try:
-                stack.enter_context(process_group.adopting_orphans())
+                stack.enter_context(process_group.adopting_orphans())  # Each worker process begins as an orphan.
                 # Import the worker's code and the project before the template is forked, so that all processes share them.
                 import_module("django_pgbus.worker.process")
                 stages.preload_project(plan.name, plan.process)
@@ -174,6 +174,7 @@ def _report_abandoned(reason: str) -> None:
 
 def _run_forked(channel: Connection) -> None:
     """The entry point of a forked worker process: introduce it to the supervisor, then receive the target and call it."""
+    # The supervisor notices this process's exit when the channel closes, so the programs of jobs must not keep it open.
     os.set_inheritable(channel.fileno(), False)
     try:
         channel.send((os.getpid(), forking.thread_names()))

@@ -28,14 +28,15 @@ class HeldJob(NamedTuple):
     """A job that the worker process has claimed and not yet finished or requeued."""
 
     id: int
-    delivery: int
+    delivery: int  # the delivery's number, which rises with each claim of the job
     started: bool  # the run has begun, and may have ended since
     suspect: bool  # the job was running during an earlier crash
     # Whether the scoreboard lists the job as running. None if the scoreboard is not reliable.
     running: bool | None = None
     claimed_at: int | None = None  # tells this claim from earlier claims of the same job; see `Token`
     # What may have to be renewed along with the job's lease: "slot" for a concurrency slot, or "event" for an
-    # idempotent handler's claim on its event. It is "mark" if the claim has also written a start mark.
+    # idempotent handler's claim on its event. It is "mark" if the claim has also written a start mark, which records in
+    # advance that a Celery task has started.
     constraint: str | None = None
 
     @property
@@ -114,6 +115,7 @@ class ReportedState:
     @property
     def phase(self) -> str:
         """Return the phase that the process last reported: starting, running, draining or stopping."""
+        # A process that has not reported its state yet is still starting.
         phase = str(self.state.get("state", "running")) if self.state_report_count else "starting"
 
         # A process announces at once that it is recycling or has failed, but its phase arrives only with a heartbeat.
@@ -168,7 +170,9 @@ class ReportedState:
     # --- Record one kind of report each. `_` is the content of a report that has nothing to add to its kind. ---
 
     def _on_claimed(self, report: ClaimReport) -> None:
+        """Record the jobs of new claims. The report groups them by the time of their claim."""
         for claimed_at, jobs in report.items():
+            # After an exit, this time tells which of the jobs in the database were claimed too late to be reported.
             self.last_claimed_at = max(self.last_claimed_at, claimed_at or 0)
             for job in jobs:
                 id = job[0]  # A `ClaimedJob` is (id, delivery, suspect, constraint).

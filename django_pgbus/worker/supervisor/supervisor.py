@@ -121,7 +121,7 @@ class ProcessSlot:
 
         self.forget_process()
         self.failures = 0
-        self.start_at = now
+        self.start_at = now  # Recycling is no failure, so the replacement starts at once.
 
     def forget_process(self) -> None:
         """Drop the current process and its monitors, so that the next process can be started."""
@@ -179,7 +179,7 @@ class Supervisor:
         self._shutdown = shutdown or shutdown_requests()
 
         # The two threads that use the database.
-        self._repairs = RepairLoop(repairer or DatabaseRepairs(), self._shutdown.poke)
+        self._repairs = RepairLoop(repairer or DatabaseRepairs(), self._shutdown.poke)  # `poke` wakes the main loop.
         self._renewer = LeaseRenewer(plan.process)
         self._renew = renew or self._renewer.submit
 
@@ -239,6 +239,7 @@ class Supervisor:
         """Return whether the supervisor may exit: no process runs or will be started, and the repairs are over."""
         if self._all_supervised():
             return False
+        # `start_at` is None if a process slot is not to be refilled, as at the end of a burst.
         has_planned_start = any(process_slot.start_at is not None for process_slot in self.process_slots)
         if self.stage == ShutdownStage.RUN and has_planned_start:
             return False
@@ -278,10 +279,11 @@ class Supervisor:
         # jobs leave behind. They would remain as zombies unless it collected their exit codes.
         if self._inherits_orphans:
             reap_orphans({supervised.pid for supervised in self._all_supervised()})
+        # With `--preload`, notice that the template has ended, after which new processes are spawned instead of forked.
         if self._preloader is not None:
             self._preloader.check()
 
-        self._kill_overdue(now)
+        self._kill_overdue(now)  # These are the processes that have not exited in time during a shutdown.
         self._start_due_processes(now)
         self._run_monitors(now)
 
@@ -371,10 +373,11 @@ class Supervisor:
 
         process_slot.supervised = supervised
         process_slot.watchdog = Watchdog(supervised, self.plan.process.lease)
-        process_slot.repair = None  # The repair thread finishes it, but no start waits for it any longer.
+        process_slot.repair = None  # The last process's repair may go on, but no start waits for it any longer.
+        # They report a stall, renew the leases while a C call holds the GIL, and kill the process at a job's hard limit.
         process_slot.monitors = (
             process_slot.watchdog,
-            Prober(supervised, self.plan.process.beat, self._renew),
+            Prober(supervised, self.plan.process.beat, self._renew),  # `beat` is the heartbeat interval.
             HardTimeoutMonitor(supervised),
         )
         signals.process_started.send_robust(type(self), name=name, worker=supervised.id, pid=supervised.pid)
@@ -385,7 +388,7 @@ class Supervisor:
             self._start_failures.not_created(process_slot.name, error, self._all_reported())
             has_given_up = bool(self._start_failures.failure)
             if has_given_up:  # It has requested a shutdown, and `runworker` will exit with the error.
-                process_slot.start_at = None
+                process_slot.start_at = None  # Plan no further start.
                 return
 
         delay = process_slot.count_failure(is_first_in_a_row=False)
@@ -402,16 +405,16 @@ class Supervisor:
         # then starts with a pool.
         plan = dataclasses.replace(plan, process_tasks=self._process_tasks)
 
-        # Say an operator has unbound an event handler. That lasts until the next `runworker`, so a replacement process
-        # must not restore the subscription.
+        # A process with `declares` stores the event handlers' subscriptions. Say an operator has since removed one. That
+        # lasts until the next `runworker`, so a replacement process must not restore it.
         if self._subscriptions_are_stored:
             plan = dataclasses.replace(plan, declares=False)
         return plan
 
     def _remember_for_later_processes(self, reported: ReportedState) -> None:
         """Keep the parts of a process's reports that change the configuration of all later processes."""
-        self._subscriptions_are_stored |= reported.declared
-        self._process_tasks |= reported.process_tasks
+        self._subscriptions_are_stored |= reported.declared  # The process has stored the event subscriptions.
+        self._process_tasks |= reported.process_tasks  # the tasks for which it lacked a process pool
 
     # --- Shut down ----------------------------------------------------------------------------------------------
 
@@ -493,7 +496,7 @@ class Supervisor:
             )
             self._repairs.submit(process_slot.repair)
 
-        if self.plan.process.burst:
+        if self.plan.process.burst:  # A burst exits with 1 if anything has failed in any of its processes.
             self._burst_has_failures |= _had_failures(reported, exit_code, reason)
 
         if supervised is process_slot.supervised:
@@ -516,7 +519,7 @@ class Supervisor:
     def _forget_drained(self, process_slot: ProcessSlot, supervised: SupervisedProcess, now: float) -> None:
         """Drop a recycled process that has exited from the draining processes of its process slot."""
         process_slot.draining = tuple(old for old in process_slot.draining if old.supervised is not supervised)
-        process_slot.drained_at = now
+        process_slot.drained_at = now  # A burst does not end with a process that began before this time.
 
         # Say this is a --burst run, and the replacement has found the queues empty and exited, so no start is planned.
         # The process that drained may have left more work since, so start another one.

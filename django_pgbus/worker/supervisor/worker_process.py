@@ -164,6 +164,7 @@ class SupervisedProcess:
                 self.heartbeat_at = self.reported_at
 
         new_bytes = self.reader.bytes_read - bytes_before
+        # Begin a pause in which further reports do not wake the main loop, to save CPU time.
         self.pacing.on_read(new_bytes, time.monotonic(), has_jobs=self.reported.has_had_work)
 
     def ask(self, stage: ShutdownStage) -> None:
@@ -202,7 +203,7 @@ class SupervisedProcess:
         Send `PROBE_SIGNAL` to find out whether the process is busy or frozen.
 
         Unless the process is frozen, its C signal handler writes a byte to a pipe (the echo). If it can get the GIL,
-        its Python handler responds too (the answer).
+        its Python handler responds too (the answer). A process that echoes but does not answer is *busy* in a C call.
         """
         self.has_echoed()  # Empty the pipe, so that the echo of an earlier signal is not taken for this one.
         self._signal(PROBE_SIGNAL)
@@ -340,7 +341,7 @@ def run(
 
     with reporting_errors(report_pipe):
         set_up(plan.project)  # This sets up Django, and so runs the project's code.
-        inheritance.adopt_start_method(start_method)
+        inheritance.adopt_start_method(start_method)  # Jobs use the project's choice for `multiprocessing`.
         # This saves the current signal handlers for the forks of jobs, so it must precede the worker's own handlers.
         inheritance.reset_signals_in_forks((*STOP_SIGNALS, PROBE_SIGNAL), DUMP_STACKS_SIGNAL)
 
@@ -350,7 +351,7 @@ def run(
         leases.series = vitals.renewals
         leases.report_ranges = lambda group, held: report_pipe.send(("ranges", {group: held}))
 
-        use_database(plan.database)
+        use_database(plan.database)  # the alias of the database that has the queues
         if plan.log_level is not None:
             log_to_stderr(plan.log_level)
         exit_code = import_string(main)(plan, worker, supervisor, report_pipe, name)
@@ -358,7 +359,7 @@ def run(
     # Tell the supervisor and the guard that this exit is not a crash.
     report_pipe.send(("leaving", exit_code))
     process_group.announce_orderly_exit()
-    leave(exit_code)
+    leave(exit_code)  # This exits, by force if the normal shutdown hangs.
 
 
 def _answer_probes(vitals: Vitals, echoes: Connection) -> None:
