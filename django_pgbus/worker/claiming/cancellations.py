@@ -53,13 +53,15 @@ class Cancellations:
         self.notified = False
         self._next_poll_at = now + POLL_SECONDS
 
-        # A job's `token` identifies one claim of it: (id, delivery number, claim time).
+        # `job.token` is the delivery's identity: (job id, delivery number, claim time). `held_since` is when it was
+        # claimed.
         jobs_by_claim = {
             job.token: job for job in self._held.all() if job.held_since < claimed_before and _may_need_stopping(job)
         }
         if not jobs_by_claim:
             return
 
+        # The SQL says "discard" for "cancel", and `request.delivery` is the delivery number.
         for request in operation_sql.DISCARD_REQUESTS.rows(ids=[job.id for job in jobs_by_claim.values()]):
             job = jobs_by_claim.get((request.id, request.delivery, request.claimed_at))
             if job is None:
@@ -68,7 +70,7 @@ class Cancellations:
                 job.discard = True
                 self._on_cancelled(job)
             if request.interrupt_requested:  # The request is forced.
-                job.interrupt = True
+                job.interrupt = True  # This flag records a forced cancellation, and ends the polls for the job.
                 self._on_forced(job)
 
 

@@ -70,9 +70,8 @@ class DueTimes:
 
     def take_due(self) -> dict[str, float]:
         """Remove and return {queue: due time} for the queues that have a due job. The caller must see to its move."""
-        if (
-            time.monotonic() >= self.read_at
-        ):  # Jobs were moved a moment ago, and their queues' next due times are unknown.
+        # `read_at` is infinity unless jobs were moved a moment ago, which leaves their queues' next due times unknown.
+        if time.monotonic() >= self.read_at:
             self._read_from_database()
 
         now = time.monotonic()

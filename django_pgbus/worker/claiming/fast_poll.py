@@ -9,6 +9,8 @@ There are two exceptions after a calm notification. If the claim fills the worke
 notification as busy. If the claim misses the job, the worker claims once more later (a *recheck*), because the row may only
 have been locked.
 
+A *queue group* is busy in another sense: it is running a job. That only lengthens the pauses between the claims.
+
 Only the consumer's thread uses these classes. A *round* is one pass of its loop, and all times are monotonic.
 """
 
@@ -122,16 +124,16 @@ class FastPoll:
         return self._last_claim_started_at < self._window_ends_at
 
     def start_round(self, groups: Sequence[QueueGroup]) -> None:
-        """Before each round's claim, measure how long the queue groups have been busy. The pauses grow with that time."""
+        """Before each round's claim, measure how long all queue groups have been running jobs. The pauses grow with that."""
         self._round_found_jobs = False
         now = time.monotonic()
-        all_groups_are_busy = all(map(_is_running_jobs, groups))
+        all_groups_run_jobs = all(map(_is_running_jobs, groups))
 
         # Count as idle once the most recently claimed jobs have ended, even if an older job is still running. Otherwise one
         # long job would lengthen the pauses for the short jobs that run beside it.
         last_claimed_have_ended = all(job.ended for job in self._last_claimed_jobs)
-        if last_claimed_have_ended or not all_groups_are_busy:
-            self._idle_at = now
+        if last_claimed_have_ended or not all_groups_run_jobs:
+            self._idle_at = now  # The running time counts from here.
             self._last_claimed_jobs = []
         self._busy_seconds = now - self._idle_at
 
@@ -160,12 +162,18 @@ class FastPoll:
         """
         Return the seconds to wait before the next claim in the fast-poll window.
 
-        `processes_ahead` is the number of idle processes that act on a notification before this one does.
+        A short pause starts a new job sooner, but costs more claims that find nothing. `processes_ahead` is the number of
+        idle processes that act on a notification before this one does.
         """
         if processes_ahead > 0:  # Those processes are claiming too, and will get most jobs first.
             return min(processes_ahead * PAUSE_WHILE_BUSY_SECONDS, FAST_POLL_SECONDS)
-        if self.is_busy:  # The longer the groups stay busy, the less often to claim, as most claims would find nothing.
+
+        # Every queue group has been running jobs for `_busy_seconds`. Say 100 jobs arrive each second, which keeps the
+        # window open for good. Of claims every 2 ms, four in five would find nothing. So pause for as long as the groups
+        # have been running, up to a limit: the new jobs then share a claim, and their wait is in proportion to the run time.
+        if self.is_busy:
             return min(self._busy_seconds, PAUSE_WHILE_BUSY_SECONDS)
+
         if self._round_found_jobs:  # The producer may be enqueueing in a loop, so expect its next job very soon.
             return PAUSE_AFTER_CLAIM_SECONDS
         return FAST_POLL_PAUSE_SECONDS

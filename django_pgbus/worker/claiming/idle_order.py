@@ -113,7 +113,7 @@ class IdleOrder:
 
     def mark_busy(self, ids: list[str]) -> None:
         """Treat these processes as having no idle group, until their next announcement."""
-        # Each keeps its place in the order. A process that has announced nothing gets no entry.
+        # An empty list means no idle group. Each process keeps its place, and one that has announced nothing gets no entry.
         self._announcements.update({id: [] for id in self._announcements if id in ids})
         self.processes_ahead.cache_clear()
 
@@ -143,6 +143,7 @@ class IdleOrder:
 
     def serves_all_own_queues(self, id: str) -> bool:
         """Return whether another process serves every queue of this one."""
+        # `queue=None` asks whether the peer's groups serve all queues of this process.
         return id in self.queue_peers and self._any_serves(list(self._peers[id].groups), queue=None)
 
     def peers_serving(self, queue: str) -> set[str]:
@@ -155,6 +156,8 @@ class IdleOrder:
 
         The latest process to announce acts first, so read the announcements from the newest back to this process's own. If
         this process has no idle group for the queue, it has no place in the order, and the search goes on to the end.
+
+        `queue` is None for a notification that names no queue. Only idle groups that cover all own queues count then.
         """
         ahead = []
         for id, idle_group_numbers in reversed(self._announcements.items()):
@@ -188,7 +191,11 @@ class IdleOrder:
         return all(_is_covered(own, specs) for own in self._own_groups)
 
     def is_behind_one_other_supervisor(self, queue: str | None) -> bool:
-        """Return whether all processes ahead of this one belong to a single other supervisor."""
+        """
+        Return whether all processes ahead of this one belong to a single other supervisor.
+
+        They may then all have died together, so `turns.py` waits only briefly for them.
+        """
         supervisors_ahead = {self._peers[id].supervisor for id in self.processes_ahead(queue)}
         this_process = self._peers.get(self._own_id)
         if this_process is None:  # No heartbeat has listed it yet, so its supervisor is not known here.

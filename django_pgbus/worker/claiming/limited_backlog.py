@@ -22,6 +22,7 @@ def _has_waited_behind_limit(job: Delivery) -> bool:
     """Return whether a job has constraints, such as a limit, and was enqueued long before its claim."""
     if job.constraints is None:
         return False
+    # `claimed_at` is the database's time in microseconds since the epoch.
     seconds_waited = job.claimed_at / MICROSECONDS_PER_SECOND - job.enqueued_at.timestamp()
     # A shorter wait proves nothing, because this process's own pause after a failure can last this long.
     return seconds_waited >= stepping_back.MAX_HEAD_START_SECONDS

@@ -107,9 +107,11 @@ class RatePacer:
         4 prefetched jobs and 1 rate-limited job waiting, it has room for 3 more.
         """
         backlog = self._backlogs[group]
+        # No parked job's rate limit lets it start yet.
         if backlog.next_due() != CLAIMABLE_NOW:
             return 0
 
+        # These are the next ordinary job in the buffer, if any, and how many more rate-limited jobs may overtake it.
         first_prefetched, room_to_overtake = group.threads.overtakable()
         if first_prefetched and not backlog.precedes(first_prefetched):
             return 0  # A rate-limited job would overtake a prefetched job that should start first.
@@ -119,7 +121,7 @@ class RatePacer:
             free_places = max(free_places, room_to_overtake)
 
         # To save statements, refill the buffer of rate-limited jobs in batches, once at least half of it is free.
-        used_places = group.threads.buffered_first
+        used_places = group.threads.buffered_first  # the rate-limited jobs that wait for a thread
         is_over_half_full = used_places > free_places
         if is_over_half_full:
             return 0
@@ -149,12 +151,12 @@ class RatePacer:
         self._previous_ready_ids[group] = first_ready_ids
         has_room = group.capacity() > self._reserved(group)
         if has_room and ready_jobs_are_unchanged:
-            return backlog.choose(limit, {}, paused)
-        return {}
+            return backlog.choose(limit, {}, paused)  # `{}` says that no level has a ready job.
+        return {}  # The ready jobs go first, so claim no rate-limited one.
 
     def on_claimed(self, group: QueueGroup, chosen: Iterable[Head], count: int) -> None:
         """Update the backlogs after a claim of the `chosen` jobs has returned `count` jobs."""
         keys = {head.key for head in chosen}
-        self.reread(list(keys))
+        self.reread(list(keys))  # The claimed jobs were the heads, so each key may have a new one.
         if not count:  # Another worker may have locked the keys. Do not retry in a tight loop.
             self._backlogs[group].postpone(keys)

@@ -41,7 +41,9 @@ class DeadlineLoop(Loop):
         # Check for expired leases at fixed intervals, not on every step. Steps can be very frequent, because each job
         # that starts with a timeout wakes this thread.
         if time.monotonic() >= self._next_check_at:
+            # `_check_leases()` stops the runs whose leases were not renewed, and returns the seconds until its next call.
             self._next_check_at = time.monotonic() + self._check_leases()
+            # The server would end a transaction that sends nothing for long, as while a job's slow code runs in it.
             idle_transactions.keep_alive()
 
         # If this step is very late, the whole process was stalled, and its jobs could not react to their timeouts. Give
@@ -51,7 +53,9 @@ class DeadlineLoop(Loop):
         if was_stalled:
             self._watch.reprieve(now)
 
-        stuck_runs = self._watch.interrupt(now)  # those that only the end of the process can stop
+        # Interrupt the runs that are due. The result lists those past their hard limit, which only the end of the process
+        # can stop.
+        stuck_runs = self._watch.interrupt(now)
         if stuck_runs:
             self._on_stuck()
 

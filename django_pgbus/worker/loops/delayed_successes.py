@@ -64,14 +64,17 @@ class DelayedSuccesses:
     def add(self, success: Success, tried_at: float) -> None:
         """Set aside a success whose write began at the monotonic time `tried_at`, and has just failed."""
         now = time.monotonic()
-        delay = _Delay.of(success.delivery)
+        delay = _Delay.of(success.delivery)  # This stays with the job from one try to the next.
         delay.first_failed_at = min(delay.first_failed_at, now)
         self._waiting[success.delivery] = success
 
+        # If writes keep failing, the worker's status shows it (`is_lasting`), and the backoff grows.
         self._failing_since = min(self._failing_since, tried_at)
         self._failed_writes += 1
         self._retry_at = now + backoff(self._failed_writes, first=FIRST_BACKOFF_SECONDS, longest=MAX_BACKOFF_SECONDS)
 
+        # If other successes get through, only this job is affected. Its retries must not keep the completer from them, so
+        # pause for a multiple of the time that this write has wasted.
         others_were_stored_since = self._last_stored_at > delay.first_failed_at
         if others_were_stored_since:
             write_seconds = now - tried_at
@@ -83,7 +86,7 @@ class DelayedSuccesses:
         """Record that some job's success has been settled, which shows that the database accepts writes."""
         self._last_stored_at = time.monotonic()
         self.general_failures = 0
-        if not self._waiting:
+        if not self._waiting:  # The trouble is over, so the next failure starts with the shortest backoff.
             self._failing_since = math.inf
             self._failed_writes = 0
 
@@ -96,8 +99,8 @@ class DelayedSuccesses:
         if not self._waiting:
             return math.inf
 
-        # Nor must it yield once the job's lease has expired. The lease of a locked row is not renewed, so the job could be
-        # requeued as soon as the lock is released.
+        # Nor must it yield once the job's lease is overdue, that is, was not renewed in time. The lease of a locked row is
+        # not renewed, so the job could be requeued as soon as the lock is released.
         next_job = next(iter(self._waiting))
         may_yield = not is_urgent and not is_overdue(next_job.confirmed_at, next_job.lease)
         due_at = max(self._retry_at, self._yield_until) if may_yield else self._retry_at
@@ -113,4 +116,5 @@ class DelayedSuccesses:
     @property
     def is_lasting(self) -> bool:
         """Return whether writes have been failing for so long that the worker's status should say so. Thread-safe."""
+        # `_failing_since` is infinity while no write fails, which gives False.
         return time.monotonic() - self._failing_since >= shortages.LASTING_SECONDS

@@ -51,7 +51,8 @@ class Dispatcher(ConnectedLoop):
         """Run the due sweeps if this process is the dispatcher. Otherwise close the connection."""
         if not self._is_elected():
             self.disconnect()
-            # This loop will not reconnect, so the report that an outage is over must not wait for it.
+            # After a database outage, the process logs its end once every loop has reconnected. This loop will not
+            # reconnect, so nothing must wait for it.
             self.outage.leave(self)
             return ELECTION_CHECK_SECONDS
         return super().step()  # This connects and calls `work()`.
@@ -71,13 +72,13 @@ class Dispatcher(ConnectedLoop):
 
         for sweep in due_sweeps:
             if self.stopping or not self._is_elected():
-                return 0.0
+                return 0.0  # The loop ends, or its next `step()` closes the connection.
             has_more_rows = self._run_sweep(sweep, is_needed=sweep.needs not in unused_features)
             if has_more_rows:
                 self._due_at[sweep.name] = time.monotonic() + BATCH_PAUSE_SECONDS
             else:
                 self._due_at[sweep.name] = self._next_run_at(sweep)
-                self._never_finished.discard(sweep.name)
+                self._never_finished.discard(sweep.name)  # It has run out of rows, or failed.
 
         if self.swept_at is None and not self._never_finished:
             self.swept_at = time.monotonic()  # A worker with `--burst` waits for this before it exits.

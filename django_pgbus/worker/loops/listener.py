@@ -54,8 +54,8 @@ class ListenLoop(Loop):
         if not self._session.connected:
             self.is_receiving = None  # unknown until the test below
             self._session.open()
-            self._on_connected()
-            self._next_test_at = 0.0
+            self._on_connected()  # The other loops poll for what they have missed.
+            self._next_test_at = 0.0  # Test the new connection at once.
 
         now = time.monotonic()
         if now >= self._next_test_at:
@@ -66,6 +66,7 @@ class ListenLoop(Loop):
             return 0.0
 
         timeout = min(MAX_WAIT_SECONDS, self._next_test_at - time.monotonic())
+        # `stop()` makes `_stop_receiver` readable, which ends this wait.
         notifications = self._session.wait(timeout, self._stop_receiver.fileno())
         self._deliver(notifications)
         return 0.0
@@ -73,14 +74,14 @@ class ListenLoop(Loop):
     def on_error(self, error: BaseException) -> float:
         """Close the connection. The next step opens a new one."""
         self._session.close()
-        self.is_receiving = None
+        self.is_receiving = None  # unknown until the next connection has been tested
         return super().on_error(error)
 
     def stop(self) -> None:
         """Stop the loop and interrupt its wait for notifications."""
         super().stop()
         with contextlib.suppress(OSError):  # It may have been shut down before.
-            self._stop_sender.shutdown(socket.SHUT_WR)
+            self._stop_sender.shutdown(socket.SHUT_WR)  # The wait watches the other end of this socket pair.
 
     def run(self) -> None:
         """Listen until `stop()` is called, then close the connection in the thread that owns it."""
@@ -92,7 +93,7 @@ class ListenLoop(Loop):
     def _self_test(self) -> None:
         """Send a test notification, and report it if the listener has stopped or resumed receiving."""
         has_arrived, other_notifications = self._session.self_test()
-        self._deliver(other_notifications)
+        self._deliver(other_notifications)  # These have arrived while the test was waiting for its own.
 
         previous_test_failed = self.is_receiving is False  # None means that this is the connection's first test.
         if has_arrived and previous_test_failed:
