@@ -61,7 +61,7 @@ def marked_environment(env: Mapping[Any, Any] | None, mark: str) -> Mapping[Any,
     environment: Mapping[Any, Any] | None
     if env is None:  # The program inherits this process's environment.
         environment = _inherited_environment()
-        if environment is None:
+        if environment is None:  # It cannot be read, so let the program inherit it without a mark.
             return None
     else:
         has_path = any(name in ("PATH", b"PATH") for name in env)
@@ -134,7 +134,7 @@ def end(recorded: Mapping[int, float], marks: Iterable[str]) -> None:
 
     table = _process_table()
     targets = {pid for pid, seen_at in recorded.items() if pid in table and _is_same_process(table[pid], seen_at)}
-    targets -= _shared_servers()
+    targets -= _shared_servers()  # A job may have started multiprocessing's helper processes, but all jobs use them.
 
     kill_at = time.monotonic() + GRACE_SECONDS
     give_up_at = kill_at + KILL_WAIT_SECONDS
@@ -144,7 +144,7 @@ def end(recorded: Mapping[int, float], marks: Iterable[str]) -> None:
         still_running = targets & table.keys()
         targets = _with_descendants(still_running | _marked_processes(table, mark_entries), table)
         now = time.monotonic()
-        if not targets or now > give_up_at:
+        if not targets or now > give_up_at:  # Even SIGKILL does not end a process in uninterruptible I/O.
             return
 
         if now >= kill_at:
@@ -167,6 +167,7 @@ def _is_same_process(process: ProcessInfo, seen_at: float) -> bool:
     """Return whether `process` is the one that had its pid at the monotonic time `seen_at`. The system reuses pids."""
     if process.started_at is None:  # Without /proc, the only evidence is that this process has started it.
         return process.parent_pid == os.getpid()
+    # A process that started later has only inherited the pid. The tolerance allows for inexact start times.
     return process.started_at <= seen_at + START_TOLERANCE_SECONDS
 
 

@@ -102,8 +102,9 @@ class PoolCall:
         if not self.has_raised:
             return False
 
-        readers = self.readers.copy()  # Other threads may add to it.
-        if not readers:
+        # These pool calls have read this call's future, each at the given time. Other threads may add more.
+        readers = self.readers.copy()
+        if not readers:  # Nobody has read this call's future.
             return True
 
         asking_call = current_pool_call()
@@ -135,15 +136,18 @@ _inherited_origin: Final[ContextVar[_Origin | None]] = ContextVar("pgbus_origin"
 _running_jobs: Final[dict[Delivery, Runner]] = {}
 # The threads that each job has started, and the futures of its pool calls.
 _threads_and_futures: Final[dict[Delivery, set[weakref.ref[Any]]]] = {}
-# The threads that existed when each job began. Only kept if no patch tracks the threads that jobs start.
+# The threads that existed when each job began. Only kept if `DISABLED_PATCHES` turns off the patch of `Thread.start()`.
+# `has_threads()` then takes every newer thread for one that the job may have started.
 _earlier_threads: Final[dict[Delivery, set[threading.Thread]]] = {}
-# The failed pool calls whose errors a job has read, by parent call, until its workflow takes them. One per parent is enough,
-# because code that catches one error also moves past those of the parent's other calls.
+# The failed pool calls whose errors a job has read with `Future.result()` or `exception()`, until its workflow takes them
+# with `take_read_errors()`. The inner key is the *parent*: the pool call that has submitted the failed one. One call per
+# parent is enough, because code that catches one error also moves past those of the parent's other calls.
 _read_errors: Final[dict[Delivery, dict[PoolCall | None, PoolCall]]] = {}
 
-_last_ended: Final[deque[Token]] = deque(
-    maxlen=1
-)  # identifies the job that ended most recently, without keeping it alive
+# The identity (`Delivery.token`) of the delivery that ended most recently, which does not keep the job alive.
+# `calling_job()` reads it to tell whether a daemon thread may have moved on to another job.
+_last_ended: Final[deque[Token]] = deque(maxlen=1)
+
 # Takes a scope, an executor and a call, and returns the call that the executor runs. Only a worker has scopes and sets this.
 prepare_pool_call: Callable[[scope.Scope, Any, Callable[[], Any]], Callable[[], Any]] | None = None
 
@@ -175,7 +179,9 @@ def move_to_task(job: Delivery) -> None:
 
 def job_ended(job: Delivery) -> None:
     """Record that the run of `job` has ended, and forget what was kept for it."""
+    # Remember this delivery's identity, so that the job's daemon threads work for it until another job starts.
     _last_ended.append(job.token)
+
     _running_jobs.pop(job, None)
     _threads_and_futures.pop(job, None)
     _earlier_threads.pop(job, None)
@@ -183,8 +189,12 @@ def job_ended(job: Delivery) -> None:
 
 
 def take_read_errors(job: Delivery) -> list[PoolCall]:
-    """Return the failed pool calls whose errors `job` has read, and forget them."""
-    calls_by_parent = _read_errors.get(job, {})
+    """
+    Return the failed pool calls whose errors `job` has read from their futures, and forget them.
+
+    The job's workflow asks for these, because its code may have caught such an error and acted on it.
+    """
+    calls_by_parent = _read_errors.get(job, {})  # A call's parent is the pool call that has submitted it.
 
     # The job's other threads may add or take calls meanwhile. Removing them singly returns each call only once.
     taken = []
@@ -201,13 +211,14 @@ def has_threads(job: Delivery) -> bool:
         # This is a child of the process pool. It tracks no threads, because all but its own must be the job's.
         return threading.active_count() > _OWN_THREADS_OF_CHILD
 
-    earlier_threads = _earlier_threads.get(job)
+    earlier_threads = _earlier_threads.get(job)  # those that existed when the job began; normally not recorded
     if earlier_threads is not None:
         # `DISABLED_PATCHES` keeps us from seeing who starts a thread, so any that is newer than the job may be the job's.
         newer_threads = set(threading.enumerate()) - earlier_threads
         if any(_may_belong_to_a_job(thread) for thread in newer_threads):
             return True
 
+    # These are weak references to the threads that the job has started, and to the futures of its pool calls.
     references = list(_threads_and_futures.get(job, ()))
     return any(_is_unfinished(reference()) for reference in references)
 
@@ -237,7 +248,12 @@ def _track(job: Delivery, work: threading.Thread | Future[Any]) -> None:
 
 
 def calling_job() -> Delivery | None:
-    """Return the job that the caller works for, even if that job has ended, or None."""
+    """
+    Return the task's job that the caller works for, even if that job has ended, or None.
+
+    In an event handler this returns None. A handler's job is in `handler_job` and not in `current_job`, because handlers
+    cannot use workflows, progress or `is_cancelled()`. `running_task_or_handler()` finds both kinds.
+    """
     origin = _origin()
     if origin is None:
         return None
@@ -245,7 +261,8 @@ def calling_job() -> Delivery | None:
     job = origin.job
     if origin.in_daemon and job not in _running_jobs:
         # Say the job was the first to use a client, whose daemon thread goes on to serve later jobs. Once one of those
-        # has started, the thread must not see the first job's cancellation any more.
+        # has started, the thread must not see the first job's cancellation any more. The later job is either
+        # running, or has ended and replaced this delivery's identity (`job.token`) in `_last_ended`.
         another_job_has_started = bool(_running_jobs) or job.token not in list(_last_ended)
         if another_job_has_started:
             return None
@@ -301,6 +318,7 @@ def _origin() -> _Origin | None:
     if inherited is not None and (job is None or job is inherited.job):
         return inherited
 
+    # A thread that has neither variable may still share a job's scope, or be in a child of the process pool.
     job = job or scope.running_job()
     return None if job is None else _Origin(job)
 
@@ -312,13 +330,13 @@ def _run_for(origin: _Origin | None, function: Callable[..., Any], /, *args: Any
     # The context may be another job's: a callback can run in any thread, and from Python 3.14 threads can inherit one.
     # That job's `current_job` would take precedence over `origin`, so clear it during the call.
     is_context_of_job = current_job.get() is job
-    job_token = current_job.set(job if is_context_of_job else None)
-    origin_token = _inherited_origin.set(origin)
+    job_reset_token = current_job.set(job if is_context_of_job else None)
+    origin_reset_token = _inherited_origin.set(origin)
     try:
         return function(*args, **kwargs)
     finally:
-        _inherited_origin.reset(origin_token)
-        current_job.reset(job_token)
+        _inherited_origin.reset(origin_reset_token)
+        current_job.reset(job_reset_token)
 
 
 def _bind(origin: _Origin, function: Callable[..., Any] | None) -> Callable[..., Any] | None:
@@ -392,12 +410,15 @@ def start_thread(
     if origin is not None:
         # In a worker, `thread.daemon` is inherited from the worker's thread, and does not say what the job asked for.
         is_daemon = not getattr(thread, "pgbus_of_job", not thread.daemon)
-        if is_daemon:
+        if is_daemon:  # `calling_job()` then lets the thread leave this job once another has started.
             origin = origin._replace(in_daemon=True)
 
+        # A pool's thread, or one that a module starts on import, gets no origin and so works for no job.
         serves_all_jobs = _this_thread.in_pool_code or is_importing()
         run_for_job = partial(_run_for, None if serves_all_jobs else origin, run_for_job)
-        if not _this_thread.in_pool_code:  # A pool's thread stays alive while it is idle, so its calls count instead.
+
+        # Record the thread for `has_threads()`. A pool's thread stays alive while it is idle, so its calls count instead.
+        if not _this_thread.in_pool_code:
             _track(origin.job, thread)
 
     def replacement(*_args: Any, **_kwargs: Any) -> None:
@@ -421,6 +442,7 @@ def start_thread(
 def _run_in_scope(run_scope: scope.Scope, thread: threading.Thread, run: Callable[[], None]) -> None:
     """Call a new thread's `run()`, so that the statements and subprocesses that it starts belong to `run_scope`."""
     scope.thread_state.scope = run_scope
+    # A stop also looks for the unrecorded subprocesses that each listed thread has started since this time.
     run_scope.threads[thread] = time.monotonic()
     try:
         run()
@@ -450,7 +472,7 @@ def submit_to_processes(
 ) -> Any:
     """Wrap `ProcessPoolExecutor.submit()`, which starts the pool's processes on demand, to decide whose they are."""
     submit_call = partial(_call_pool, original, executor, *args, **kwargs)
-    if run_scope is None:
+    if run_scope is None:  # Outside a worker, nothing stops a job's processes.
         return submit_call()
 
     job_created_pool = getattr(executor, "pgbus_scope", None) is run_scope  # `isolation/interception.py` sets this.
@@ -484,14 +506,14 @@ def submit(
     if run_scope is not None and prepare_pool_call is not None:
         function = prepare_pool_call(run_scope, executor, function)  # adds the cleanup of connections
     if origin is not None:
-        function = partial(pool_call.run, function)
-    function = partial(_run_for, origin, function)
+        function = partial(pool_call.run, function)  # records whether the call raises, which a workflow may ask
+    function = partial(_run_for, origin, function)  # tells the executor's thread which job it works for
 
     # An executor thread that starts now will also serve other jobs, so it must not be recorded in this job's scope.
     future = scope.outside_job(partial(_call_pool, original, executor, function))
     if origin is not None:
         future.pgbus_call = pool_call  # for `read_future()`
-        _track(origin.job, future)
+        _track(origin.job, future)  # for `has_threads()`
     return future
 
 
@@ -505,12 +527,14 @@ def read_future(origin: _Origin, original: Any, future: Any, /, *args: Any, **kw
         if pool_call is not None and future.done():  # A read that has timed out has learnt nothing.
             pool_call.readers.setdefault(current_pool_call(), time.monotonic())
             if pool_call.has_raised:
+                # The job's code may now act on the error, which its workflow must know.
                 _add_read_error(origin.job, pool_call)
         del future  # Avoid a reference cycle: the future holds its exception, whose traceback holds this frame.
 
 
 def _add_read_error(job: Delivery, call: PoolCall) -> None:
     """Record that `job` has read the error of a pool call, and tell its workflow."""
+    # Keep one call for each submitting call (`parent`). Code that catches one error moves past its siblings' errors too.
     _read_errors.setdefault(job, {})[call.parent] = call
 
     # A job becomes a workflow only with its first workflow call, which then takes the errors that were read before it.

@@ -42,16 +42,17 @@ class EventLoopThread:
                 try:
                     self.loop = self._start_new_loop()
                 except Exception as error:
-                    self.health.start_failed(error)
+                    self.health.start_failed(error)  # The process exits if starts keep failing.
                     raise
                 self.health.started()
             return self.loop
 
     def _start_new_loop(self) -> asyncio.AbstractEventLoop:
-        interception.install()
+        interception.install()  # Notice the subprocesses, threads and statements that jobs start.
         loop = asyncio.new_event_loop()
         try:
             thread_calls.track(loop)  # A job must be able to wait for the calls that its coroutine makes in threads.
+            # If an exception ends the thread, `health.run()` records that, and the worker process exits.
             run = partial(self.health.run, self._run_event_loop, loop)
             thread = threading.Thread(target=run, name=f"pgbus-{self._name}-async", daemon=True)
             outside_job(thread.start)  # A job may be the first to need the loop, but the thread must outlive that job.
@@ -93,6 +94,7 @@ class EventLoopThread:
         loop = self.start()
         this_thread = _WaitingThread()
         outcome: Future[None] = Future()
+        # `store_outcome(outcome, function)` calls the function, and puts its result or exception into the future.
         call_here = sync_to_async(awaiting.store_outcome, thread_sensitive=False, executor=cast(Any, this_thread))
 
         # Have the loop send the call to this thread, and run it when it arrives. An empty context keeps asgiref from

@@ -73,7 +73,7 @@ def keep(connection: Any) -> bool:
     The caller must have checked that the session is unchanged and outside a transaction.
     """
     session = connection.connection
-    idle_timeout = timeout()
+    idle_timeout = timeout()  # 0 if IDLE_CONNECTION_TIMEOUT is 0 or no worker is running, and then nothing is kept
     max_age = connection.settings_dict["CONN_MAX_AGE"]
     is_persistent = max_age is None  # Django itself keeps such a session for ever.
     if not idle_timeout or is_persistent or connection.errors_occurred:
@@ -84,7 +84,8 @@ def keep(connection: Any) -> bool:
         return False
     if state.cursors:  # A running job is still reading from a server-side cursor.
         return False
-    if state.is_pooled or getattr(session, "_pool", None):  # Another thread may need the session.
+    # The session is from Django's pool, or from another of psycopg's pools, where other threads may be waiting for it.
+    if state.is_pooled or getattr(session, "_pool", None):
         return False
 
     # A positive CONN_MAX_AGE has fixed the session's end already, in Django's `close_at`.
@@ -102,6 +103,7 @@ def keep(connection: Any) -> bool:
 
 def is_for_one_job(connection: Any) -> bool:
     """Return whether a job has opened this connection, and the project's settings forbid passing it to another job."""
+    # Only the combination of IDLE_CONNECTION_TIMEOUT = 0 and CONN_MAX_AGE = 0 asks for a new session in every job.
     may_outlive_job = get_settings().IDLE_CONNECTION_TIMEOUT or connection.settings_dict["CONN_MAX_AGE"] != 0
     if may_outlive_job:
         return False
@@ -130,6 +132,7 @@ def close_outdated() -> None:
         if request_would_reuse_session:
             continue
 
+        # `state.settings` are those with which the session was opened. Closing it in a transaction would lose work.
         if state.settings != settings_of(connection) and not cleanup.is_left_open(connection):
             cleanup.close(connection)
 
@@ -156,7 +159,8 @@ def reuse_or_connect(connect: Callable[..., Any]) -> Callable[..., Any]:
 
         job_scope = scope.current()
         if job_scope is None and (job := scope.OnlyJob.running) is not None:
-            # In a child of the process pool, a thread has no scope, but works for the child's only job.
+            # In a child of the process pool, a thread has no scope, but works for the child's only job. Make a
+            # temporary scope, through which `connect_patiently()` finds that job.
             job_scope = scope.Scope()
             job_scope.job = job
 
@@ -172,7 +176,7 @@ def close_kept_too(close: Callable[..., Any]) -> Callable[..., Any]:
 
     @wraps(close)
     def wrapper(connection: Any, /, *args: Any, **kwargs: Any) -> Any:
-        _close(connection)
+        _close(connection)  # Django cannot see a kept session, because it is detached from the connection.
         keep_out_of_pool(connection.connection)  # A session that a job has changed must not return to Django's pool.
         return close(connection, *args, **kwargs)
 
@@ -189,6 +193,7 @@ def _reuse(connection: Any) -> bool:
     state = session.pgbus_state
     now = time.monotonic()
     # After a failover, a session to the old server still looks open, and only a round trip shows that it is dead.
+    # So ping with CONN_HEALTH_CHECKS, and also if some time has passed since a job last took the session into use.
     needs_ping = connection.health_check_enabled or now - state.taken_at > PING_AFTER_SECONDS
     try:
         is_reusable = (

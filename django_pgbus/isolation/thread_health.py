@@ -44,7 +44,7 @@ class ThreadHealth:
             report_error(self._part, error)  # This comes first, because the process may exit at once.
         finally:
             self._fatal_error = error
-            self.on_trouble()
+            self.on_trouble()  # This wakes the main thread, which ends the process.
 
     def start_failed(self, error: Exception, *, is_needed: bool = True) -> None:
         """
@@ -52,12 +52,13 @@ class ThreadHealth:
 
         `is_needed` is False if the pool has other threads and so can go on. The failure then only shows in the status.
         """
+        # For this long, `is_refused` is true and the worker's status shows the failure.
         self._refused_until = time.monotonic() + shortages.SHOW_SECONDS
 
         # Keep the first error in a row, because its time decides when the process gives up.
         if is_needed and self._start_error is None:
             self._start_error = time.monotonic(), error
-            self.on_trouble()
+            self.on_trouble()  # This wakes the main thread.
 
     def started(self) -> None:
         """Record that the thread has started."""
