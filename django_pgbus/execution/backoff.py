@@ -44,7 +44,7 @@ def delay(
     result_or_event: the TaskResult, Event or Entry to pass to that function. It is None if the payload is invalid.
     path, scrub: the name of the task or handler, and the function that masks the job's secrets, for `backoff_broken`.
     """
-    if isinstance(exception, GiveUp):
+    if isinstance(exception, GiveUp):  # The job has ruled out a retry itself.
         return None
     if backoff is None or result_or_event is None:
         return default_delay(failures)
@@ -54,6 +54,7 @@ def delay(
         return None if returned is None else _validated_seconds(returned)
     except BaseException as error:
         # The function has raised, called sys.exit() or returned an invalid value. A bug in it must not lose the job.
+        # The signal's receiver logs the error, with the job's secrets masked.
         signals.backoff_broken.send_robust(sender=None, task=path, exception=describe(error, scrub=scrub).exc_info)
         return default_delay(failures)
 
@@ -61,6 +62,7 @@ def delay(
 def default_delay(failures: int) -> float:
     """Return BACKOFF_BASE, doubled for each further failure up to BACKOFF_CAP, and varied by BACKOFF_JITTER."""
     settings = get_settings()
+    # The first failure waits BACKOFF_BASE itself.
     doublings = min(max(failures - 1, 0), MAX_DOUBLINGS)
     wait = min(settings.BACKOFF_BASE * 2.0**doublings, settings.BACKOFF_CAP)
     return wait * random.uniform(1 - settings.BACKOFF_JITTER, 1 + settings.BACKOFF_JITTER)  # noqa: S311

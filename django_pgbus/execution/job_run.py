@@ -81,10 +81,8 @@ the run time is measured. Each step that must not count, such as an import, move
     Field              Means                            Set by                        Read by
     started            errors are the function's own    the executor                  deciding.py, endings.py
     layers             the middleware of a sync job     `wrapping.attach()`           the executor, wrapping.py
-    entered_in
-                       seconds spent entering that      wrapping.py                   the executor
-    is_entering_middleware
-                       entering it has not succeeded    wrapping.py                   wrapping.py
+    entered_in         seconds spent entering that      wrapping.py                   the executor
+    is_entering        entering it has not succeeded    wrapping.py                   wrapping.py
     observers          middleware with `on_outcome()`   `wrapping.attach()`; emptied  the executor, concluding.py
                        that has yet to be told          once told, or if not to be
     value, error       what to tell the observers       `encode()`, whoever fails it  wrapping.py
@@ -241,12 +239,12 @@ class JobRun:
 
         try:
             text = "null" if value is None else self.runnable.encoded(value)
-            if self.is_link:
+            if self.is_link:  # The hook builds the chain's next job, which gets this result as an argument.
                 hooks.on_link_returned(self.delivery, text)
             return text
         except BaseException as error:
             # Encoding a lazy value or a custom mapping runs the project's code, which may raise anything.
-            invalid_result = outcomes.bad_result(error)
+            invalid_result = outcomes.bad_result(error)  # an InvalidPayload that says what went wrong
 
         self.result_is_unstorable = True  # The function has done its work, so it must not be retried.
         raise invalid_result
@@ -258,7 +256,7 @@ class JobRun:
         A circuit breaker counts that as a success. A job without constraints has no breaker.
         """
         if self.delivery.constraints is not None:
-            self.delivery.waits_after_work = True
+            self.delivery.waits_after_work = True  # The breaker reads this to tell such a snooze from any other.
             hooks.on_returned(self.delivery)
 
     def archive(self, success: Success) -> bool:
@@ -271,6 +269,7 @@ class JobRun:
         try:
             return end.complete_transactional(success, may_commit=True)
         except DatabaseError as error:
+            # An error that is not about the values, such as a lost connection, is left to the caller.
             if not outcomes.is_rejected_data(error):
                 raise
 

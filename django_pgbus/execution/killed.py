@@ -4,6 +4,9 @@ End a run on behalf of a worker process that was killed at the job's hard time l
 A thread cannot be killed, so a job that ignores its timeout ends its whole process. Normally the process gives its other
 jobs the grace period and then exits by itself (`worker/draining.py`). The supervisor kills one that cannot
 (`worker/supervisor/hard_timeouts.py`). In both cases the supervisor then calls `fail_timed_out()`.
+
+A `Call` holds a run's function and arguments. Its `defer_...()` methods queue the signals that tell how the run has ended,
+and `concluding.conclude_stored()` sends them.
 """
 
 from __future__ import annotations
@@ -37,15 +40,15 @@ def fail_timed_out(
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
     job = recover.find_claim(id, delivery, claimed_at)
-    if job is None:
+    if job is None:  # The job has been requeued or claimed again.
         return None
 
     # The run's state is gone with its process, so build the call and its error from what the database has.
     call = concluding.rebuild_call(job, worker, ran_for)
     cancel_request = operation_sql.DISCARD_REQUESTS.row(ids=[id])
-    was_forced = cancel_request is not None and cancel_request.interrupt_requested
+    was_forced = cancel_request is not None and cancel_request.interrupt_requested  # as by `force=True`
     error = timeout_error(ran_for, was_forced=was_forced)
-    call.error = error
+    call.error = error  # for the middleware's `on_outcome()`
 
     # The error was never raised, so it has no traceback. Store the job's last recorded stack, which shows where it hung.
     stack = stacks.read(id)
@@ -58,6 +61,9 @@ def fail_timed_out(
     outcome = deciding.after_worker_killed(
         call, error, traceback, max_attempts=max_attempts, ran_for=ran_for, worker=worker
     )
+
+    # `store` is the function of `jobs/end.py` that writes this kind of outcome. Its second argument is the present time,
+    # so passing the run's own end leaves a retry its full delay.
     store = end.transition_for(outcome)
     was_discarded_by_id = store([outcome], outcome.ended)
     if id not in was_discarded_by_id:  # The claim has ended since it was read, so nothing was stored.

@@ -13,6 +13,7 @@ This module adds `Committed`, `Superseded` and `Requeued`, and the exceptions by
 
 To *prepare a report* is to leave a function of `endings.py` in the call, with `Call.defer_ending()`. That function sends the
 signals, and `concluding.py` calls it once it knows that the outcome will be stored. `sender` is the sender of those signals.
+The `call` is the `Call` that holds the run's function and arguments, and the time at which it `began`.
 In an outcome, `ran_for` is the length of the run in seconds, and `ended` is the monotonic time of its end.
 """
 
@@ -97,7 +98,8 @@ class RetryAs(BaseException):
 def is_failure(outcome: Outcome) -> bool:
     """Return whether the run has used an attempt and failed, in a way that its task does not expect."""
     if isinstance(outcome, DeadLettered):
-        has_used_attempt = not outcome.not_run
+        has_used_attempt = not outcome.not_run  # A job that has expired before its run, for example, has used none.
+        # The reason EXPECTED marks an error that a Celery task lists in `throws`, as routine.
         return has_used_attempt and outcome.reason != EXPECTED
 
     # The other reason, "snoozed", uses no attempt.
@@ -120,6 +122,7 @@ def outcome_if_cancelled(call: Call) -> Superseded | Cancelled | Requeued | None
     if stop is None:
         return None
 
+    # A lost lease gives `Superseded`, a cancel request `Cancelled`, and a shutdown `Requeued`.
     outcome_class = _OUTCOME_OF_STOP[stop]
     return outcome_class(delivery=call.delivery, ran_for=time.monotonic() - call.began)
 
@@ -137,6 +140,8 @@ def error_entry(delivery: Delivery, error: BaseException, traceback: str, worker
 
     # Add the job's own `max_attempts`, if it has one, because lists of jobs read the errors but never the payload.
     entry |= for_error_entry(delivery.payload)
+
+    # Add the keys that features have set during the run, such as a circuit breaker's count of the job's failures.
     return entry | ErrorDetails.of(delivery).members
 
 
@@ -179,6 +184,8 @@ def record_for_tracing(trace: tracing.Running, outcome: Outcome) -> Outcome:
         case Superseded():
             trace.outcome = "superseded"
         case Requeued() | Cancelled():
+            # Traces have one documented value for every run that was stopped without a result, whether by a shutdown or
+            # by a cancel request. So a cancelled job gets "handed_back" too, although it is not requeued.
             trace.outcome = "handed_back"
         case DeadLettered():
             trace.outcome = "dead"
@@ -218,6 +225,7 @@ def seconds_left(call: Call) -> float | None:
 
     # The deadline is a time on the database's clock, from which this machine's clock may differ. So start from the
     # database's time of the claim, and use this machine's clock only to measure how long ago the claim was sent.
+    # That moment is `held_since`. min() keeps the result from being shorter than the run itself.
     elapsed = time.monotonic() - min(call.began, delivery.held_since)
     database_now = delivery.claimed_at / 1e6 + elapsed  # `claimed_at` is in microseconds.
     return deadline - database_now
@@ -300,7 +308,7 @@ def snoozed(sender: type, call: Call, seconds: float, wait: AwaitedStep | None =
 
     `wait` is given for a workflow that waits at a step. A job that could not continue before its deadline expires instead.
     """
-    until_deadline = seconds_left(call)
+    until_deadline = seconds_left(call)  # None if the job has no deadline
     if until_deadline is not None and seconds >= until_deadline:
         if until_deadline <= 0 or not _may_be_woken_by_message(wait):
             return expire(sender, call)
@@ -323,7 +331,7 @@ def snoozed(sender: type, call: Call, seconds: float, wait: AwaitedStep | None =
 
 def _may_be_woken_by_message(wait: AwaitedStep | None) -> bool:
     """Return whether a message can end the wait early. A step that only sleeps has no message key."""
-    if wait is None:
+    if wait is None:  # This is a plain snooze, and not a workflow's step.
         return False
     if wait.key:
         return True

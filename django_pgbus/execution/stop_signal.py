@@ -58,7 +58,7 @@ class Grace(RunState):
 
 def is_to_blame(delivery: Delivery, error: BaseException) -> bool:
     """Return whether a stop signal explains `error`, so that the job is to be requeued without using an attempt."""
-    if not UncountedRetries.of(delivery).are_allowed:  # This run must not be repeated without counting.
+    if not UncountedRetries.of(delivery).are_allowed:  # A Celery task has started, so Celery decides about its retries.
         return False
     if isinstance(error, GiveUp | TaskTimeout):  # These have a known cause.
         return False
@@ -66,8 +66,10 @@ def is_to_blame(delivery: Delivery, error: BaseException) -> bool:
     programs = Programs.of(delivery)
     is_terminated = _shows_terminated_program(error)
     if is_terminated:
+        # A stop signal is the likely cause, and may not have reached this process yet. So wait longer for it.
         _wait_for_signal(ARRIVAL_SECONDS)
     elif programs.were_started:
+        # A signal may have ended one of them without the error saying so. Give the main thread time to run the handler.
         _wait_for_signal(HANDLER_SECONDS)
     else:
         return False  # The job has no program that the signal could have reached.
@@ -76,11 +78,12 @@ def is_to_blame(delivery: Delivery, error: BaseException) -> bool:
 
 def _shows_terminated_program(error: BaseException) -> bool:
     """Return whether `error` says that a pool has lost a process, or that a stop signal has ended a program."""
-    if isinstance(error, BrokenExecutor):
+    if isinstance(error, BrokenExecutor):  # as from a ProcessPoolExecutor of the job's own
         return True
     if not isinstance(error, CalledProcessError):
         return False
     stop_signals = (signal.SIGTERM, signal.SIGHUP)
+    # `subprocess` reports a program that signal N has ended as -N, and a shell reports it as 128 + N.
     return any(error.returncode in (-number, SHELL_SIGNAL_OFFSET + number) for number in stop_signals)
 
 
@@ -93,6 +96,7 @@ def _wait_for_signal(seconds: float) -> None:
 
 def _has_received() -> bool:
     """Return whether a stop signal has arrived, after letting the main thread run its handler."""
+    # `waker` has the function that wakes the main thread. It is None unless a worker has set it.
     waker = StopSignal.waker
     if StopSignal.received or waker is None:
         return StopSignal.received

@@ -5,6 +5,8 @@ When a job is enqueued, each middleware may capture a *context*, such as the act
 In the worker, the middleware's `wrap()` or `awrap()` returns a context manager that restores it. A *layer* is a middleware
 together with its stored context, and an *observer* is a layer whose middleware defines `on_outcome()`.
 
+A `call` is the `Call` that holds one run's arguments, and its `runnable` is the task or handler.
+
 A sync job is wrapped by `run_inside()`, outside the transaction of a transactional task. An async job has no transaction, so
 its function is replaced by one that enters the middleware first. Middleware may replace a job's exception by raising
 another, but cannot suppress it: the job would then succeed without a result.
@@ -64,6 +66,7 @@ def attach(call: Call, runnable: Runnable) -> None:
     ]
 
     if runnable.is_async:
+        # Replace the function with one that enters the middleware first.
         # The call refers to the new function, which refers to the call. A weak proxy avoids that cycle, which would keep
         # the job's arguments in memory until the next garbage collection.
         call.runnable = _wrapped_async(runnable, layers, job_of(call), weakref.proxy(call))
@@ -128,7 +131,8 @@ async def acontext_of(call: Call) -> AsyncIterator[None]:
 
 def _layers_to_enter_again(call: Call) -> Layers:
     """Return the middleware that has captured a context. The rest, such as a timer, is entered only once for a run."""
-    # The flag is still set if a middleware has raised or hung when the run entered it. It would probably do so again.
+    # The run sets this flag before it enters the middleware, and clears it afterwards. So it is still set if a middleware
+    # has raised or hung then, which it would probably do again.
     if call.is_entering:
         return ()
     if not applies_to(call.delivery):
@@ -197,7 +201,7 @@ def run_inside(call: Call, attempt: Callable[[], T], watch: TimeoutWatch, on_arm
     runnable = call.runnable
     assert runnable is not None
     timeout = runnable.policy.timeout
-    result = None
+    result = None  # This stays None unless `attempt` returns.
 
     try:
         # The stacks exit in reverse order, so `hard_limit` is still in force while `entered` exits the middleware.
@@ -227,7 +231,7 @@ def _enter_within_timeout(
     """Enter the middleware by calling `enter` under the job's timeout, and record how much of the timeout that used."""
     try:
         watch.arm(call.delivery, timeout)  # Until disarm(), the watch may raise an exception in this thread.
-        on_armed()
+        on_armed()  # Wake the thread that enforces the limits, so that it learns of this one.
         enter()
     finally:
         try:
@@ -255,6 +259,8 @@ def _enter(call: Call, runnable: Runnable, entered: ExitStack) -> None:
         manager = middleware.wrap(context, job)
         if not isinstance(manager, AbstractContextManager):
             raise _not_a_manager(middleware, "wrap", manager, "contextmanager")
+
+        # `enter_context()` would let the middleware suppress the job's exception, so enter it by hand.
         manager.__enter__()
         entered.push(partial(_exit_without_suppressing, manager))
 
@@ -298,6 +304,8 @@ def _wrapped_async(runnable: Runnable, layers: Layers, job: JobInfo, call: Call)
                 manager = middleware.awrap(context, job)
                 if not isinstance(manager, AbstractAsyncContextManager):
                     raise _not_a_manager(middleware, "awrap", manager, "asynccontextmanager")
+
+                # `enter_async_context()` would let the middleware suppress the job's exception, so enter it by hand.
                 await manager.__aenter__()
                 entered.push_async_exit(partial(_aexit_without_suppressing, manager))
             call.is_entering = False
