@@ -210,7 +210,7 @@ def test_staff_without_the_permissions_of_a_page_is_refused(places: Places, logi
     assert dump() == before
 
 
-@fails_if(without_code("page.has_all(request, permission) and ", ""))
+@fails_if(without_code("page.has_all(request, permission) and ", "", fault="an action does not check its permission"))
 def test_a_confirmed_action_is_refused_with_all_other_permissions(places: Places, login: Login) -> None:
     promote_parked = []
     for model, view in [

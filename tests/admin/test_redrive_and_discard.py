@@ -71,7 +71,7 @@ def test_the_admin_log_names_the_user_who_acted(decision: str, places: Places, a
     assert [entry.user.get_username() for entry in LogEntry.objects.all()] == ["anna"]
 
 
-@fails_if(without_code("LogEntry.objects.log_actions(user, rows, CHANGE, text)"))
+@fails_if(without_code("LogEntry.objects.log_actions(user, rows, CHANGE, text)", fault="the action is not logged"))
 def test_discard_settles_a_dead_letter(places: Places, admin_client: Client) -> None:
     response = decide(admin_client, places.dead, "discard")
     assert Archived.objects.get(pk=places.dead.pk).outcome == "discarded"

@@ -85,7 +85,13 @@ def test_a_new_value_may_require_a_feature_that_the_previous_release_lacks(relea
 
 
 @with_previous_release
-@fails_if(without_code("if (value := getattr(self, name)) != default", "if [value := getattr(self, name)]"))
+@fails_if(
+    without_code(
+        "if (value := getattr(self, name)) != default",
+        "if [value := getattr(self, name)]",
+        fault="default values are stored too",
+    )
+)
 def test_the_previous_release_writes_the_same_text(released):
     """SQL searches the text, and a release is identified by its terms, so order and spacing count."""
     jobs = declarable.jobs()

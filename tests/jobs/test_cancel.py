@@ -243,7 +243,13 @@ def test_a_job_learns_without_notifications_and_can_be_forced_later(monkeypatch)
         assert ended(checks.enqueue()) == ("SUCCESSFUL", [])  # The same thread runs the next job.
 
 
-@fails_if(without_code("job.cancel_seen = True\n    return True", "return True"))
+@fails_if(
+    without_code(
+        "job.cancel_seen = True\n    return True",
+        "return True",
+        fault="the worker forgets that the job saw its cancellation",
+    )
+)
 def test_a_job_that_saw_the_flag_is_cancelled_although_it_returns():
     result = checks.enqueue()
     with a_worker():

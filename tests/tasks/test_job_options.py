@@ -150,7 +150,13 @@ def test_using_validates_its_options(options):
         plain.using(**options)
 
 
-@fails_if(without_code("not delivery.payload.startswith(PLAIN_PREFIX) and outcomes.expires_within(call, 0.0)", "False"))
+@fails_if(
+    without_code(
+        "not delivery.payload.startswith(PLAIN_PREFIX) and outcomes.expires_within(call, 0.0)",
+        "False",
+        fault="a job runs after it has expired",
+    )
+)
 def test_an_expired_job_does_not_run_and_frees_its_key_and_slot():
     result = guarded.enqueue("")
     age(61)

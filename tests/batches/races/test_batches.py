@@ -242,7 +242,11 @@ def test_reopening_a_batch_that_is_being_finished_waits_and_fails():
 
 
 @fails_if(
-    without_code("if counts.fold(id).outstanding:", "if counts.fold(id) is None:"),
+    without_code(
+        "if counts.fold(id).outstanding:",
+        "if counts.fold(id) is None:",
+        fault="a batch finishes with members outstanding",
+    ),
     without("batches.READ_COMMITTED", ("SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "SELECT 1")),
 )
 def test_under_repeatable_read_a_member_added_before_the_lock_is_seen():

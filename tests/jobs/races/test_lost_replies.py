@@ -59,7 +59,11 @@ def losing_its_reply(monkeypatch, name):
     [(success, "SUCCEED", "succeeded"), (retry, "RESCHEDULE", "delayed"), (death, "DEAD_LETTER", "dead")],
     ids=["succeed", "put off", "give up"],
 )
-@fails_if(without_code("if by_id[row.id].delivery == row.delivery", "if False"))
+@fails_if(
+    without_code(
+        "if by_id[row.id].delivery == row.delivery", "if False", fault="a repeated settlement is not recognised"
+    )
+)
 def test_a_repeated_settlement_is_written_once_and_not_called_superseded(
     outcome, statement, where, completer, superseded, monkeypatch
 ):

@@ -112,7 +112,11 @@ def test_a_non_transactional_superseded_run_keeps_its_effect():
     assert values() == [7, 7]
 
 
-@fails_if(without_code("if not run.archive(success):", "if run.archive(success) is None:"))
+@fails_if(
+    without_code(
+        "if not run.archive(success):", "if run.archive(success) is None:", fault="a superseded run commits its effect"
+    )
+)
 def test_a_run_that_lost_the_race_for_the_row_rolls_back_its_effect(job):
     """The look releases it while its transaction waits for the row, at the very end."""
     id, delivery = job

@@ -69,7 +69,11 @@ def test_the_low_water_mark_advances_once_no_older_transaction_is_open(line):
 
 
 @pytest.mark.parametrize("ending", ["commit", "roll_back"])
-@fails_if(without_code(" and self._saved_floors[0].xid <= xmin", ""))
+@fails_if(
+    without_code(
+        " and self._saved_floors[0].xid <= xmin", "", fault="the base advances while an older transaction is open"
+    )
+)
 def test_no_job_is_lost_if_the_older_transaction_takes_the_lower_position(line, ending):
     with sessions() as a:
         a.open()

@@ -11,7 +11,13 @@ from tests.support.queueing import COMMITTED
 pytestmark = [COMMITTED, pytest.mark.races]
 
 
-@fails_if(without_code("del self._unstored[: len(checkpoint.positions)]", "self._unstored.clear()"))
+@fails_if(
+    without_code(
+        "del self._unstored[: len(checkpoint.positions)]",
+        "self._unstored.clear()",
+        fault="a checkpoint clears calls that it has not stored",
+    )
+)
 def test_a_call_that_ends_during_a_checkpoint_is_in_the_next_one():
     progress = Progress([1, 2, 3], 3)
     progress.succeed([1])

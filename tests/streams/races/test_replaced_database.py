@@ -134,7 +134,7 @@ def test_a_group_is_not_declared_on_the_stream_that_has_taken_a_cached_id():
     assert ConsumerGroup.objects.get().stream.name == "ledger"
 
 
-@fails_if(without_code("logs.forget(consumer.stream)"))
+@fails_if(without_code("logs.forget(consumer.stream)", fault="the stream id stays cached after a flush"))
 def test_a_worker_declares_its_group_again_after_another_process_has_flushed(monkeypatch):
     a_stream(entries=1)
     with followed(a_group(takes)) as worker:

@@ -237,7 +237,11 @@ def test_a_role_that_cannot_see_other_sessions_waits_for_them(stream, read):
         execute(f"RESET ROLE; DROP ROLE {role}")
 
 
-@fails_if(without_code("self.server not in {None, found.server}", "False"))
+@fails_if(
+    without_code(
+        "self.server not in {None, found.server}", "False", fault="the fence trusts the locks of another server"
+    )
+)
 def test_the_locks_of_another_server_prove_nothing(stream):
     fence = Fence(server="another", head=5)
     fence.check_appenders(stream.id())

@@ -149,7 +149,13 @@ def test_jobs_of_another_key_or_task_are_kept():
 
 
 @pytest.mark.parametrize("stop", [fail, snooze, requeue])
-@fails_if(without_code("key and key.unstarted_delivery == job.delivery - 1", "key"))
+@fails_if(
+    without_code(
+        "key and key.unstarted_delivery == job.delivery - 1",
+        "key",
+        fault="a job that has started is marked as unstarted",
+    )
+)
 def test_a_job_that_has_started_is_kept(stop):
     earlier = started(reindex, "a")
     enqueue(reindex, "a")
@@ -232,7 +238,13 @@ def test_a_job_that_was_parked_under_a_lowered_limit_is_replaced(monkeypatch):
     assert state(first) == "discarded"
 
 
-@fails_if(without_code("_with_lowered_limit(updated,", "_with_lowered_limit(stored,"))
+@fails_if(
+    without_code(
+        "_with_lowered_limit(updated,",
+        "_with_lowered_limit(stored,",
+        fault="storing a lowered limit drops the unstarted mark",
+    )
+)
 def test_a_job_that_was_parked_under_a_lowered_limit_is_replaced_within_its_tenant(select, monkeypatch):
     select("globex")
     started(reindex, "a")
@@ -298,7 +310,11 @@ def before(monkeypatch, name, action):
     monkeypatch.setattr(keep_last, name, delayed_step)
 
 
-@fails_if(without_code(" and locked.get(successor.id) == successor.delivery", ""))
+@fails_if(
+    without_code(
+        " and locked.get(successor.id) == successor.delivery", "", fault="a cancelled successor still replaces the job"
+    )
+)
 def test_a_job_whose_successor_is_cancelled_meanwhile_is_kept(monkeypatch):
     started(reindex, "a")
     first = park()
