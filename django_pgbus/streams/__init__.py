@@ -1,6 +1,9 @@
 """
 Streams: append-only logs that any number of consumer groups read, each at its own pace.
 
+Unlike an event in `events/`, an entry is stored once, in order, and can be replayed. `consuming/` is the part that runs
+in a worker, and `consuming/fence.py` keeps a cursor from passing an entry that commits late.
+
 `Stream.append` writes an entry in the caller's transaction. Committed entries keep their order until retention removes
 them. Each consumer group has a cursor that records its progress. Workers lease ranges of entries, call the group's
 handler, and commit each range. An entry that fails becomes a *retry entry*, a row that is retried separately. A group
