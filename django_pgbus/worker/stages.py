@@ -2,7 +2,7 @@
 Load the project's code in a process that runs jobs, and tell the features which stage that process has reached.
 
 A worker process enters "loading" before it imports the apps' modules, then "starting", "running", "stopping" and "stopped".
-It skips "stopping" if it is being replaced. A child of the process pool inherits "starting", and enters "child_started" and
+It skips "stopping" if it is recycled. A child of the process pool inherits "starting", and enters "child_started" and
 "child_stopped". A process that abandons jobs or is killed never enters its last stage.
 
 Three more stages are entered only once per `runworker`, however many processes it has: `READY` follows "running", `STOPPING`
