@@ -1,8 +1,8 @@
 """
-The features that plug into the job core, and the modules through which they do.
+The features that plug into the engine, and the modules through which they do.
 
-The core imports no feature. As the admin finds each app's `admin` module, it finds a feature's modules by their names, when
-it first needs them. An installed app is a feature too if its AppConfig sets `pgbus_feature = True`.
+The engine imports no feature. As the admin finds each app's `admin` module, it finds a feature's modules by their names,
+when it first needs them. An installed app is a feature too if its AppConfig sets `pgbus_feature = True`.
 """
 
 from __future__ import annotations

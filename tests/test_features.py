@@ -1,4 +1,4 @@
-"""How the core finds the modules of features."""
+"""How the engine finds the modules of features."""
 
 from django.apps import apps
 

@@ -1,4 +1,4 @@
-"""What `on_failure` does when the job core calls it. See `jobs/hooks.py`."""
+"""What `on_failure` does when the engine calls it. See `jobs/hooks.py`."""
 
 from __future__ import annotations
 

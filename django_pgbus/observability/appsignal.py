@@ -17,7 +17,7 @@ from django.db import connections, transaction
 
 from django_pgbus.conf import database
 from django_pgbus.insights.metrics import RUNS
-from django_pgbus.observability import core_metrics
+from django_pgbus.observability import engine_metrics
 from django_pgbus.observability.metrics import LEFT_OUT, scrape
 from django_pgbus.plugins.families import Family, Metric, MetricKind
 from django_pgbus.worker import sql
@@ -32,10 +32,10 @@ FINISHED: Final = {"succeeded", "failed", "dead"}
 ACTIVE_HEALTH_VALUES: Final = {Health.BEATING.value, Health.DEAF.value}
 
 SUMS: Final = {
-    "pgbus_total_depth": core_metrics.DEPTH,
-    "pgbus_total_visible": core_metrics.READY,
-    "pgbus_dlq_depth": core_metrics.DEAD,
-    "pgbus_total_dead_tuples": core_metrics.DEAD_ROWS,
+    "pgbus_total_depth": engine_metrics.DEPTH,
+    "pgbus_total_visible": engine_metrics.READY,
+    "pgbus_dlq_depth": engine_metrics.DEAD,
+    "pgbus_total_dead_tuples": engine_metrics.DEAD_ROWS,
 }
 
 Tags = dict[str, str | int | float | bool]
@@ -125,21 +125,21 @@ def _increases(counted: CounterValues, before: CounterValues, complete: frozense
 
 
 def _of_queues(gauges: Gauges) -> Iterator[Gauge]:
-    for labels, value in gauges.get(core_metrics.READY, ()):
-        yield "pgbus_queue_visible_depth", value, _tags(core_metrics.READY, labels)
-    for labels, value in gauges.get(core_metrics.OLDEST_READY, ()):
-        yield "pgbus_queue_latency", value * 1000, _tags(core_metrics.OLDEST_READY, labels)
+    for labels, value in gauges.get(engine_metrics.READY, ()):
+        yield "pgbus_queue_visible_depth", value, _tags(engine_metrics.READY, labels)
+    for labels, value in gauges.get(engine_metrics.OLDEST_READY, ()):
+        yield "pgbus_queue_latency", value * 1000, _tags(engine_metrics.OLDEST_READY, labels)
 
 
 def _sums(gauges: Gauges) -> Iterator[Gauge]:
     """Yield gauges summed over all queues, tables or workers. A gauge that could not be read has no sum, not 0."""
-    if core_metrics.DEPTH in gauges:
-        yield "pgbus_total_queues", len(gauges[core_metrics.DEPTH]), {}
+    if engine_metrics.DEPTH in gauges:
+        yield "pgbus_total_queues", len(gauges[engine_metrics.DEPTH]), {}
     for name, metric in SUMS.items():
         if metric in gauges:
             yield name, sum(value for _, value in gauges[metric]), {}
-    if core_metrics.WORKERS in gauges:
-        working = sum(value for labels, value in gauges[core_metrics.WORKERS] if labels[0] in ACTIVE_HEALTH_VALUES)
+    if engine_metrics.WORKERS in gauges:
+        working = sum(value for labels, value in gauges[engine_metrics.WORKERS] if labels[0] in ACTIVE_HEALTH_VALUES)
         yield "pgbus_active_processes", working, {}
 
 

@@ -1,7 +1,7 @@
 """
 Collect all metrics in a form that does not depend on a monitoring system.
 
-The metrics and their help texts are defined in `core_metrics.py` and in each feature's `metrics` module, in groups called
+The metrics and their help texts are defined in `engine_metrics.py` and in each feature's `metrics` module, in groups called
 sections. If a section cannot be read, its metrics are omitted and `pgbus_scrape_section_up` is 0 for it.
 """
 
@@ -16,7 +16,7 @@ from django.db import connections, transaction
 
 from django_pgbus import __version__, features, signals
 from django_pgbus.conf import database
-from django_pgbus.observability import core_metrics, demand
+from django_pgbus.observability import demand, engine_metrics
 from django_pgbus.observability.sql import NO_JIT, ONE_SNAPSHOT
 from django_pgbus.plugins.families import Family, Metric, Readings, Section
 from django_pgbus.postgres.shared_reads import shared_reads
@@ -47,7 +47,7 @@ LOWER_BOUNDS: Final = Metric(
 SCRAPE_METRICS: Final = (BUILD_INFO, SECTION_UP, SECTION_SECONDS, LEFT_OUT, LOWER_BOUNDS)
 
 SECTIONS: Final[tuple[Section, ...]] = (
-    *core_metrics.SECTIONS,
+    *engine_metrics.SECTIONS,
     demand.SECTION,
     *features.collect("metrics", "SECTIONS"),
 )

@@ -61,7 +61,7 @@ def _declared_modules() -> dict[str, Declaration]:
     """
     Return the queues of each module's tasks. An app's `tasks` is listed even if it has none, to show that they are gone.
 
-    The declarations name no module, which keeps them out of the release's core.
+    The declarations name no module, which keeps them out of the hash in `Release.core`.
     """
     of_apps = (f"{app.name}.tasks" for app in apps.get_app_configs())
     queues: dict[str, set[str]] = {module: set() for module in of_apps if module in sys.modules}

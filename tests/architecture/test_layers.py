@@ -35,8 +35,8 @@ def test_imports_point_downward():
 
 def test_the_contracts_list_every_feature():
     contracts = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
-    (core,) = (contract for contract in contracts if contract["id"] == "core")
-    assert core["forbidden_modules"] == [f"django_pgbus.{feature}" for feature in FEATURES]
+    (engine,) = (contract for contract in contracts if contract["id"] == "engine")
+    assert engine["forbidden_modules"] == [f"django_pgbus.{feature}" for feature in FEATURES]
 
 
 # (file, added line, part of the report)

@@ -1,4 +1,4 @@
-"""`pgbus celery-check` in a project that has only installed the core app, and has neither a broker nor a database."""
+"""`pgbus celery-check` in a project that has installed only `django_pgbus`, and has neither a broker nor a database."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The core of the suite through PgBouncer: a short run of each variant; `run.py` makes the long ones."""
+"""The main tests through PgBouncer: a short run of each variant; `run.py` makes the long ones."""
 
 from __future__ import annotations
 

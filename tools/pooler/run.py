@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """
-Run the core of the suite through PgBouncer in transaction mode:
+Run the main tests through PgBouncer in transaction mode:
 
     python tools/pooler/run.py --listen direct     workers' own sessions go past the pooler (LISTEN_DATABASE)
     python tools/pooler/run.py --listen none       everything goes through it: the worker is deaf, and polls
@@ -51,7 +51,7 @@ REAL = (
     "stopping",
     "streams",
 )
-CORE = [
+MAIN_TESTS = [
     *(f"tests/{folder}" for folder in FOLDERS),
     *(f"tests/processes/test_{name}.py" for name in (*REAL, "suspended", "timeouts")),
     "tools/pooler/through.py",
@@ -87,7 +87,7 @@ def main() -> int:
         return 2
     server = EmbeddedPostgres(temporary_server_directory() / f"pgbus-pooled-{os.getpid()}", keep=False)
     server.start(**SERVER)
-    chosen = SHORT[options.listen] if options.short else CORE
+    chosen = SHORT[options.listen] if options.short else MAIN_TESTS
     if any(Path(ROOT, word.split("::")[0]).exists() for word in rest):
         chosen = []
     with (

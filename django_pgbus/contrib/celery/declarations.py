@@ -16,7 +16,7 @@ def _declared() -> dict[str, Declaration]:
     """
     Return the registered tasks, if this is a worker. Other processes may be unable to import them.
 
-    They have no module, so that the release of a worker keeps the same core as that of its `migrate`.
+    They have no module, so that the release of a worker keeps the same `Release.core` as that of its `migrate`.
     """
     tasks = dict(celery_app().tasks) if get_settings().CELERY_APP and is_worker() else {}
     return {name: Declaration("", _terms(task)) for name, task in tasks.items()}
