@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """
-Generate the reference pages from the code.
+Generate the reference pages and the map of the package from the code.
 
     python docs/generate.py            write the pages
     python docs/generate.py --check    write nothing, and exit with 1 if a page is out of date
@@ -27,6 +27,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import api_reference
+import package_map
 
 DOCS = Path(__file__).resolve().parent
 ROOT = DOCS.parent
@@ -952,6 +953,7 @@ PAGES: dict[str, tuple[str, Callable[[], str]]] = {
     "reference/tables.md": ("the models", lambda: f"{TABLES_INTRO}\n\n{tables()}\n\n{triggers()}"),
     "reference/patches.md": ("django_pgbus/patches.py", lambda: f"{PATCHES_INTRO}\n\n{patches()}"),
     "architecture/_layers.md": ("pyproject.toml", layers),
+    "../django_pgbus/README.md": ("the packages' docstrings and docs/package_map.py", package_map.page),
 }
 
 

@@ -1,6 +1,8 @@
 """
 Batches: groups of jobs (the members) with callbacks that are enqueued when all members have ended.
 
+The members run independently. Steps that depend on each other belong in `workflows/`.
+
 Each member stores the id of its batch. The transaction that enqueues or ends a member inserts a row into
 `pgbus_batch_counts` instead of updating the batch row, so neither callers nor workers wait for a lock on the batch.
 

@@ -1,6 +1,8 @@
 """
 Circuit breakers: stop running the jobs of a key while the service that they call is down.
 
+A breaker parks jobs because others have failed. The rules in `limits/` park them because too many would run.
+
 A healthy key has no row in `pgbus_breakers`, so its jobs only read that table. A row counts consecutive failures, and a
 success deletes it. Once the count reaches the limit, the breaker is *open*:
 

@@ -1,6 +1,8 @@
 """
 The stored formats of a job, which workers of every release must be able to read.
 
+This folder defines the JSON inside a job's row. The row's columns are in `queues/`.
+
     document.py        the JSON document in the `payload` column
     payload.py         the arguments inside that document, and the return value
     normalize.py       convert a value to JSON types, or say which part is invalid

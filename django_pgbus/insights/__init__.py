@@ -1,6 +1,8 @@
 """
 Run statistics: how often each task ran, how long it took, and how long its jobs waited in the queue.
 
+This folder collects and stores the numbers. `admin/` draws them, and `observability/` exports them.
+
 Each worker process sums its runs in memory and inserts the sums as rows. It writes every two seconds, and only if
 something ran. Workers only insert, so they never wait for each other.
 

@@ -1,6 +1,9 @@
 """
 Keep what one job starts or changes from affecting the next job, and likewise for the project's tests.
 
+`execution/` stops what a job has started when that job is interrupted. This folder notices those things, and cleans up
+between jobs.
+
     cleanup.py           resets a thread and its database connections after each job
     interception.py      notices the subprocesses, threads and statements that a job starts
     helper_threads.py    closes the connections of the other threads that worked for a job

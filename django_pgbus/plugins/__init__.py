@@ -1,1 +1,5 @@
-"""The types on which the `loop`, `doctor` and `metrics` modules of the features build. The core uses them too."""
+"""
+The base types of the features' background loops, doctor's checks and metrics.
+
+This folder holds no feature. `features.py` lists the features, and `jobs/hooks.py` declares where the engine calls them.
+"""

@@ -1,6 +1,8 @@
 """
 Low-level PostgreSQL helpers that the rest of pgbus builds on.
 
+They know nothing of jobs. The SQL of each subject is in the `sql` modules of its own folder.
+
 - `Statement` holds SQL and the names of the tables whose rows it locks. It runs in the caller's transaction.
 - `LOCK_ORDER` is the order in which all pgbus transactions lock tables.
 - `retrying` reruns a transaction after a deadlock, a serialization failure or a lock timeout.

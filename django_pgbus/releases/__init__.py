@@ -1,6 +1,9 @@
 """
 Know which releases of the project's code are deployed, and what each declares.
 
+A release is a version of the project that uses django-pgbus. The versions of django-pgbus's own tables are in
+`migrations/`.
+
 Old and new code run side by side during a deploy. A process that lacks a task, handler, topic or limit therefore never
 concludes by itself that it was removed: it asks `known.py`. `migrate` and each worker process store their release
 (`own.py`), and a worker's row names the release that it runs. `View.identity()` finds a declaration under the names

@@ -1,1 +1,6 @@
-"""What operators see: masked views, searches and health, which the admin, the command line and MCP only render."""
+"""
+What operators see: masked views, searches and health.
+
+This folder reads and never writes, whereas `actions/` changes things. The admin, the command line and MCP only render its
+results.
+"""

@@ -1,6 +1,9 @@
 """
 Django's Task API on PostgreSQL. Users import `PgbusBackend`, `task` and `enqueue_many` from `django_pgbus`.
 
+A task is the declared function, and a job is one call of it. This folder declares tasks, and turns a call into a job for
+`jobs/` to store.
+
 `enqueue()` is one INSERT in the caller's transaction, so the job runs only if that transaction commits. Arguments that
 JSON would change, and tasks that a worker could not import, are rejected before any SQL. A job keeps one id, and its
 result can be read until `ARCHIVE_RETENTION` has passed, even if the task's code was removed. A failed job is retried with

@@ -1,6 +1,8 @@
 """
 Helpers for testing code that uses tasks, events, streams, schedules and remote jobs.
 
+A project imports these in its own tests. The tests of django-pgbus are outside the package.
+
     run_enqueued()                       run the enqueued jobs in the test's thread and transaction
     assert_enqueued(task, args=[42])     assert that a job is waiting (or assert_not_enqueued)
     enqueued(task)                       list the waiting jobs

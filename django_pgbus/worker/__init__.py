@@ -1,6 +1,9 @@
 """
 The worker: the long-running processes that `manage.py runworker` starts.
 
+The worker decides when and where a job runs (`loops/consumer.py`), and renews its leases (`loops/heartbeat.py`). The
+steps of the run itself are in `execution/`.
+
 `runworker` becomes a supervisor process, which spawns the worker processes that claim and run jobs. Start reading at
 `run.py` for the supervisor and at `process.py` for a worker process.
 

@@ -1,6 +1,8 @@
 """
 Durable workflows: tasks whose finished steps are stored, and skipped when the job runs again.
 
+A workflow is one job with several steps, whereas `batches/` counts many jobs. Chains are here too.
+
     @task
     def fulfil(order_id):
         charge = workflows.step("charge", lambda: gateway.charge(order_id))
