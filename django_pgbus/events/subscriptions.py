@@ -14,6 +14,7 @@ from django_pgbus.events import reconciling, sql
 from django_pgbus.events.declarations import HANDLERS, MAX_SUBSCRIPTIONS
 from django_pgbus.events.handlers import Handler, handler_at, handlers, loaded_handler_at
 from django_pgbus.postgres import retrying
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.releases import known
 
 DECLARE_RETRY_SECONDS: Final = 15.0  # between a worker's attempts to write the subscriptions
@@ -47,7 +48,7 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
     names = [row.handler for row in rows]
 
     def transition() -> None:
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             sql.LOCK_WRITERS.tuples(lock_timeout=lock_timeout)  # Only one transaction at a time may declare.
             alias_rows = _stored_under_aliases(by_name) if declared is None else []
             sql.LOCK_SUBSCRIPTIONS.tuples(

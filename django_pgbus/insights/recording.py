@@ -11,6 +11,7 @@ from django.db import transaction
 
 from django_pgbus.conf import database
 from django_pgbus.insights import sql
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.postgres.values import numbers, texts
 from django_pgbus.queues.message import Delivery
@@ -104,7 +105,7 @@ class Tally:
         """
         if not self._counts:
             return 0
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             set_lock_timeout(WRITE_LOCK_TIMEOUT)  # Statistics must not block the worker if the table is locked.
             written = sql.COUNT.count(**_columns(self._counts))
             self._counts = {}

@@ -20,6 +20,7 @@ from django_pgbus.joblogs import capturing, sql
 from django_pgbus.joblogs.buffer import Excerpt
 from django_pgbus.joblogs.capturing import RunLog, buffer_of, log_of
 from django_pgbus.postgres import is_connection_loss
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, set_lock_timeout
 from django_pgbus.postgres.values import numbers, texts
 from django_pgbus.queues.leases import HeldDeliveries
@@ -79,7 +80,7 @@ def write(logs: Mapping[Delivery, Excerpt | None]) -> None:
     kept = {job: log for job, log in logs.items() if log}
     # Inside a test's transaction, leave `lock_timeout` unchanged.
     lock_timeout = None if connections[database()].in_atomic_block else BATCH_LOCK_TIMEOUT
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         set_lock_timeout(lock_timeout)
         sql.MAKE_ROOM.count(
             ids=numbers([job.id for job in logs]),

@@ -11,6 +11,7 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.postgres import values
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.values import from_microseconds, microseconds
 from django_pgbus.schedules import sql, stats, store
 from django_pgbus.schedules.firing import MAX_SCHEDULES, RETRY_AFTER_ERROR
@@ -59,7 +60,7 @@ def rewind(now: datetime | None = None) -> bool:
     """
     ids = [id for ahead in find_ahead(now) for id in ahead.ids]
     for start in range(0, len(ids), MAX_SCHEDULES):
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             rows = sql.LOCK_WAITING.rows(now=now, ids=ids[start : start + MAX_SCHEDULES])
             moved = []
             for row in rows:

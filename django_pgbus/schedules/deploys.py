@@ -28,6 +28,7 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.execution.failures import describe
 from django_pgbus.postgres import is_conflict, is_connection_loss, retrying
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.schedules import sql, store
 from django_pgbus.schedules.declarations import counts_from, stored_name
@@ -69,7 +70,7 @@ class CodeVersion:
         complete = retrying(lambda: store.add_version(unchanged, self.fingerprint))
         for definition in changed:
             try:
-                with transaction.atomic(using=database()):
+                with transaction.atomic(using=database()), bounded():
                     set_lock_timeout(lock_timeout)
                     self._write(definition, may_roll_back=may_roll_back)
             except Exception as error:

@@ -27,6 +27,7 @@ from django_pgbus.execution.failures import Scrub, describe
 from django_pgbus.formats import payload
 from django_pgbus.postgres import is_conflict, is_connection_loss, values
 from django_pgbus.postgres.after_commit import isolate_commit_hooks
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, ITEM_LOCK_TIMEOUT, set_lock_timeout
 from django_pgbus.postgres.values import from_microseconds, microseconds
 from django_pgbus.schedules import jobs, sql, store
@@ -105,7 +106,7 @@ class Firer:
         connection = connections[database()]
         # Test helpers call this inside the test's transaction, whose timeouts must not be changed.
         is_nested = connection.in_atomic_block
-        with transaction.atomic(using=database()):
+        with transaction.atomic(using=database()), bounded():
             rows = sql.LOCK_DUE.rows(
                 now=now, version=self._version, excluded_tasks=self._excluded_tasks(), limit=MAX_SCHEDULES
             )
@@ -189,7 +190,7 @@ class _Batch:
         if not slots:
             return group
         try:
-            with transaction.atomic(using=database()):
+            with transaction.atomic(using=database()), bounded():
                 outcomes = iter(jobs.enqueue_slots(task, slots))
                 if not only_django_listens(task_enqueued):
                     # Check deferred constraints now. If a signal receiver violated one, the commit would otherwise fail

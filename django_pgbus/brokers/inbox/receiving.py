@@ -35,6 +35,7 @@ from django_pgbus.events import publishing
 from django_pgbus.exceptions import MessageRefused
 from django_pgbus.jobs.outcomes import Enqueued, NewJob
 from django_pgbus.postgres import is_conflict
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.retrying import is_outage
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.postgres.values import texts
@@ -157,7 +158,7 @@ def _commit(inbox: str, items: Sequence[_InboxItem], lock_timeout: str | None) -
     # Inside the caller's transaction, as in a project's tests, leave `lock_timeout` unchanged.
     is_own = not connections[database()].in_atomic_block
     first = {item.id: item for item in reversed(items)}
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         if is_own and lock_timeout:
             set_lock_timeout(lock_timeout)
         new_ids = {id for (id,) in sql.RECORD.tuples(inbox=inbox, ids=texts(first))}

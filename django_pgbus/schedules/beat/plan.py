@@ -14,6 +14,7 @@ from django_pgbus.compat import AnyTask, InvalidTask, Task
 from django_pgbus.conf import database
 from django_pgbus.exceptions import PgbusError
 from django_pgbus.formats import payload
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.schedules import registry, stats, store
 from django_pgbus.schedules.beat.entries import BeatEntry, UntranslatableError, schedule_name
 from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, Definition, Target, check_name, encode_arguments
@@ -93,7 +94,7 @@ def compare(steps: Sequence[Step]) -> list[Step]:
 
 def apply(steps: Sequence[Step]) -> None:
     """Create and update the schedules in one transaction. Locks: schedules."""
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         for step in steps:
             if (definition := step.definition) is None or step.action == "leave":
                 continue
