@@ -177,6 +177,10 @@ class Pace:
     failing: bool = False
     is_current: bool = False
 
+    def is_shown_as_failing(self, *, is_served: bool, is_paused: bool) -> bool:
+        """Return whether to warn that the queue's runs only fail. A pause or the lack of a worker matters more."""
+        return self.failing and is_served and not is_paused
+
 
 NO_RUNS: Final = Runs(
     task="",

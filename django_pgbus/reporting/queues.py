@@ -40,7 +40,7 @@ class QueueView:
     @property
     def is_failing(self) -> bool:
         """Return whether the queue's runs only fail. A pause or the lack of a worker matters more, and hides that."""
-        return self.pace.failing and bool(self.workers) and not self.stats.paused
+        return self.pace.is_shown_as_failing(is_served=bool(self.workers), is_paused=self.stats.paused)
 
     @property
     def drain_seconds(self) -> float | None:

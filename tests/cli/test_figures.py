@@ -162,6 +162,14 @@ def test_a_paused_queue_is_not_failing():
     QueueStateFactory(queue="default", paused_at=rows.now())
     a_row("1 second", failed=1)
     assert [queue["failing"] for queue in document("status")["queues"]] == [False]
+    assert [finding.grade for finding in workload.queues()] == ["ok"]
+
+
+def test_a_worker_with_queues_in_an_unknown_syntax_serves_every_queue():
+    WorkerFactory(queues="default: many")
+    MessageFactory()
+    assert [queue["state"] for queue in document("status")["queues"]] == ["working"]
+    assert [finding.grade for finding in workload.queues()] == ["ok"]
 
 
 def test_sums_and_larger_counts_are_cut_off_at_one_threshold():
