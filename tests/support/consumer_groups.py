@@ -39,6 +39,10 @@ def at_once(exception: BaseException, entry: Entry) -> float:
     return 0.0
 
 
+def by_account(entry: Entry) -> Any:
+    return entry.payload["account"]
+
+
 def top(function: Any) -> Any:
     """Return a function as if it stood at the top level of its module."""
     function.__qualname__ = function.__name__

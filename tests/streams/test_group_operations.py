@@ -1,0 +1,126 @@
+"""An operator pauses, rewinds or repairs a consumer group that a worker serves."""
+
+from __future__ import annotations
+
+import time
+
+import pytest
+
+from django_pgbus import signals
+from django_pgbus.models import Cursor, RangeLease
+from django_pgbus.streams import groups
+from tests.support.consumer_groups import (
+    COMMITTED_WITH_AUTH,
+    FOLLOW,
+    all_done,
+    cursor,
+    follow,
+    numbers,
+    top,
+)
+from tests.support.consumer_groups import _only_these as _only_these
+from tests.support.following import a_group, a_stream
+from tests.support.queueing import long_server_uptime  # noqa: F401
+from tests.support.running import a_worker
+from tests.support.signals import heard
+from tests.support.waiting import until
+
+pytestmark = COMMITTED_WITH_AUTH
+
+
+def test_a_group_that_is_paused_claims_nothing_until_it_is_resumed():
+    stream = a_stream(entries=3)
+    seen = []
+
+    @top
+    def handler(entry):
+        seen.append(entry.payload["n"])
+
+    a_group(handler)
+    calls, _kept = heard(signals.group_paused)
+    assert groups.pause("ledger", "totals", by="anna")
+    assert not groups.pause("ledger", "totals")
+    with a_worker(**FOLLOW):
+        stream.append({"n": 4})
+        time.sleep(0.4)
+        assert seen == []
+        assert groups.resume("ledger", "totals")
+        until(lambda: len(seen) == 4)
+        groups.pause("ledger", "totals")
+        time.sleep(0.2)
+        stream.append({"n": 5})
+        time.sleep(0.4)
+        assert len(seen) == 4
+    assert [(call["paused"], call["by"]) for call in calls] == [(True, "anna"), (False, ""), (True, "")]
+    assert cursor()[0] == 4
+
+
+def test_a_group_that_is_rewound_handles_again_what_comes_after():
+    a_stream(entries=10)
+    seen = []
+
+    @top
+    def handler(entries):
+        seen.append(numbers(entries))
+
+    a_group(handler, batch_size=100)
+    assert follow() == 0
+    calls, _kept = heard(signals.group_rewound)
+    with pytest.raises(ValueError, match="has claimed up to 10"):
+        groups.rewind("ledger", "totals", 11)
+    assert groups.rewind("ledger", "totals", 10) == 0
+    assert groups.rewind("ledger", "totals", 7, by="anna") == 3
+    assert [(call["position"], call["positions"], call["by"]) for call in calls] == [(7, 3, "anna")]
+    assert follow() == 0
+    assert seen == [list(range(1, 11)), [8, 9, 10]]
+    all_done(10)
+
+
+def test_a_rewind_while_a_worker_handles_takes_its_range_from_it():
+    a_stream(entries=5)
+    runs = []
+    go_on = []
+
+    @top
+    def handler(entries):
+        runs.append(numbers(entries))
+        while not go_on:
+            time.sleep(0.01)
+
+    a_group(handler, batch_size=10)
+    lost, _kept = heard(signals.range_lost)
+    with a_worker(**FOLLOW):
+        until(lambda: runs)
+        assert groups.rewind("ledger", "totals", 2) == 3
+        go_on.append(True)
+        until(lambda: len(runs) == 3)
+        until(lambda: not RangeLease.objects.exists())
+    # Nobody knows how far it was: what lies below is not done with either.
+    assert (runs[0], sorted(runs[1:])) == ([1, 2, 3, 4, 5], [[1, 2], [3, 4, 5]])
+    assert len(lost) == 1
+    assert cursor() == (5, 5)
+
+
+def test_a_cursor_of_another_log_is_refused_and_accepted_again_when_it_is_repaired():
+    stream = a_stream(entries=3)
+    seen = []
+
+    @top
+    def handler(entry):
+        seen.append(entry.payload["n"])
+
+    a_group(handler)
+    Cursor.objects.update(epoch="1/2", anchor=None)
+    refused, _kept = heard(signals.group_refused)
+    accepted, _kept_too = heard(signals.group_accepted)
+    with a_worker(**FOLLOW):
+        until(lambda: refused)
+        time.sleep(0.2)
+        assert seen == []
+        assert groups.repair("ledger", "totals") == (0, 0)
+        until(lambda: len(seen) == 3)
+        stream.append({"n": 4})
+        until(lambda: len(seen) == 4)
+    assert len(refused) == 1
+    assert "--repair-cursor ledger/totals" in refused[0]["reason"]
+    assert len(accepted) == 1
