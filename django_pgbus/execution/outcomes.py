@@ -146,12 +146,20 @@ def error_entry(delivery: Delivery, error: BaseException, traceback: str, worker
 
 
 def outcome_of_failure(
-    call: Call, entry: dict[str, Any], delay: float | None, reason: str, ended: float, retry: RetryAs | None = None
+    call: Call,
+    entry: dict[str, Any],
+    delay: float | None,
+    reason: str,
+    ended: float,
+    retry: RetryAs | None = None,
+    *,
+    is_excused: bool = False,
 ) -> Rescheduled | DeadLettered:
     """
     Return a retry after `delay` seconds, or a dead letter if `delay` is None.
 
     `entry` is the error to store. `retry` is given if a Celery task has retried itself, and has the job's next payload.
+    `is_excused` says that a feature has granted an uncounted retry.
     """
     delivery = call.delivery
     ran_for = ended - call.began
@@ -164,6 +172,7 @@ def outcome_of_failure(
             ran_for=ran_for,
             ended=ended,
             replacement=retry.replacement if retry else None,
+            is_excused=is_excused,
         )
 
     # Say a Celery task's worker died in attempt 1, and the task must not run again. This claim was counted as

@@ -154,7 +154,7 @@ ENDED = {"error": None, "ended": 0.0}
         (outcome(Rescheduled, reason="retry", delay=1.0, **ENDED), "FAILED"),
         (outcome(Rescheduled, reason="snoozed", delay=1.0, **ENDED), "SNOOZED"),
         (outcome(Rescheduled, reason="snoozed", delay=1.0, error='{"shortages": 1}', ended=0.0), "SNOOZED"),
-        (outcome(Rescheduled, reason="snoozed", delay=1.0, error='{"excused": true}', ended=0.0), "FAILED"),
+        (outcome(Rescheduled, reason="snoozed", delay=1.0, is_excused=True, **ENDED), "FAILED"),
         (outcome(DeadLettered, reason="exhausted", **ENDED), "DEAD"),
         (outcome(Superseded), "SUPERSEDED"),
         (outcome(Requeued), "HANDED_BACK"),
