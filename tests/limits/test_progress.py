@@ -48,6 +48,7 @@ from tests.streams.producing import followed
 from tests.support.constrained import alone, alone_and_one, alone_or_none, claim_and_pick_up, enqueue, keys, one, run
 from tests.support.consumer_groups import follow, top
 from tests.support.following import a_group, a_stream, empty_registries
+from tests.support.mutations import combined_mutations, fails_if, without
 from tests.support.queueing import COMMITTED, LEASE, claim, complete, fail, snooze, state
 from tests.support.sessions import execute
 from tests.support.waiting import until
@@ -262,6 +263,22 @@ def test_a_job_gets_its_turn_while_other_tasks_keep_all_that_it_needs_busy(name)
     job = enqueue(NEEDS_BOTH[name])
     rivals = [RIVAL.using(queue_name="slow"), NEEDS_NO_KEY[name]]
     queue.finish({job}, arriving=rivals)
+    assert job in queue.succeeded
+
+
+NO_CYCLE = ("mod(candidate.delivery, 17)", "candidate.delivery")
+
+
+@fails_if(combined_mutations(without("FIND_GIVING_WAY", NO_CYCLE), without("MAKE_DUE", NO_CYCLE)))
+def test_a_job_that_has_begun_to_give_way_still_gets_its_key_and_a_token_at_once():
+    """A job that gave way at every turn would always find its key or the token taken by a younger job."""
+    queue = SlowQueue("token")
+    queue.setbacks.clear()
+    job = enqueue(NEEDS_BOTH["token"])
+    for model in (Message, BlockedExecution):
+        model.objects.filter(id=job).update(delivery=GIVES_WAY_FROM)
+    let_pass(MAX_STEPS * STEP)  # A job gives way for no longer than its age.
+    queue.finish({job}, arriving=[RIVAL.using(queue_name="slow"), NEEDS_NO_KEY["token"]])
     assert job in queue.succeeded
 
 
