@@ -1,9 +1,10 @@
 """
 Read-only queue statistics for the admin, the metrics and the MCP server.
 
-Counting is bounded, so no query here scans a million rows. A count is exact up to `MAX_COUNT` rows per queue or, for ready
-jobs, per level (a combination of queue, priority and suspect flag). If more than ten of them are long, the cap is an
-equal share of `ROW_BUDGET` instead. A count that reaches its cap has `more` set.
+Counting is bounded, so no query here scans a million rows. A count is exact up to a *cap* of `MAX_COUNT` rows per queue
+or, for ready jobs, per level (a combination of queue, priority and suspect flag). If more than ten queues or levels are
+long, the cap is an equal share of `ROW_BUDGET` instead. A `Count` that exceeds its cap has `more` set, and is shown
+as "10,000+".
 """
 
 from __future__ import annotations
@@ -15,8 +16,11 @@ from typing import Any, Final
 
 from django_pgbus.queues import operation_sql, stats_sql
 
+# The most rows to count in one queue or level.
 MAX_COUNT: Final = 10_000
+# The rows that one count reads over all queues. Each long queue gets an equal share.
 ROW_BUDGET: Final = 100_000
+# The most queues, or levels, that one statement reads.
 MAX_QUEUES: Final = 1_000
 # The rows that `delays()` reads over all queues. This is less than `ROW_BUDGET` because the `reason` column is not indexed.
 DELAYS_ROW_BUDGET: Final = 20_000
@@ -31,7 +35,11 @@ class Count:
 
     @classmethod
     def capped(cls, number: int, cap: int = MAX_COUNT, *, more: bool = False) -> Count:
-        """Return the result of a query that read up to `cap` + 1 rows. The extra row shows that there are more."""
+        """
+        Return the result of a query that read up to `cap` + 1 rows. The extra row shows that there are more.
+
+        Pass `more=True` if `number` is already known to be a lower bound.
+        """
         return cls(min(number, cap), more or number > cap)
 
     def cut_off(self) -> Count:
@@ -44,8 +52,11 @@ class Count:
     @property
     def shown(self) -> int:
         """Return the number to display. A large lower bound is rounded down, since a sum such as 10,001+ looks exact."""
-        if not self.more or self.number < 1_000:
+        is_large_lower_bound = self.more and self.number >= 1_000
+        if not is_large_lower_bound:
             return self.number
+
+        # Keep only the first digit, so that 23,456 becomes 20,000.
         power_of_ten = int(10 ** (len(str(self.number)) - 1))
         return self.number - self.number % power_of_ten
 
@@ -58,18 +69,21 @@ class Count:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QueueStats:
-    """The current state of one queue. `oldest_ready` and `next_due` are in seconds; a negative `next_due` means overdue."""
+    """The current state of one queue."""
 
     name: str
     ready: Count
     running: Count
     delayed: Count
     parked: Count
-    is_held_up: bool  # no job is ready or running, and a parked job may be due
+    # Whether the queue stands still although it has work: no job is ready or running, and a parked job may be due.
+    is_held_up: bool
     dead: Count
+    # The seconds for which the oldest ready job has waited, or None if no ready job was found.
     oldest_ready: float | None
+    # The seconds until the first delayed job is due (negative if it is overdue), or None if there is no delayed job.
     next_due: float | None
-    paused_at: datetime | None
+    paused_at: datetime | None  # None if the queue is not paused
     paused_by: str
     paused_until: datetime | None = None  # the end of a timed pause
 
@@ -123,18 +137,53 @@ def percent_done(done: int, total: int) -> int:
 
 def queues() -> list[QueueStats]:
     """Return the statistics of every queue that holds jobs, was used recently or was ever paused, sorted by name."""
-    rows = stats_sql.QUEUES.rows(limit=MAX_COUNT, budget=ROW_BUDGET, most=MAX_QUEUES)
-    for_later: dict[str, int] = {}
-    # A queue with ready or running jobs is working, whatever its parked jobs wait for.
-    if only_parked := [row.queue for row in rows if row.parked and not row.total]:
-        for_later = dict(stats_sql.PARKED_FOR_LATER.tuples(queues=only_parked, limit=rows[0].of_queue))
-    return [_queue_stats(row, for_later.get(row.queue, 0)) for row in rows]
+    rows = stats_sql.QUEUES.rows(limit=MAX_COUNT, budget=ROW_BUDGET, max_queues=MAX_QUEUES)
+
+    # A queue that has parked jobs, but none that are ready or running, is held up unless they are all scheduled for
+    # later. Only those queues need this second count. Any other is working, whatever its parked jobs wait for.
+    queues_with_only_parked = [row.queue for row in rows if row.parked and not row.ready_or_running]
+    parked_for_later: dict[str, int] = {}
+    if queues_with_only_parked:
+        cap_per_queue = rows[0].cap_per_queue  # Every row has the same cap.
+        parked_for_later = dict(stats_sql.PARKED_FOR_LATER.tuples(queues=queues_with_only_parked, limit=cap_per_queue))
+
+    return [_queue_stats(row, parked_for_later.get(row.queue, 0)) for row in rows]
+
+
+def _queue_stats(row: Any, parked_for_later: int) -> QueueStats:
+    """
+    Convert a row of `stats_sql.QUEUES`, whose counts stop at a cap.
+
+    `parked_for_later` is how many of the queue's parked jobs are not due yet.
+    """
+    # Ready jobs are counted level by level. If a level had more than its cap (`more_ready`), report that cap as a lower
+    # bound. Otherwise the sum over the levels is exact, and only the general maximum applies.
+    ready_cap = row.cap_per_level if row.more_ready else MAX_COUNT
+    ready = Count.capped(row.ready_or_running - row.running, ready_cap, more=row.more_ready)
+
+    has_due_parked_job = row.parked > parked_for_later
+    return QueueStats(
+        name=row.queue,
+        ready=ready,
+        running=Count(row.running, more=row.more_running),
+        delayed=Count.capped(row.delayed, row.cap_per_queue),
+        parked=Count.capped(row.parked, row.cap_per_queue),
+        is_held_up=has_due_parked_job and row.ready_or_running == 0,
+        dead=Count.capped(row.dead, row.cap_per_queue),
+        oldest_ready=row.oldest_ready,
+        next_due=row.next_due,
+        paused_at=row.paused_at,
+        paused_by=row.paused_by,
+        paused_until=row.paused_until,
+    )
 
 
 def totals(per_queue: Iterable[QueueStats]) -> QueueTotals:
     """Return the sums over queues."""
     zero = Count(0)
     per_queue = list(per_queue)
+
+    # Jobs are expected to wait in a paused queue, so their age says nothing about the workers.
     ages = [queue.oldest_ready for queue in per_queue if queue.oldest_ready is not None and not queue.paused]
     return QueueTotals(
         ready=sum((queue.ready for queue in per_queue), zero),
@@ -148,25 +197,27 @@ def totals(per_queue: Iterable[QueueStats]) -> QueueTotals:
 
 def delays() -> dict[str, Delays]:
     """Return the due and retrying counts for each queue that has delayed jobs."""
-    rows = stats_sql.DELAYS.rows(limit=MAX_COUNT, budget=DELAYS_ROW_BUDGET, most=MAX_QUEUES)
+    rows = stats_sql.DELAYS.rows(limit=MAX_COUNT, budget=DELAYS_ROW_BUDGET, max_queues=MAX_QUEUES)
     return {row.queue: _delays(row) for row in rows}
 
 
 def _delays(row: Any) -> Delays:
     """Convert a row of `stats_sql.DELAYS`, which stops reading a queue's jobs once it has exceeded a cap."""
-    cap = row.of_queue
-    jobs_read = row.number
-    return Delays(due=Count.capped(row.due, cap), retrying=Count(row.retrying, more=jobs_read > cap))
+    # Jobs are read in order of their due time, so the due ones come first, and their count is exact unless it exceeds
+    # the cap itself. A retry can be anywhere, so its count is a lower bound as soon as any job was left unread.
+    has_unread_jobs = row.jobs_read > row.cap_per_queue
+    return Delays(due=Count.capped(row.due, row.cap_per_queue), retrying=Count(row.retrying, more=has_unread_jobs))
 
 
-def names(most: int = MAX_QUEUES) -> list[str]:
-    """Return the sorted names of all known queues, at most `most` of them."""
-    return [row.queue for row in stats_sql.NAMES.rows(most=most)]
+def names(max_queues: int = MAX_QUEUES) -> list[str]:
+    """Return the sorted names of the queues that hold jobs, were used recently or were ever paused."""
+    return [row.queue for row in stats_sql.NAMES.rows(max_queues=max_queues)]
 
 
 def pauses() -> Pauses:
     """Return the queues that are currently paused."""
-    rows = stats_sql.PAUSES.rows(most=MAX_QUEUES)
+    # If no queue is paused, the statement returns one row without a queue, which only carries the database's time.
+    rows = stats_sql.PAUSES.rows(max_queues=MAX_QUEUES)
     paused = {
         row.queue: QueuePause(at=row.paused_at, by=row.paused_by, until=row.paused_until)
         for row in rows
@@ -192,37 +243,16 @@ def running_ids() -> list[int]:
 
 
 def running_params() -> dict[str, int]:
-    """Return the parameters of `stats_sql.RUNNING_IDS`."""
-    return {"limit": MAX_COUNT, "budget": ROW_BUDGET, "most": MAX_QUEUES}
+    """Return the parameters of `stats_sql.RUNNING_IDS`, for any statement that contains it."""
+    return {"limit": MAX_COUNT, "budget": ROW_BUDGET, "max_queues": MAX_QUEUES}
 
 
 def soonest_ids(reason: str) -> list[int]:
     """Return the ids of jobs delayed for `reason`. Only the jobs that are due first in each queue are searched."""
-    return [
-        row.id for row in stats_sql.SOONEST.rows(reason=reason, limit=MAX_COUNT, budget=ROW_BUDGET, most=MAX_QUEUES)
-    ]
+    rows = stats_sql.SOONEST.rows(reason=reason, limit=MAX_COUNT, budget=ROW_BUDGET, max_queues=MAX_QUEUES)
+    return [row.id for row in rows]
 
 
 def ids_by_due_time(offset: int, limit: int, *, queue: str | None = None) -> list[int]:
-    """Return one page of the ids of delayed jobs, in order of their due time."""
+    """Return one page of the ids of delayed jobs, in order of their due time. Without `queue`, list all queues."""
     return [row.id for row in stats_sql.DUE_FIRST.rows(queue=queue, offset=offset, limit=limit)]
-
-
-def _queue_stats(row: Any, parked_for_later: int) -> QueueStats:
-    """Convert a row of `stats_sql.QUEUES`, whose counts stop at a cap."""
-    cap_per_queue = row.of_queue
-    ready_or_running = row.total
-    return QueueStats(
-        name=row.queue,
-        ready=Count.capped(ready_or_running - row.running, row.of_level if row.more else MAX_COUNT, more=row.more),
-        running=Count(row.running, more=row.more_running),
-        delayed=Count.capped(row.delayed, cap_per_queue),
-        parked=Count.capped(row.parked, cap_per_queue),
-        is_held_up=not ready_or_running and row.parked > parked_for_later,
-        dead=Count.capped(row.dead, cap_per_queue),
-        oldest_ready=row.oldest_ready,
-        next_due=row.next_due,
-        paused_at=row.paused_at,
-        paused_by=row.paused_by,
-        paused_until=row.paused_until,
-    )

@@ -1,18 +1,23 @@
 """
 The read-only statements behind `stats.py`. Each reads a bounded number of rows.
 
-Queues are found with loose index scans, which cost one probe per queue (or per queue and priority) however many jobs
-there are. Three parameters bound the work:
+Queues are found with *loose index scans*: a recursive CTE asks the index for the first queue, then for the first one
+after that, and so on. This costs one lookup per queue (or per level) however many jobs there are.
 
-- `most`: the most queues or levels to read.
-- `budget`: the total of rows to read. The queues share it, so that a hundred long queues take no longer than one.
+Three parameters bound the work:
+
+- `max_queues`: the most queues or levels to read.
 - `limit`: the most rows to count or return.
+- `budget`: the total of rows to read. The queues share it, so that a hundred long queues take no longer than one.
+
+A statement that counts up to a cap reads one row more than the cap. That row shows whether there are more.
 """
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import PARKED_BY_QUEUE, PAUSED
 
-# The queue of each parked job. The condition excludes no row. It lets PostgreSQL use the partial index on `queue`.
+# The CTE `parked` has the queue of each parked job. Its condition excludes no row, but lets PostgreSQL use the partial
+# index on `queue`. NOT MATERIALIZED lets each query on `parked` use that index, instead of reading all parked jobs first.
 _PARKED = f"parked AS NOT MATERIALIZED (SELECT queue FROM pgbus_blocked_executions WHERE {PARKED_BY_QUEUE})"
 
 
@@ -26,45 +31,75 @@ def distinct_queues(name: str, table: str) -> str:
     )"""
 
 
-# The CTE `known` lists the queues that any table names. It needs the CTE `queued`, with the queues of `pgbus_messages`.
-# `blocked` lists the queues that have parked jobs.
+# CTEs that find every queue that any table names. The statement must define `queued`, with the queues of `pgbus_messages`.
+#
+#   delayed, blocked, dead   the queues that have delayed jobs, parked jobs and dead letters
+#   known                    all of these, and the queues that were used recently (`pgbus_levels`) or were ever paused
+#                            (`pgbus_queue_states`)
+#
+# The LIMIT on each loose index scan is what stops its recursion early.
 _KNOWN = f"""{_PARKED},
     {distinct_queues("delayed", "pgbus_delayed")},
     {distinct_queues("blocked", "parked")},
     {distinct_queues("dead", "pgbus_dead_letters")},
     known AS (
-        (SELECT queue FROM queued LIMIT %(most)s::int)
-        UNION (SELECT queue FROM pgbus_levels ORDER BY queue LIMIT %(most)s::int)
-        UNION (SELECT queue FROM pgbus_queue_states ORDER BY queue LIMIT %(most)s::int)
-        UNION (SELECT queue FROM delayed LIMIT %(most)s::int)
-        UNION (SELECT queue FROM blocked LIMIT %(most)s::int)
-        UNION (SELECT queue FROM dead LIMIT %(most)s::int)
+        (SELECT queue FROM queued LIMIT %(max_queues)s::int)
+        UNION (SELECT queue FROM pgbus_levels ORDER BY queue LIMIT %(max_queues)s::int)
+        UNION (SELECT queue FROM pgbus_queue_states ORDER BY queue LIMIT %(max_queues)s::int)
+        UNION (SELECT queue FROM delayed LIMIT %(max_queues)s::int)
+        UNION (SELECT queue FROM blocked LIMIT %(max_queues)s::int)
+        UNION (SELECT queue FROM dead LIMIT %(max_queues)s::int)
         ORDER BY queue
-        LIMIT %(most)s::int
+        LIMIT %(max_queues)s::int
     )"""
 
-_LEAST_SHARE = 100
+# However many queues or levels share the budget, each may count this many rows. One that has more rows is *long*.
+_MIN_SHARE = 100
+
+# Whether a row of `pgbus_messages` belongs to the row `level` of the query around it.
 _IN_LEVEL = "queue = level.queue AND priority = level.priority AND suspect = level.suspect"
+
+# Whether a row of `parked` belongs to the queue `known.queue`. With `=` instead of BETWEEN, the planner would drop the
+# query's `ORDER BY queue`, and could then scan the table instead of the index.
+_PARKED_IN_QUEUE = "queue BETWEEN known.queue AND known.queue"
 
 
 def _is_long(table: str, condition: str, order: str) -> str:
-    """Return a condition that is true if the rows exceed the least share. `order` selects the index."""
-    least = f"least(%(limit)s::bigint, {_LEAST_SHARE})"
-    return f"EXISTS (SELECT FROM {table} WHERE {condition} ORDER BY {order} LIMIT 1 OFFSET {least})"
+    """
+    Return the SQL for whether more than `_MIN_SHARE` rows (or `limit`, if lower) of `table` meet `condition`.
+
+    `order` does not change the result. It names a column of the index that the planner should use.
+    """
+    min_share = f"least(%(limit)s::bigint, {_MIN_SHARE})"
+    return f"EXISTS (SELECT FROM {table} WHERE {condition} ORDER BY {order} LIMIT 1 OFFSET {min_share})"
 
 
-def _share(sharers: str) -> str:
-    """Return an equal share of the budget for each row of `sharers`."""
-    equal = f"%(budget)s::bigint / greatest(1, (SELECT count(*) FROM {sharers}))"
-    return f"least(%(limit)s::bigint, greatest({_LEAST_SHARE}, {equal}))"
+def _share_of_budget(sharers: str) -> str:
+    """Return the SQL for `budget` divided among the rows of the CTE `sharers`: at least `_MIN_SHARE`, at most `limit`."""
+    equal_share = f"%(budget)s::bigint / greatest(1, (SELECT count(*) FROM {sharers}))"
+    return f"least(%(limit)s::bigint, greatest({_MIN_SHARE}, {equal_share}))"
 
 
-# Counts the jobs of each queue in each state. `queued` lists the levels that have jobs, and `counts` adds up their ready
-# and running jobs by queue.
+# Counts the jobs of each queue in each state, up to a cap. Its CTEs:
+#
+#   queued, levels             the levels that have ready or running jobs, and the first `max_queues` of them
+#   known                      the names of all queues
+#   long_levels, long_queues   a row for each level or queue that is too long to count cheaply. Only these share the
+#                              budget, so that many short queues do not lower the cap of a long one.
+#   share                      the resulting caps: `cap_per_level` for ready jobs, and `cap_per_queue` for delayed jobs,
+#                              parked jobs and dead letters
+#   counts                     the ready and running jobs of each level, added up by queue
 #
 # The index does not show whether a job is running. But workers claim jobs in index order and a requeued job goes to the
-# back, so running jobs are always at the front. The statement reads only the first rows from the table, and counts the
-# others in the index.
+# back, so running jobs are always at the front. `counts` therefore reads each level twice:
+#
+#   sample    reads the first jobs from the table, to count the running ones and find the oldest ready one. Table rows
+#             cost more to read than index entries, so it gets only a fifth of the cap.
+#   indexed   counts ready and running jobs in the index alone. The running ones do not count towards the cap.
+#
+# `more_ready` says that a level has more ready jobs than its cap. `more_running` says that a level's whole sample was
+# running, so that the jobs behind it may be running too. `oldest_ready` and `next_due` are in seconds from now.
+# The pause columns are as in PAUSES below.
 QUEUES = Statement(
     sql=f"""
     WITH RECURSIVE queued AS (
@@ -79,26 +114,24 @@ QUEUES = Statement(
             LIMIT 1
         ) AS next
     ), {_KNOWN}, levels AS (
-        SELECT * FROM queued LIMIT %(most)s::int
+        SELECT * FROM queued LIMIT %(max_queues)s::int
     ), long_levels AS (
         SELECT FROM levels AS level
         WHERE {_is_long("pgbus_messages", _IN_LEVEL, "position")}
     ), long_queues AS (
         SELECT FROM known
         WHERE {_is_long("pgbus_delayed", "queue = known.queue", "due_at")}
-           OR {_is_long("parked", "queue BETWEEN known.queue AND known.queue", "queue")}
+           OR {_is_long("parked", _PARKED_IN_QUEUE, "queue")}
            OR {_is_long("pgbus_dead_letters", "queue = known.queue", "died_at")}
     ), share AS (
-        -- The most rows to count in one level and in one queue. Only the long ones share the budget.
-        SELECT {_share("long_levels")} AS of_level, {_share("long_queues")} AS of_queue
+        SELECT {_share_of_budget("long_levels")} AS cap_per_level,
+               {_share_of_budget("long_queues")} AS cap_per_queue
     ), counts AS (
-        -- For each level, `total` counts the ready and running jobs in the index, and `sample` reads the first ones
-        -- from the table. `more` and `more_running` say that a count has stopped at its limit.
         SELECT level.queue,
-               sum(total.number)::bigint AS total,
-               bool_or(total.number - running > (SELECT of_level FROM share)) AS more,
+               sum(indexed.number)::bigint AS ready_or_running,
+               bool_or(indexed.number - sample.running > (SELECT cap_per_level FROM share)) AS more_ready,
                sum(sample.running)::bigint AS running,
-               bool_or(sample.running = sample.number AND sample.number < total.number) AS more_running,
+               bool_or(sample.running = sample.number AND sample.number < indexed.number) AS more_running,
                min(sample.oldest) AS oldest
         FROM levels AS level
         CROSS JOIN LATERAL (
@@ -110,8 +143,7 @@ QUEUES = Statement(
                 FROM pgbus_messages
                 WHERE {_IN_LEVEL}
                 ORDER BY position
-                -- Table rows cost more to read than index entries, so the sample gets only a fifth of the share.
-                LIMIT (SELECT greatest(100, of_level / 5) FROM share)
+                LIMIT (SELECT greatest(100, cap_per_level / 5) FROM share)
             ) AS job
         ) AS sample
         CROSS JOIN LATERAL (
@@ -121,17 +153,16 @@ QUEUES = Statement(
                 FROM pgbus_messages
                 WHERE {_IN_LEVEL}
                 ORDER BY position
-                LIMIT (SELECT of_level FROM share) + running + 1
+                LIMIT (SELECT cap_per_level FROM share) + sample.running + 1
             ) AS job
-        ) AS total
+        ) AS indexed
         GROUP BY level.queue
     )
-    -- Each count reads one row more than the queue's share, which shows whether there are more.
     SELECT known.queue,
-           (SELECT of_level FROM share),
-           (SELECT of_queue FROM share),
-           coalesce(total, 0) AS total,
-           coalesce(more, false) AS more,
+           (SELECT cap_per_level FROM share),
+           (SELECT cap_per_queue FROM share),
+           coalesce(ready_or_running, 0) AS ready_or_running,
+           coalesce(more_ready, false) AS more_ready,
            coalesce(running, 0) AS running,
            coalesce(more_running, false) AS more_running,
            extract(epoch FROM statement_timestamp() - oldest)::float8 AS oldest_ready,
@@ -141,17 +172,16 @@ QUEUES = Statement(
                    SELECT FROM pgbus_delayed
                    WHERE queue = known.queue
                    ORDER BY due_at
-                   LIMIT (SELECT of_queue FROM share) + 1
+                   LIMIT (SELECT cap_per_queue FROM share) + 1
                ) AS job
            ) AS delayed,
-           -- With `=` instead of BETWEEN, the planner would drop the ORDER BY and could scan the table.
            (
                SELECT count(*)
                FROM (
                    SELECT FROM parked
-                   WHERE queue BETWEEN known.queue AND known.queue
+                   WHERE {_PARKED_IN_QUEUE}
                    ORDER BY queue
-                   LIMIT (SELECT of_queue FROM share) + 1
+                   LIMIT (SELECT cap_per_queue FROM share) + 1
                ) AS job
            ) AS parked,
            (
@@ -167,7 +197,7 @@ QUEUES = Statement(
                    SELECT FROM pgbus_dead_letters
                    WHERE queue = known.queue
                    ORDER BY died_at
-                   LIMIT (SELECT of_queue FROM share) + 1
+                   LIMIT (SELECT cap_per_queue FROM share) + 1
                ) AS job
            ) AS dead,
            coalesce(paused_at, timed_pause_at) AS paused_at,
@@ -181,7 +211,7 @@ QUEUES = Statement(
     """
 )
 
-# Lists the names of all known queues, up to `most` of them.
+# Lists the names of all known queues, up to `max_queues` of them.
 NAMES = Statement(
     sql=f"""
     WITH RECURSIVE {distinct_queues("queued", "pgbus_messages")}, {_KNOWN}
@@ -189,8 +219,11 @@ NAMES = Statement(
     """
 )
 
-# Lists the paused queues. Returns at least one row, so that the caller gets the database's time even if no queue is
-# paused.
+# Lists the paused queues, each with the database's time. If no queue is paused, the LEFT JOIN still returns one row with
+# the time, whose `queue` is NULL.
+#
+# The table has the start of a pause without an end time in `paused_at`, and that of a timed pause in `timed_pause_at`.
+# The result has either in `paused_at`. If a queue has both, the pause without an end time wins, so `paused_until` is NULL.
 PAUSES = Statement(
     sql="""
     SELECT clock.now, state.queue, state.paused_at, state.paused_until, state.paused_by
@@ -201,13 +234,14 @@ PAUSES = Statement(
         FROM pgbus_queue_states
         WHERE paused_at IS NOT NULL OR paused_until > statement_timestamp()
         ORDER BY queue
-        LIMIT %(most)s::int
+        LIMIT %(max_queues)s::int
     ) AS state ON true
     """
 )
 
 # Counts the ready jobs that a worker on this queue would claim before the given job: those with a higher priority
-# (`above`), and those with a lower position in the job's own level (`earlier`).
+# (`above`), and those with a lower position in the job's own level (`earlier`). Each half reads up to `limit` + 1 ready
+# jobs, and is sorted like the index `pgbus_messages_line` so that the planner uses it.
 AHEAD = Statement(
     sql="""
     SELECT count(*) AS number
@@ -241,7 +275,11 @@ AHEAD = Statement(
 
 # Finds the ids of leased jobs. The lease column is not indexed (see `Message.Meta`), so this searches only the first
 # jobs of each queue and priority, which are the ones that workers claim.
-# `queued` lists the levels that have jobs. Each level gets an equal part of `budget`, the total of rows to read.
+#
+#   queued, levels   the levels that have jobs, and the first `max_queues` of them
+#   first_jobs       the front of each level. Its length is an equal part of `budget`: at least 100, at most `limit`.
+#
+# It is also kept as text, because `reporting/notes_sql.py` uses it as a subquery.
 RUNNING_IDS = """
     WITH RECURSIVE queued AS (
         (
@@ -263,7 +301,7 @@ RUNNING_IDS = """
     ), levels AS (
         SELECT queue, priority, suspect
         FROM queued
-        LIMIT %(most)s::int
+        LIMIT %(max_queues)s::int
     )
     SELECT first_jobs.id
     FROM levels AS level
@@ -288,14 +326,17 @@ RUNNING = Statement(sql=RUNNING_IDS)
 
 # --- The read-only statements behind `stats.py` for delayed jobs --------------------------------------------
 
-# Finds the jobs that are delayed for a given reason, such as 'retry'. It reads only each queue's earliest jobs, dividing
-# `budget` rows among at most `most` queues. That normally includes the retries, which are due within minutes.
+# Finds the jobs that are delayed for a given reason, such as 'retry', in order of their due time. `reason` is not indexed,
+# so this reads only each queue's earliest jobs. That normally includes the retries, which are due within minutes.
+#
+#   in_delayed, known   the queues that have delayed jobs, and the first `max_queues` of them
+#   soonest             each queue's earliest jobs. Their number is an equal part of `budget`: at least 100, at most `limit`.
 SOONEST = Statement(
     sql=f"""
     WITH RECURSIVE {distinct_queues("in_delayed", "pgbus_delayed")}, known AS (
         SELECT queue
         FROM in_delayed
-        LIMIT %(most)s::int
+        LIMIT %(max_queues)s::int
     )
     SELECT soonest.id
     FROM known
@@ -315,8 +356,9 @@ SOONEST = Statement(
     """
 )
 
-# Means `(due_at, queue) <= (cutoff.due_at, cutoff.queue)`, written as a range of `due_at` for the index. Subtracting a
-# microsecond turns `<=` into `<` for the queues that sort after the cutoff's queue.
+# For DUE_FIRST: whether the delayed job `waiting`, of the queue `in_delayed.queue`, sorts at or before the row `cutoff`.
+# It means `(due_at, queue) <= (cutoff.due_at, cutoff.queue)`, but is written as a range of `due_at` for the index.
+# Subtracting a microsecond turns `<=` into `<` for the queues that sort after the cutoff's queue.
 _IS_WITHIN_CUTOFF = (
     "waiting.due_at <= cutoff.due_at - (in_delayed.queue > cutoff.queue)::int * interval '1 microsecond'"
 )
@@ -336,6 +378,13 @@ _PAGE_END = "%(offset)s::int + %(limit)s::int"  # the number of jobs up to the e
 #    the 1,000th is the first cutoff: no job of the page is due later than that.
 # 2. `cutoffs` repeats this with 8 times as many, 808, to find an earlier cutoff. It reads only jobs up to the current one.
 # 3. The next sample would exceed n, so the recursion ends. The main query merges the jobs up to the last cutoff.
+#
+#   in_delayed     the given queue, or else every queue that has delayed jobs, followed by a NULL that ends the scan
+#   cutoffs        a row for each sample: a (due_at, queue) pair that no job of the page sorts after, and the size of the
+#                  next sample. The first row, (infinity, last queue), excludes no job. `nth` is the job that would end
+#                  the page. A sample with fewer than n jobs has none, and keeps the previous cutoff.
+#   final_cutoff   the last and earliest cutoff. The samples grow, so its row has the highest `rows_per_queue`.
+#   candidate      each queue's jobs up to that cutoff. `index_order` sorts those that are due at the same time.
 DUE_FIRST = Statement(
     sql=f"""
     WITH RECURSIVE in_delayed AS (
@@ -345,13 +394,10 @@ DUE_FIRST = Statement(
         FROM in_delayed
         WHERE in_delayed.queue IS NOT NULL AND %(queue)s::text IS NULL
     ), cutoffs AS (
-        -- To read few rows, find a *cutoff*: a (due_at, queue) pair that no job of the page sorts after. Each round adds
-        -- a row, with a cutoff at least as early. The first row, (infinity, last queue), excludes no job.
         SELECT ({_PAGE_END}) / greatest(count(queue), 1) + 1 AS rows_per_queue,
                'infinity'::timestamptz AS due_at, max(queue) AS queue
         FROM in_delayed
         UNION ALL
-        -- Sample each queue, and move the cutoff to the job that would end the page. The next sample is larger.
         SELECT cutoff.rows_per_queue * 8, coalesce(nth.due_at, cutoff.due_at), coalesce(nth.queue, cutoff.queue)
         FROM cutoffs AS cutoff
         LEFT JOIN LATERAL (
@@ -371,14 +417,13 @@ DUE_FIRST = Statement(
         ) AS nth ON true
         WHERE cutoff.rows_per_queue < {_PAGE_END}
     ), final_cutoff AS (
-        -- The sample grows in every round, so the last round has the largest.
         SELECT due_at, queue FROM cutoffs ORDER BY rows_per_queue DESC LIMIT 1
     )
-    SELECT head.id
+    SELECT candidate.id
     FROM final_cutoff AS cutoff
     CROSS JOIN in_delayed
     CROSS JOIN LATERAL (
-        SELECT entry.id, entry.due_at, row_number() OVER () AS place
+        SELECT entry.id, entry.due_at, row_number() OVER () AS index_order
         FROM (
             SELECT waiting.id, waiting.due_at
             FROM pgbus_delayed AS waiting
@@ -387,8 +432,8 @@ DUE_FIRST = Statement(
             ORDER BY waiting.due_at
             LIMIT {_PAGE_END}
         ) AS entry
-    ) AS head
-    ORDER BY head.due_at, in_delayed.queue, head.place
+    ) AS candidate
+    ORDER BY candidate.due_at, in_delayed.queue, candidate.index_order
     OFFSET %(offset)s::int
     LIMIT %(limit)s::int
     """
@@ -396,22 +441,26 @@ DUE_FIRST = Statement(
 
 # Counts the due and the retrying jobs of each queue. It reads only the queue's earliest delayed jobs, since due
 # jobs sort first and retries are normally due within minutes.
-# `of_queue` is the most jobs to count in one queue: an equal part of `budget`, the total of rows to read.
+#
+#   in_delayed, known   the queues that have delayed jobs, and the first `max_queues` of them
+#   share               `cap_per_queue`, the most jobs to count in one queue. It is an equal part of `budget`: at least 20,
+#                       at most `limit`.
+#   counts              the counts among one queue's earliest jobs. `jobs_read` exceeds the cap if the queue has more.
 DELAYS = Statement(
     sql=f"""
     WITH RECURSIVE {distinct_queues("in_delayed", "pgbus_delayed")}, known AS (
         SELECT queue
         FROM in_delayed
-        LIMIT %(most)s::int
+        LIMIT %(max_queues)s::int
     ), share AS (
         SELECT least(%(limit)s::bigint, greatest(20, %(budget)s::bigint / greatest(1, (SELECT count(*) FROM known))))
-                   AS of_queue
+                   AS cap_per_queue
     )
-    SELECT known.queue, share.of_queue, counts.number, counts.due, counts.retrying
+    SELECT known.queue, share.cap_per_queue, counts.jobs_read, counts.due, counts.retrying
     FROM known
     CROSS JOIN share
     CROSS JOIN LATERAL (
-        SELECT count(*) AS number,
+        SELECT count(*) AS jobs_read,
                count(*) FILTER (WHERE soonest.due_at <= statement_timestamp()) AS due,
                count(*) FILTER (WHERE soonest.reason = 'retry') AS retrying
         FROM (
@@ -419,15 +468,21 @@ DELAYS = Statement(
             FROM pgbus_delayed AS delayed
             WHERE delayed.queue = known.queue
             ORDER BY delayed.due_at
-            LIMIT (SELECT of_queue FROM share) + 1
+            LIMIT (SELECT cap_per_queue FROM share) + 1
         ) AS soonest
     ) AS counts
     ORDER BY known.queue
     """
 )
 
-# Counts the parked jobs of each queue that are scheduled for later, reading at most `limit` rows for each. For a released
-# job, and in other waits such as that for new code, `due_at` is only the time of the next check.
+# Counts the parked jobs of each queue that are scheduled for later, reading at most `limit` rows for each. A queue
+# without such jobs gets no row.
+#
+# A future `due_at` does not always mean that a job is scheduled for later. In two cases it is only the time of the next
+# check, so the last condition leaves these jobs out:
+#
+# - The job waits for something other than a slot, a uniqueness key or a rate limit, such as new code.
+# - An operator has released the job's slot, and the job waits behind the jobs that were parked before it.
 PARKED_FOR_LATER = Statement(
     sql="""
     SELECT wanted.queue, count(*) AS number

@@ -147,7 +147,7 @@ def parameters(statement: Statement, target: Target, waits_for: str) -> dict[str
         **dict.fromkeys(["batch", "batches"], target.batch),
         **dict.fromkeys(["below", "before", "up_to", "last_id"], NOWHERE),
         **dict.fromkeys(["constraints", "errors", "lost", "results", "texts"], None),
-        **dict.fromkeys(["limit", "limits", "most", "to"], 2),
+        **dict.fromkeys(["limit", "limits", "max_queues", "max_rows", "most", "to"], 2),
         "lock_timeout": "1s",
         "frames": "[]",
         "payloads": "{}",
