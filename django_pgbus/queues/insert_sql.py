@@ -1,10 +1,15 @@
-"""The statements that insert new jobs, and move delayed jobs to the messages table."""
+"""
+The statements that insert new jobs, and move delayed jobs to the messages table.
+
+To *send* a job is to insert it. These statements apply no limit or uniqueness rule: `limits/admission_sql.py` has those
+that do. Each returns the queue position of its ready jobs, which the caller needs to notify the workers.
+"""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import JOB, job
 
-# Inserts one ready job. The time is returned in binary form because the statement is parsed and planned for every job,
-# and extract() with its arithmetic would add a sixth to the server's CPU time.
+# Inserts one ready job. `timestamptz_send()` returns the time in binary form, for the caller to decode. The statement is
+# parsed and planned for every job, so extract() with its arithmetic would add a sixth to the server's CPU time.
 SEND = Statement(
     sql="""
     INSERT INTO pgbus_messages (queue, priority, task, backend, payload)
@@ -14,8 +19,8 @@ SEND = Statement(
 )
 
 
-def _send_with(id: str) -> str:
-    """Return the INSERT of a ready job whose id is the SQL expression `id`."""
+def _insert_with_id(id: str) -> str:
+    """Return SQL like that of SEND for a job with constraints, whose id is the SQL expression `id`."""
     return f"""
     INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, constraints)
     VALUES ({id}, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text,
@@ -25,16 +30,29 @@ def _send_with(id: str) -> str:
 
 
 # Like SEND, for a job that already has its id, and whose constraints only have to be stored with it.
-SEND_WITH_ID = Statement(sql=_send_with("%(id)s::bigint"))
+SEND_WITH_ID = Statement(sql=_insert_with_id("%(id)s::bigint"))
 
 
 def send_with_new_id(ctes: str) -> str:
-    """Return SEND_WITH_ID for an id that the same statement allocates. `ctes` must define `allocated`, with one `id`."""
-    return f"WITH {ctes}" + _send_with("(SELECT id FROM allocated)")
+    """
+    Return the SQL of SEND_WITH_ID for an id that the same statement allocates.
+
+    The Celery integration uses this to record a task's Celery id and insert its job in one round trip. `ctes` is the text of
+    a WITH clause. It must define `allocated`, which has one row with the column `id`.
+    """
+    return f"WITH {ctes}" + _insert_with_id("(SELECT id FROM allocated)")
 
 
 def send_later_with_new_id(ctes: str) -> str:
-    """Like `send_with_new_id()`, for a job with a due time. The SQL takes and returns what SEND_LATER does, for one job."""
+    """
+    Return SQL that inserts one job with a due time, under an id that the same statement allocates.
+
+    `ctes` is the text of a WITH clause. It must define `allocated`, which has one row with the column `id`. The due time is
+    either the parameter `due_at`, or `due_in` from now by the database's clock.
+
+    `sent` is the new job. `ready` inserts it into its queue if it is already due, and `later` delays it otherwise. The
+    result is like that of SEND_LATER: `position` is NULL for a delayed job, and `due_in` is in seconds.
+    """
     columns = "id, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text, payload, constraints"
     return f"""
     WITH {ctes}, sent AS (
@@ -58,7 +76,8 @@ def send_later_with_new_id(ctes: str) -> str:
 
 
 # Inserts one ready job per payload. The sequence assigns ids in row order, so the ids ascend in the order of the
-# payloads. `payloads` is one string, joined by the ASCII record separator, chr(30).
+# payloads. `payloads` is one string, joined by the ASCII record separator, chr(30), which JSON text cannot contain.
+# `enqueued_at` is returned in microseconds since 1970.
 SEND_MANY = Statement(
     sql="""
     INSERT INTO pgbus_messages (queue, priority, task, backend, payload, batch_id)
@@ -70,8 +89,14 @@ SEND_MANY = Statement(
     """
 )
 
-# Inserts jobs that have a due time. Those that are already due go straight to the messages table. `due_in` is relative
-# to the database's clock.
+# Inserts one job per payload, all with the same due time: either `due_at`, or `due_in` from now by the database's clock.
+# `payloads` is one string, joined by chr(30).
+#
+#   sent    the new jobs, with ids that ascend in the order of the payloads
+#   ready   inserts them straight into the messages table if they are already due
+#   later   inserts them into the delayed table otherwise
+#
+# In the result, `position` is NULL for a delayed job, and `due_in` is the seconds until it is due.
 SEND_LATER = Statement(
     sql="""
     WITH sent AS (
@@ -107,24 +132,28 @@ SEND_LATER = Statement(
     """
 )
 
-# Moves the due jobs of these queues to the messages table. Skips those that another process is moving.
+# Moves up to `limit` due jobs of these queues to the messages table, where they get positions in order of their due time.
+#
+#   candidate   locks the earliest due jobs of one queue, and skips those that another process is moving
+#   due         deletes the candidates from the delayed table
+#
+# The LIMIT over all queues has no ORDER BY, because the sort would read, and so lock, more rows than the LIMIT returns.
 MOVE_DUE = Statement(
     sql=f"""
     WITH due AS (
         DELETE FROM pgbus_delayed AS delayed
         WHERE delayed.id = ANY (ARRAY(
             SELECT candidate.id
-            FROM unnest(%(queues)s::text[]) AS mine (queue)
+            FROM unnest(%(queues)s::text[]) AS wanted (queue)
             CROSS JOIN LATERAL (
                 SELECT waiting.id
                 FROM pgbus_delayed AS waiting
-                WHERE waiting.queue = mine.queue
+                WHERE waiting.queue = wanted.queue
                   AND waiting.due_at <= statement_timestamp()
                 ORDER BY waiting.due_at
                 LIMIT %(limit)s::int
                 FOR UPDATE SKIP LOCKED
             ) AS candidate
-            -- No ORDER BY: the sort would read, and so lock, more rows than the LIMIT returns.
             LIMIT %(limit)s::int
         ))
         RETURNING {job("delayed")}, delayed.due_at
@@ -138,24 +167,25 @@ MOVE_DUE = Statement(
     locks=("delayed",),
 )
 
-# Like MOVE_DUE, but for the jobs that an operator selects, whether or not they are due. If a worker is moving one of
-# them, this waits for the row lock and then finds the row gone.
+# Moves the delayed jobs `ids` to the messages table, whether or not they are due, as for an operator's "Run now".
+# `locked` locks the rows in order of id, so that two such statements cannot deadlock. If a worker is moving one of the
+# jobs, this waits for the row lock and then finds the row gone.
 RUN_NOW = Statement(
     sql=f"""
-    WITH mine AS (
+    WITH locked AS (
         SELECT delayed.id
         FROM pgbus_delayed AS delayed
         WHERE delayed.id = ANY (%(ids)s::bigint[])
         ORDER BY delayed.id
         FOR UPDATE OF delayed
-    ), gone AS (
+    ), deleted AS (
         DELETE FROM pgbus_delayed AS delayed
-        WHERE delayed.id = ANY (ARRAY(SELECT id FROM mine))
+        WHERE delayed.id = ANY (ARRAY(SELECT id FROM locked))
         RETURNING {job("delayed")}, delayed.due_at
     )
     INSERT INTO pgbus_messages ({JOB})
     SELECT {JOB}
-    FROM gone
+    FROM deleted
     ORDER BY due_at, id
     RETURNING id, queue, priority, suspect, position
     """,
