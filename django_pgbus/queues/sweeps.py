@@ -1,4 +1,11 @@
-"""Periodic repair and retention for the queues. Each sweep has a row limit and is safe to run in two processes at once."""
+"""
+The sweeps that repair the queues and delete old jobs. The dispatcher runs them periodically.
+
+Each sweep has a row limit and is safe to run in two processes at once.
+
+A *series* is a job and the jobs that have continued it through restart(). Each one's result names its successor, and
+cancel() follows these links to the latest job. An old job of a series therefore cannot simply be deleted.
+"""
 
 from __future__ import annotations
 
@@ -14,17 +21,20 @@ from django_pgbus.queues.message import Level
 from django_pgbus.queues.purging import Bookmark, next_batch
 
 MAX_ROWS_PER_SWEEP: Final = 1000  # the most rows that one call of a sweep moves or deletes
-MAX_SERIES_BATCHES: Final = 10  # per call of `purge_archive()`
+MAX_SERIES_BATCHES: Final = 10  # the most batches of jobs that one call of `purge_archive()` deletes from series
 
 
 class Sweep(NamedTuple):
-    """A periodic maintenance task. `function` returns the number of rows that it processed."""
+    """A maintenance function that the dispatcher calls periodically."""
 
     name: str  # appears in logs and in the sweep signals
-    interval: float  # seconds
-    function: Callable[..., int]
-    batch: int = 0  # if a run processes this many rows, the sweep runs again at once; 0 disables that
-    # The name of an SQL condition, listed in `IN_USE` in the feature's `sql` module. The sweep is skipped while it is false.
+    interval: float  # the seconds between two runs
+    function: Callable[..., int]  # returns the number of rows that it processed
+    # The most rows that one run processes. After a run that reaches this number, more may be left, so the sweep runs again
+    # at once. With 0, it always waits for its interval.
+    batch: int = 0
+    # The name of an SQL condition, listed in `IN_USE` in the feature's `sql` module, that says whether the project uses the
+    # feature. The sweep is skipped while it is false. With None, the sweep always runs.
     needs: str | None = None
     resumes: bool = False  # whether `function` takes a `Bookmark`, to continue where its last run stopped
 
@@ -38,7 +48,8 @@ def find_levels() -> int:
 
     Locks: levels.
     """
-    return wake.write_levels({Level(row.queue, row.priority, row.suspect) for row in level_sql.FIND_LEVELS.rows()})
+    levels = {Level(row.queue, row.priority, row.suspect) for row in level_sql.FIND_LEVELS.rows()}
+    return wake.write_levels(levels)
 
 
 def move_overdue() -> int:
@@ -62,38 +73,59 @@ def purge_archive(bookmark: Bookmark | None = None) -> int:
     """
     Delete up to `MAX_ROWS_PER_SWEEP` archived jobs older than `ARCHIVE_RETENTION`, and return the count.
 
-    The old jobs inside series of restarts are deleted in addition. Their search reads every expired row, so it runs only
-    once in each round of the bookmark, when no other jobs are left to delete.
+    That purge keeps each job that has called restart() while its successor exists. So that a long series of restarts
+    does not fill the archive, the old jobs in the middle of a series are deleted in addition.
 
     Locks: archive (skipping); then, in separate transactions, compensations (skipping), steps (skipping),
     workflow_waits (skipping).
     """
     age = get_settings().ARCHIVE_RETENTION
-    bookmark = bookmark or Bookmark()
+    if bookmark is None:
+        bookmark = Bookmark()
+
     count = _purge(retention_sql.PURGE_ARCHIVE, bookmark, age)
-    if count == MAX_ROWS_PER_SWEEP or not bookmark.has_caught_up_once(retention_sql.PURGE_ARCHIVE):
-        return count
-    if not retention_sql.LOCK_INSIDE_SERIES.rows(age=f"{age} seconds", limit=1):  # An idle sweep opens no transaction.
-        return count
+    if count == MAX_ROWS_PER_SWEEP:
+        return count  # More jobs may be left, and they come before the series.
+
+    # The search for series reads every expired row. Run it only once in each pass over the archive: the first time that
+    # the purge above has nothing left to delete.
+    if bookmark.has_caught_up_once(retention_sql.PURGE_ARCHIVE):
+        count += _purge_inside_series(bookmark, age)
+    return count
+
+
+def _purge_inside_series(bookmark: Bookmark, age: float) -> int:
+    """Delete the jobs older than `age` seconds that lie between two others in a series, and return the count."""
+    # Look for one such job first, so that an idle sweep opens no transaction.
+    if not retention_sql.LOCK_INSIDE_SERIES.rows(age=f"{age} seconds", limit=1):
+        return 0
+
+    count = 0
     for _ in range(MAX_SERIES_BATCHES):
-        ids = atomically(lambda: _shorten_series(age))
-        _delete_related(ids)
-        count += len(ids)
-        if len(ids) < MAX_ROWS_PER_SWEEP:
+        deleted_ids = atomically(lambda: _shorten_series(age))
+        _delete_related(deleted_ids)
+        count += len(deleted_ids)
+        if len(deleted_ids) < MAX_ROWS_PER_SWEEP:
             return count
-    bookmark.resume_points.clear()  # More may be left, so the next call begins a new round.
+
+    # More may be left. `purge_archive()` comes here only once in each pass over the archive, so begin a new pass.
+    bookmark.resume_points.clear()
     return count
 
 
 def _shorten_series(age: float) -> list[int]:
     """Delete old jobs inside series of restarts, point the jobs before them past the gap, and return the deleted ids."""
     rows = retention_sql.LOCK_INSIDE_SERIES.rows(age=f"{age} seconds", limit=MAX_ROWS_PER_SWEEP)
-    successors: dict[int, int] = {}
-    for row in sorted(rows, key=lambda row: -row.id):  # A successor has a higher id, so its entry is already final.
-        successors[row.predecessor] = successors.pop(row.id, row.successor)
+
+    # Say jobs 2 and 3 of the series 1 -> 2 -> 3 -> 4 are to be deleted. A successor has a higher id, so go from the highest
+    # id down. Job 3 gives {2: 4}. Job 2 is deleted too, and passes its entry on to its predecessor, which gives {1: 4}.
+    new_successors: dict[int, int] = {}  # {id of a job that is kept: id of the job that it must point to}
+    for row in sorted(rows, key=lambda row: row.id, reverse=True):
+        new_successors[row.predecessor] = new_successors.pop(row.id, row.successor)
+
     ids = [row.id for row in rows]
     if ids:
-        retention_sql.SHORTEN_SERIES.count(ids=ids, kept=list(successors), successors=list(successors.values()))
+        retention_sql.SHORTEN_SERIES.count(ids=ids, kept=list(new_successors), successors=list(new_successors.values()))
     return ids
 
 
@@ -115,5 +147,6 @@ def _purge(statement: Statement, bookmark: Bookmark | None, age: float) -> int:
 
 
 def _delete_related(ids: list[int]) -> None:
+    """Let each feature delete its own rows about these deleted jobs, such as the steps of a workflow."""
     for on_purged in features.attributes("sweeps", "on_purged"):
         on_purged(ids)
