@@ -11,15 +11,14 @@ write to the job. The write has no effect if the number is out of date or the jo
 acts as a fencing token. An expired lease is never renewed. Any worker that finds an expired lease while polling
 requeues the job, which is how the jobs of a crashed worker run again.
 
-The `*_sql.py` modules hold the statements, by subject.
-
-Claims, polls, heartbeats and moves of due jobs never wait for a row lock. Storing a job's outcome may wait for a
-heartbeat or a claim on the same row, and each of those is one short statement. These statements wait for an
-application's transaction only when that transaction has locked the job, for example by discarding it.
-
-A worker identifies its claim on a job (a "delivery") by job id, delivery number and `claimed_at` (see `Token` in
+A worker identifies its claim on a job (a delivery) by job id, delivery number and `claimed_at` (see `Token` in
 message.py). Timestamps that are sent or returned once per job are microseconds since 1970 (see postgres/values.py),
 which a float8 holds exactly.
 
-`= ANY (ARRAY[one])` and `OFFSET 0` only steer the query planner. See `Statement` for the reason.
+Claims, polls, heartbeats and moves of due jobs never wait for a row lock. Storing a job's outcome may wait for a
+heartbeat or a claim on the same row, and each of those is one short statement. It waits for an application's
+transaction only when that transaction has locked the job, for example by cancelling it.
+
+The `*_sql.py` modules hold the statements, by subject. In them, `= ANY (ARRAY[value])` means `= value`, and `OFFSET 0`
+changes no result. Both keep the planner from scanning a whole table that was empty at its last vacuum (see `Statement`).
 """

@@ -17,9 +17,12 @@ MAX_NAME_LENGTH: Final = 200
 MAX_PAUSED_BY_LENGTH: Final = 200  # the size of the column that says who paused a queue
 MAX_HELD_SCAN_ROWS: Final = 5_000  # the most rows that `held_by` reads for each queue and priority
 MAX_JOBS_PER_MOVE: Final = 1000  # the most due jobs that one statement moves to the messages table
-MAX_TIMED_PAUSE: Final = timedelta(days=366)
+MAX_TIMED_PAUSE: Final = timedelta(days=366)  # how far ahead the end of a timed pause may be
+
+# A queue name may contain neither the syntax of `runworker --queues`, nor control characters or unpaired surrogates.
 RESERVED_CHARACTERS: Final = frozenset("*,;:!")
 CONTROL_CHARACTERS: Final = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
+
 # The next two messages are stored in a job's error history, in place of a traceback, when its run is cut short.
 SLOT_RELEASED_MESSAGE: Final = (
     "An operator released the job's concurrency slot during this attempt, so the job was requeued."
@@ -56,8 +59,9 @@ def held_by(worker: UUID) -> list[Token]:
     """
     Return (id, delivery number, claim time) for each job that a worker process has leased.
 
-    Only the first `MAX_HELD_SCAN_ROWS` jobs of each queue and priority are searched. A job further back is requeued
-    later, when its lease expires.
+    The supervisor calls this to requeue the jobs of a process that has exited. Leases are not indexed, so only the first
+    `MAX_HELD_SCAN_ROWS` jobs of each queue and priority are searched. A job further back is requeued later, when its
+    lease expires.
     """
     return lease_sql.HELD_BY.tuples(worker=worker, limit=MAX_HELD_SCAN_ROWS)
 
@@ -68,13 +72,25 @@ def pause(queue: str, by: str = "") -> None:
 
 
 def pause_until(queue: str, until: datetime | timedelta, by: str = "") -> datetime | None:
-    """Pause a queue for a while. Return when the pause ends, or None if the call changed nothing. Locks: queue_states."""
+    """
+    Pause a queue until a given time or for a given duration, and return when the pause ends.
+
+    Return None, and change nothing, if that time has passed or the queue is already paused for at least as long.
+
+    Locks: queue_states.
+    """
     _check_until(until)
+
+    # The statement takes either a time or a duration, which it adds to the database's clock.
+    if isinstance(until, datetime):
+        end_time = until
+        seconds = None
+    else:
+        end_time = None
+        seconds = max(0.0, until.total_seconds())  # A negative duration, like 0, is a pause that has already ended.
+
     row = operation_sql.PAUSE_UNTIL.row(
-        queue=check_name(queue),
-        by=by[:MAX_PAUSED_BY_LENGTH],
-        until=until if isinstance(until, datetime) else None,
-        seconds=max(0.0, until.total_seconds()) if isinstance(until, timedelta) else None,
+        queue=check_name(queue), by=by[:MAX_PAUSED_BY_LENGTH], until=end_time, seconds=seconds
     )
     return None if row is None else row.paused_until
 
@@ -85,6 +101,7 @@ def _check_until(until: object) -> None:
         raise TypeError(f"until must be an aware datetime or a timedelta, got {type(until).__name__}.")
     if isinstance(until, datetime) and until.utcoffset() is None:
         raise ValueError(f"until must be an aware datetime or a timedelta, got the naive datetime {until}.")
+
     duration = until - datetime.now(UTC) if isinstance(until, datetime) else until
     if duration > MAX_TIMED_PAUSE:
         raise ValueError(
@@ -108,5 +125,7 @@ def move_due(queues: Sequence[str], limit: int = MAX_JOBS_PER_MOVE) -> list[tupl
     """
     if not queues:
         return []
+
     moved = insert_sql.MOVE_DUE.tuples(queues=list(queues), limit=limit)
-    return [(queue, priority, False, position) for queue, priority, position in moved]
+    suspect = False  # The delayed table has no suspect flag, so a job that comes from it is never a suspect.
+    return [(queue, priority, suspect, position) for queue, priority, position in moved]

@@ -1,8 +1,8 @@
 """
 State that a module keeps about a claimed job, and how it crosses to and from a child of the process pool.
 
-`Delivery` is public, and gets no new fields. If only the executor and the `Runnable` need a value, put it on `Call`.
-Otherwise declare it in the module that uses it:
+`Delivery` is public, and gets no new fields. If only the executor and the `Runnable` need a value, put it on `Call`
+(`execution/runnable.py`). Otherwise declare a `RunState` in the module that uses it:
 
     class Uploads(RunState):
         count: int = field(default=0, metadata=TO_WORKER)
@@ -21,6 +21,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, fields
 from typing import Any, Final, NamedTuple, Protocol, Self, dataclass_transform
+
+# The directions. Pass one as a field's `metadata`. Each key is the name of a field of `Directions`.
 
 # The worker process sets the field before it sends the job, and the child only reads it.
 WITH_JOB: Final = {"with_job": True}
@@ -43,7 +45,11 @@ LOCAL: Final = {"local": True}
 
 
 class Directions(NamedTuple):
-    """The names of a class's fields, by their direction."""
+    """
+    The names of a class's fields, by their direction. `worker/pools/child.py` reads them to know what to send and when.
+
+    Each attribute belongs to the constant of the same name above, such as `to_child` to `TO_CHILD`.
+    """
 
     with_job: tuple[str, ...]
     to_child: tuple[str, ...]
@@ -62,22 +68,29 @@ directions: Final[dict[type, Directions]] = {}
 
 def register_directions(cls: type) -> None:
     """Add a dataclass to `directions`. Raise TypeError if one of its fields has no direction."""
-    for one in fields(cls):
-        if one.metadata.keys().isdisjoint(Directions._fields):
+    all_directions = Directions._fields  # "with_job", "to_child" and so on
+
+    for declared in fields(cls):
+        has_direction = any(direction in declared.metadata for direction in all_directions)
+        if not has_direction:
             raise TypeError(
-                f"{cls.__name__}.{one.name} must declare how it crosses to or from a child of the process pool, but has no "
-                f"direction. Use field(metadata=...) with a direction from {__name__}, such as TO_WORKER or LOCAL."
+                f"{cls.__name__}.{declared.name} must declare how it crosses to or from a child of the process pool, but "
+                f"has no direction. Use field(metadata=...) with a direction from {__name__}, such as TO_WORKER or "
+                "LOCAL."
             )
-    names = {}
-    for direction in Directions._fields:
-        names[direction] = tuple(one.name for one in fields(cls) if direction in one.metadata)
-    directions[cls] = Directions(**names)
+
+    names_by_direction = {}
+    for direction in all_directions:
+        names_by_direction[direction] = tuple(
+            declared.name for declared in fields(cls) if direction in declared.metadata
+        )
+    directions[cls] = Directions(**names_by_direction)
 
 
 class HasStates(Protocol):
-    """A `Delivery`, as far as this module needs it."""
+    """A `Delivery`, as far as this module needs it. `message.py` imports this module, so it cannot be imported here."""
 
-    states: dict[type, Any]
+    states: dict[type, Any]  # {subclass of `RunState`: the job's instance of it}
 
 
 @dataclass_transform(field_specifiers=(field,))
@@ -90,19 +103,25 @@ class RunState:
     """
 
     def __init_subclass__(cls) -> None:
+        """Make each subclass a dataclass, so that it needs no decorator, and record the directions of its fields."""
         register_directions(dataclass(cls))
 
     @classmethod
     def of(cls, job: HasStates, **initial: Any) -> Self:
         """Return the job's instance, which is created from `initial` on first use. Thread-safe."""
-        state: Self = job.states.get(cls) or job.states.setdefault(cls, cls(**initial))
-        return state
+        state: Self | None = job.states.get(cls)
+        if state is not None:
+            return state
+
+        # Two threads may get here at once. `setdefault()` is atomic, so both receive the instance that was stored first.
+        stored_first: Self = job.states.setdefault(cls, cls(**initial))
+        return stored_first
 
     @classmethod
     def find(cls, job: HasStates) -> Self | None:
-        """Return the job's instance if it has one. Use this in code that runs for every job."""
+        """Return the job's instance, or None. Use this in code that runs for every job, since it creates nothing."""
         return job.states.get(cls)
 
     def attach_to(self, job: HasStates) -> None:
-        """Make this the job's instance."""
+        """Make this the job's instance, in place of any earlier one."""
         job.states[type(self)] = self
