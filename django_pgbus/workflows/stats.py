@@ -142,7 +142,7 @@ def counts() -> WorkflowCounts:
     row = stats_sql.COUNTS.row(limit=MAX_COUNT, reserved=RESERVED_PREFIX)
     more_waits, more_messages = row.waits > MAX_COUNT, row.messages > MAX_COUNT
     return WorkflowCounts(
-        waiting={kind: Count(min(getattr(row, kind), MAX_COUNT), more_waits) for kind in WAITING_KINDS},
-        unread=Count(min(row.unread, MAX_COUNT), more_messages),
-        expiring=Count(min(row.expiring, MAX_COUNT), more_messages),
+        waiting={kind: Count.capped(getattr(row, kind), MAX_COUNT, more=more_waits) for kind in WAITING_KINDS},
+        unread=Count.capped(row.unread, MAX_COUNT, more=more_messages),
+        expiring=Count.capped(row.expiring, MAX_COUNT, more=more_messages),
     )

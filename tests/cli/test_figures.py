@@ -8,7 +8,7 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone, translation
 
-from django_pgbus import Limit, Unique, task
+from django_pgbus import Limit, Unique, enqueue_many, task
 from django_pgbus.doctor import workload
 from django_pgbus.models import Message, UniquenessKey
 from django_pgbus.queues.stats import Count
@@ -37,6 +37,10 @@ def sync_everything(): ...
 @task(limit=Limit(to=1, key="ocr"), backoff=3600)
 def scan():
     raise ConnectionError("hunter2")
+
+
+@task
+def do_nothing(): ...
 
 
 def running_for(minutes, **fields):
@@ -175,6 +179,13 @@ def test_a_worker_with_queues_in_an_unknown_syntax_serves_every_queue():
 def test_sums_and_larger_counts_are_cut_off_at_one_threshold():
     counts = (Count(19_325), Count(10_000, more=True) + Count(10_000, more=True), Count(10_000))
     assert [str(count.cut_off()) for count in counts] == ["10,000+", "10,000+", "10,000"]
+
+
+@pytest.mark.parametrize(("jobs", "expected"), [(10_000, "has 10,000 job"), (10_001, "has 10,000+ job")])
+def test_the_doctor_cuts_a_backlog_off_at_the_same_threshold(jobs, expected):
+    enqueue_many(do_nothing, [((), {})] * jobs)
+    (finding,) = workload.queues()
+    assert expected in finding.text
 
 
 def test_the_admin_shows_a_date_unless_it_is_today_and_the_command_line_always():

@@ -21,7 +21,7 @@ from django_pgbus.conf import database
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.sql import ESTIMATE
 from django_pgbus.postgres.timeouts import CANCELED, time_limited
-from django_pgbus.queues.stats import MAX_COUNT
+from django_pgbus.queues.stats import MAX_COUNT, Count
 
 if TYPE_CHECKING:
     AnyPaginator = Paginator[Any]
@@ -81,4 +81,4 @@ class BoundedPaginator(AnyPaginator):
             return formatting.number(self.found)
         if estimate > MAX_COUNT:
             return gettext("about %(number)s") % {"number": formatting.number(formatting.rounded(estimate))}
-        return f"{formatting.number(MAX_COUNT)}+"
+        return formatting.count(Count.capped(self.found, MAX_COUNT))
