@@ -1,4 +1,13 @@
-"""The statements that find and claim ready jobs."""
+"""
+The statements with which a worker's consumer finds and claims ready jobs. `claimer.py` and `split_claimer.py` run them.
+
+- CLAIM leases ready jobs. CLAIM_FOR_POOLS does that for a process with two *pools*: its threads and its children.
+- POLL reads what a worker must know between claims, such as the paused queues. About once a second, a poll is a *rescan*,
+  which also searches the queues for missed jobs and expired leases.
+
+To skip dead rows, a worker passes two queue positions for each level. Claims scan above the *floor*. Rescans start at the
+*base*, at or below which no new job can appear.
+"""
 
 import json
 import re
@@ -18,6 +27,10 @@ from django_pgbus.queues.fragments import (
 from django_pgbus.queues.poll_rows import LEASE_EXPIRED, LEASED, READY
 
 # The start of every claim: it leases the jobs, and increments their delivery numbers and attempt counts.
+#
+# A heartbeat usually sets `started`, which makes a crash count as an attempt. A suspect (a job whose previous worker crashed
+# or stopped responding) starts as soon as it is claimed, so the claim sets the flag. The suspect's attempt then counts even
+# if it crashes the process before the first heartbeat.
 _LEASE = """UPDATE pgbus_messages AS message
     SET leased_until = statement_timestamp() + %(lease)s::interval,
         delivery = message.delivery + 1,
@@ -25,7 +38,10 @@ _LEASE = """UPDATE pgbus_messages AS message
         started = message.suspect,
         claimed_at = statement_timestamp(),
         worker = %(worker)s::uuid"""
+
 # The columns of a claimed job. Times are in microseconds since 1970, and `waited` is the seconds since it became ready.
+# Only an event's job gets the identity of the `server`. The cache of completed events is valid for one server only.
+# `claimed_at` and `server` are subqueries so that they are computed once, and not for each row.
 _RETURN_CLAIMED = f"""\
     RETURNING position, id, queue, priority, suspect, delivery,
               attempts, task, backend, payload::text, errors::text,
@@ -37,10 +53,13 @@ _RETURN_CLAIMED = f"""\
                   SELECT {SERVER_IDENTITY}
               ) END AS server"""
 
-# Leases ready jobs to a worker. Locks only the rows that it returns: there is no sort above the inner LIMIT, and the
-# outer LIMIT stops the inner scans early. A suspect (a job whose previous worker crashed or stopped responding) starts
-# as soon as it is claimed, so it is marked as started here. Its attempt then counts even if it crashes the process
-# before the first heartbeat.
+# Leases up to `limit` ready jobs to a worker. The four arrays have one element for each level, in claim order.
+#
+# For each `level`, the subquery `ready` locks the first jobs above the floor that have no lease, and skips those that
+# another worker is claiming. The UPDATE finds the locked rows by their physical address (`ctid`), which needs no index.
+#
+# The statement locks only the rows that it returns: there is no sort above the inner LIMIT, and the outer LIMIT stops the
+# inner scans early.
 CLAIM = Statement(
     sql=f"""
     {_LEASE}
@@ -77,15 +96,18 @@ def with_task_sets(statement: Statement, task_sets: Mapping[str, Iterable[str]])
     """
     literals = {name: _set_literal(tasks) for name, tasks in task_sets.items()}
 
-    def bind(placeholder: re.Match[str]) -> str:
+    def literal_for(placeholder: re.Match[str]) -> str:
+        # The placeholders of all other parameters stay as they are.
         return literals.get(placeholder["name"], placeholder.group())
 
-    return replace(statement, sql=re.sub(r"%\((?P<name>\w+)\)s", bind, statement.sql))
+    any_placeholder = r"%\((?P<name>\w+)\)s"  # matches %(name)s
+    return replace(statement, sql=re.sub(any_placeholder, literal_for, statement.sql))
 
 
 def _set_literal(tasks: Iterable[str]) -> str:
-    """Return the SQL literal of a JSON object whose keys are these tasks."""
+    """Return the SQL literal of a JSON object whose keys are these tasks, such as '{"shop.charge":null}'."""
     text = json.dumps(dict.fromkeys(tasks), ensure_ascii=False, separators=(",", ":"))
+
     # Use JSON escapes for %, which the driver would take for a placeholder, and for the Unicode line breaks, at which
     # `Statement.sent` would split the text.
     for character in "%\x85\u2028\u2029":
@@ -93,13 +115,16 @@ def _set_literal(tasks: Iterable[str]) -> str:
     return Literal(text).as_string()
 
 
-def _ready_for(pool: str, condition: str = "") -> str:
+def _lock_ready_jobs(pool: str, extra_condition: str = "") -> str:
     """
-    Return the query that locks ready jobs for one pool, and passes over the tasks of the other pool.
+    Return the query that locks ready jobs for one pool, level by level, and passes over the tasks of the other pool.
 
-    `pool` is "threads" or "children". Two parameters list the tasks to skip: one that `with_task_sets()` inlines into the
-    SQL text, and one for the rest. The CASE hides both lists from the planner, so that the plan does not depend on which
-    tasks were frequent at the last ANALYZE.
+    `pool` is "threads" or "children". Two parameters list the tasks to skip. `*_skipped_inlined` has those that were known
+    when the worker started. `with_task_sets()` writes them into the SQL text as the keys of a jsonb object, which `?` tests.
+    `*_skipped_not_inlined` is an array of the rest. The CASE hides both lists from the planner, so that the plan does not
+    depend on which tasks were frequent at the last ANALYZE.
+
+    extra_condition: a further condition on the jobs, beginning with AND.
     """
     return f"""
         SELECT ready.*
@@ -110,7 +135,7 @@ def _ready_for(pool: str, condition: str = "") -> str:
             WHERE {above_floor("job")}
               AND leased_until IS NULL
               AND CASE WHEN %({pool}_skipped_inlined)s::jsonb ? task THEN false
-                       ELSE task NOT IN (SELECT unnest(%({pool}_skipped_not_inlined)s::text[])) END {condition}
+                       ELSE task NOT IN (SELECT unnest(%({pool}_skipped_not_inlined)s::text[])) END {extra_condition}
             ORDER BY position
             LIMIT %({pool}_limit)s::int
             FOR NO KEY UPDATE SKIP LOCKED
@@ -119,8 +144,13 @@ def _ready_for(pool: str, condition: str = "") -> str:
     """
 
 
-def _last_ready(pool: str) -> str:
-    """Return an array with the position of the last ready job, of any task, in each of the pool's levels."""
+def _last_ready_positions(pool: str) -> str:
+    """
+    Return an array with the position of the last ready job, of any task, in each of the pool's levels.
+
+    The element is NULL for a level that has no ready job above its floor. The worker lets the pool's floors rise to these
+    positions, so that its later claims do not reread the jobs of the other pool.
+    """
     return f"""ARRAY(
         SELECT (
             SELECT position
@@ -139,10 +169,11 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
 
     - `offered` locks the candidates for the child processes. It is evaluated lazily, so it locks only the rows read.
     - `no_child` finds the first candidate that must stay in the queue: no child is free for it, and its task is not
-      in `prefetch_tasks`.
-    - `for_children` has the candidates before that one, or all of them if `no_child` is empty.
+      in `prefetch_tasks`. It returns the number of candidates before that one.
+    - `for_children` has those candidates. If `no_child` is empty, the LIMIT is NULL, which means all of them.
     - `for_threads` locks other jobs for the threads.
     - `claimed` leases the jobs of both pools.
+    - `ends` is a single row about the whole claim, to which the claimed jobs are joined.
 
     For example, with two free children and five candidates that may not be prefetched, `no_child` finds the third candidate,
     and the children get the first two.
@@ -162,8 +193,7 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     is_marked: the SQL expression for the column of that name.
     """
     return f"""
-    WITH offered AS MATERIALIZED ({_ready_for("children")}),
-    -- The first job for which no child is free. If there is none, the LIMIT of `for_children` is NULL, which means no limit.
+    WITH offered AS MATERIALIZED ({_lock_ready_jobs("children")}),
     no_child AS (
         SELECT nth - 1 AS jobs_before
         FROM (SELECT task, row_number() OVER (ROWS UNBOUNDED PRECEDING) AS nth FROM offered) AS job
@@ -171,7 +201,7 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
         LIMIT 1
     ),
     for_children AS (SELECT * FROM offered LIMIT (SELECT jobs_before FROM no_child)),
-    for_threads AS MATERIALIZED ({_ready_for("threads", "AND id NOT IN (SELECT id FROM for_children)")}),
+    for_threads AS MATERIALIZED ({_lock_ready_jobs("threads", "AND id NOT IN (SELECT id FROM for_children)")}),
     claimed AS (
         {_LEASE}
         WHERE ctid = ANY (ARRAY(SELECT ctid FROM for_children UNION ALL SELECT ctid FROM for_threads))
@@ -179,8 +209,8 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     ) {more_tables}
     SELECT claimed.*, id IN (SELECT id FROM for_children) AS for_child, {is_marked} AS is_marked,
            ends.*, EXISTS (SELECT FROM no_child) AS ran_out_of_children
-    FROM (SELECT {_last_ready("threads")} AS threads_last_ready,
-                 {_last_ready("children")} AS children_last_ready OFFSET 0) AS ends
+    FROM (SELECT {_last_ready_positions("threads")} AS threads_last_ready,
+                 {_last_ready_positions("children")} AS children_last_ready OFFSET 0) AS ends
     LEFT JOIN claimed ON true
     """
 
@@ -190,31 +220,23 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
 CLAIM_FOR_POOLS = Statement(sql=claim_for_pools(), locks=("messages",))
 
 
-def _job_state(table: str) -> str:
-    """Return the expression for the state of a job in `table`."""
-    return f"""CASE WHEN {table}.leased_until IS NULL THEN {READY}
-                    WHEN {lease_expired(table)} THEN {LEASE_EXPIRED}
-                    ELSE {LEASED} END"""
+# --- The poll -------------------------------------------------------------------------------------------------
+# The poll is a UNION of the queries below. Each returns one kind of row, and all share the columns of the first:
+#
+#     kind, queue_or_server, priority, suspect, id_or_xmin, position_or_xid, number
+#
+# `poll_rows.py` turns the rows into named values.
 
-
-def _poll(*, for_pool: bool) -> str:
-    """
-    Return the SQL of POLL or POLL_FOR_POOL.
-
-    Each branch of the UNION returns one kind of row, and all share the columns of the first branch. `poll_rows.py` turns
-    the rows into named values.
-
-    Each level has two positions: claims scan above its *floor*, and no new job can appear at or below its *base*. A
-    *rescan* is a poll that also searches above the base for jobs. The comment lines are not sent to the server.
-    """
-
-    def in_pool(table: str) -> str:
-        """Return the condition that leaves out the other pool's tasks, or nothing if there is only one pool."""
-        return f" AND {table}.task NOT IN (SELECT unnest(%(skipped)s::text[]))" if for_pool else ""
-
-    return f"""
-    -- One row with the server's identity, the snapshot's xmin, a transaction id taken after the snapshot, and the last
-    -- queue position issued. The identity includes the sequence's OID, which changes when a dump is restored.
+# One row about the server:
+#
+# - `queue_or_server` is its identity, which changes with a restart, a failover or crash recovery. It includes the OID of
+#   the sequence of queue positions, which changes when a dump is restored.
+# - `id_or_xmin` is the snapshot's xmin. All transactions with lower ids have ended.
+# - `position_or_xid` is a transaction id taken after the snapshot, if `take_xid` asks for one. Once a later xmin reaches
+#   it, the worker can raise its bases to the floors of this poll.
+# - `number` is the last queue position issued. An unused sequence reports a `last_value` of 1, although it has not issued
+#   1 yet, hence the subtraction.
+_SNAPSHOT_ROW = """\
     SELECT 'snapshot' AS kind,
            concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
                      extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()),
@@ -223,10 +245,10 @@ def _poll(*, for_pool: bool) -> str:
            NULL::boolean AS suspect,
            pg_snapshot_xmin(pg_current_snapshot())::text::bigint AS id_or_xmin,
            CASE WHEN %(take_xid)s::boolean THEN pg_current_xact_id()::text::bigint END AS position_or_xid,
-           -- An unused sequence reports last_value 1, although it has not issued 1 yet.
-           (SELECT last_value - CASE WHEN is_called THEN 0 ELSE 1 END FROM pgbus_position)::float8 AS number
-    UNION ALL
-    -- Each level that is in use, with 1 if its queue is paused.
+           (SELECT last_value - CASE WHEN is_called THEN 0 ELSE 1 END FROM pgbus_position)::float8 AS number"""
+
+# Each level that is in use. `number` is 1 if its queue is paused, either until it is resumed (`paused_at`) or for a time.
+_LEVEL_ROWS = """\
     SELECT 'level', level.queue, level.priority, level.suspect, NULL, NULL,
            CASE WHEN paused_at IS NOT NULL OR paused_until > statement_timestamp() THEN 1 ELSE 0 END
     FROM (
@@ -235,9 +257,10 @@ def _poll(*, for_pool: bool) -> str:
         ORDER BY queue, priority DESC, suspect
         LIMIT 10000
     ) AS level
-    LEFT JOIN pgbus_queue_states AS state ON state.queue = level.queue
-    UNION ALL
-    -- Each paused queue.
+    LEFT JOIN pgbus_queue_states AS state ON state.queue = level.queue"""
+
+# Each paused queue. This includes the queues that have no level, because they never held a job.
+_PAUSED_ROWS = """\
     SELECT 'paused', queue, NULL, NULL, NULL, NULL, NULL
     FROM (
         SELECT queue
@@ -245,9 +268,11 @@ def _poll(*, for_pool: bool) -> str:
         WHERE paused_at IS NOT NULL OR paused_until > statement_timestamp()
         ORDER BY queue
         LIMIT 10000
-    ) AS paused
-    UNION ALL
-    -- The seconds until each queue's next delayed job, and its next parked job, is due.
+    ) AS paused"""
+
+# Up to two rows for each of the worker's `queues`. `number` is the seconds until the queue's next delayed job is due, or
+# its next parked job that has a due time.
+_DUE_ROWS = """\
     SELECT 'due', mine.queue, NULL, NULL, NULL, NULL,
            extract(epoch FROM due_at - statement_timestamp())::float8
     FROM unnest(%(queues)s::text[]) AS mine (queue)
@@ -255,47 +280,83 @@ def _poll(*, for_pool: bool) -> str:
         (SELECT due_at FROM pgbus_delayed WHERE queue = mine.queue ORDER BY due_at LIMIT 1)
         UNION ALL
         (SELECT due_at FROM pgbus_blocked_executions WHERE queue = mine.queue AND due_at IS NOT NULL ORDER BY due_at LIMIT 1)
-    ) AS soonest
-    UNION ALL
-    -- One row if any job waits for a rate limit.
-    SELECT 'rate', NULL, NULL, NULL, NULL, NULL, NULL
-    FROM (SELECT key FROM pgbus_blocked_executions WHERE waits_for = 'rate' ORDER BY key LIMIT 1) AS parked
-    UNION ALL
-    -- One row if any job requires a feature that a worker lacked.
-    SELECT 'feature', NULL, NULL, NULL, NULL, NULL, NULL
-    FROM (SELECT key FROM pgbus_blocked_executions WHERE waits_for = 'feature' ORDER BY key LIMIT 1) AS parked
-    UNION ALL
-    -- In a rescan, the jobs between each level's base and floor, with their state.
+    ) AS soonest"""
+
+
+def _row_if_any_parked(waits_for: str) -> str:
+    """Return a query for one row of the kind `waits_for` if any parked job waits for that, and for no row otherwise."""
+    # The key is not needed. Sorting by it makes the planner use the index.
+    return f"""\
+    SELECT '{waits_for}', NULL, NULL, NULL, NULL, NULL, NULL
+    FROM (SELECT key FROM pgbus_blocked_executions WHERE waits_for = '{waits_for}' ORDER BY key LIMIT 1) AS parked"""
+
+
+def _job_state(table: str) -> str:
+    """Return the expression for the state of a job in `table`: READY, LEASED or LEASE_EXPIRED."""
+    return f"""CASE WHEN {table}.leased_until IS NULL THEN {READY}
+                    WHEN {lease_expired(table)} THEN {LEASE_EXPIRED}
+                    ELSE {LEASED} END"""
+
+
+def _and_in_pool(table: str, *, for_pool: bool) -> str:
+    """Return the condition that leaves out the other pool's tasks, or nothing if the process has only one pool."""
+    if not for_pool:
+        return ""
+    return f" AND {table}.task NOT IN (SELECT unnest(%(skipped)s::text[]))"
+
+
+# The FROM item `level`, with one row for each level to rescan. It has no rows in a poll that is not a rescan.
+_RESCANNED_LEVELS = """\
+unnest(%(level_queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[],
+                %(bases)s::bigint[], %(floors)s::bigint[])
+         AS level (queue, priority, suspect, base, floor)"""
+
+
+def _below_floor_rows(*, for_pool: bool) -> str:
+    """
+    Return a query for the jobs between each level's base and floor, where claims do not look. `number` is the job's state.
+
+    A ready job there was missed by the claims, and a leased one must be watched in case its lease expires. The LIMIT must
+    match `claimer.MAX_RESCAN_ROWS`.
+    """
+    return f"""\
     SELECT 'below_floor', level.queue, level.priority, level.suspect, job.id, job.position,
            {_job_state("job")}
-    FROM unnest(%(level_queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[],
-                %(bases)s::bigint[], %(floors)s::bigint[])
-         AS level (queue, priority, suspect, base, floor)
+    FROM {_RESCANNED_LEVELS}
     CROSS JOIN LATERAL (
         SELECT message.id, message.position, message.leased_until
         FROM pgbus_messages AS message
         WHERE message.queue = level.queue
           AND message.priority = level.priority
-          AND message.suspect = level.suspect{in_pool("message")}
+          AND message.suspect = level.suspect{_and_in_pool("message", for_pool=for_pool)}
           AND message.position > level.base
           AND message.position <= level.floor
         ORDER BY message.position
         LIMIT 5000
-    ) AS job
-    UNION ALL
-    -- In a rescan, some of the first jobs above each level's floor, with their state.
+    ) AS job"""
+
+
+def _above_floor_rows(*, for_pool: bool) -> str:
+    """
+    Return a query that reads the first 1,000 jobs above each level's floor, and returns those that matter to the worker.
+
+    The innermost subquery numbers the jobs (`nth`). `scanned` numbers the ready jobs and the leased jobs separately
+    (`nth_of_kind`). The result has, with the job's state in `number`:
+
+    - the first ready job, which shows that the level has work;
+    - each job whose lease has expired, which must be requeued;
+    - the 1,000th job, which shows that ready jobs may follow unread.
+    """
+    return f"""\
     SELECT 'above_floor', level.queue, level.priority, level.suspect, job.id, job.position,
            CASE WHEN job.leased_until IS NULL THEN {READY} WHEN job.expired THEN {LEASE_EXPIRED} ELSE {LEASED} END
-    FROM unnest(%(level_queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[],
-                %(bases)s::bigint[], %(floors)s::bigint[])
-         AS level (queue, priority, suspect, base, floor)
+    FROM {_RESCANNED_LEVELS}
     CROSS JOIN LATERAL (
         SELECT id, position, leased_until, expired
         FROM (
             SELECT id, position, leased_until, nth,
                    leased_until < statement_timestamp()
                        AND {LEASES_CAN_EXPIRE} AS expired,
-                   -- The ready jobs and the leased jobs are numbered separately.
                    row_number() OVER (PARTITION BY leased_until IS NULL ORDER BY position) AS nth_of_kind
             FROM (
                 SELECT job.id, job.position, job.leased_until,
@@ -303,23 +364,43 @@ def _poll(*, for_pool: bool) -> str:
                 FROM pgbus_messages AS job
                 WHERE job.queue = level.queue
                   AND job.priority = level.priority
-                  AND job.suspect = level.suspect{in_pool("job")}
+                  AND job.suspect = level.suspect{_and_in_pool("job", for_pool=for_pool)}
                   AND job.position > level.floor
                 ORDER BY job.position
                 LIMIT 1000
             ) AS message
         ) AS scanned
-        -- Return the first ready job, expired leases, and the row at the scan limit (more jobs may follow it).
         WHERE (scanned.leased_until IS NULL AND scanned.nth_of_kind = 1)
            OR scanned.expired
            OR scanned.nth = 1000
-    ) AS job
-    UNION ALL
-    -- The jobs that were still leased when the base moved past them. No scan reaches them, so they are read by id.
+    ) AS job"""
+
+
+# The jobs that were still leased when the base moved past them. No scan reaches them, so every poll reads them by id, to
+# see whether their leases have expired. `number` is the job's state.
+_BELOW_BASE_ROWS = f"""\
     SELECT 'below_base', queue, priority, suspect, id, position,
            {_job_state("job")}
     FROM pgbus_messages AS job
-    WHERE id = ANY (%(below_base)s::bigint[])
+    WHERE id = ANY (%(below_base)s::bigint[])"""
+
+
+def _poll(*, for_pool: bool) -> str:
+    """Return the SQL of POLL or, with `for_pool`, of POLL_FOR_POOL."""
+    queries = [
+        _SNAPSHOT_ROW,
+        _LEVEL_ROWS,
+        _PAUSED_ROWS,
+        _DUE_ROWS,
+        _row_if_any_parked("rate"),  # for a rate limit
+        _row_if_any_parked("feature"),  # for a worker with newer code
+        _below_floor_rows(for_pool=for_pool),
+        _above_floor_rows(for_pool=for_pool),
+        _BELOW_BASE_ROWS,
+    ]
+    union = "\n    UNION ALL\n".join(queries)
+    return f"""
+{union}
     """
 
 

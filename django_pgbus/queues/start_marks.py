@@ -3,7 +3,10 @@ Remember what a claim has done ahead of a job's start, to save the run a stateme
 
 Before a Celery task runs, the Celery integration checks in the database that the job may start, and records the start.
 Through the hook `jobs.hooks.start_marks`, the claim's statement can do this in advance. The job is then *checked*, and
-also *marked* if its start was recorded.
+also *marked* if its start was recorded. Only a task that must not run twice needs that record.
+
+`SplitClaimer` notes the result on each job that it claims. The run reads it to skip its own statement. If a marked job is
+requeued before it runs, the record must be undone, or the job would count as started and never run.
 """
 
 from __future__ import annotations
@@ -27,6 +30,7 @@ class StartMark(RunState):
 
 def note(job: Delivery, *, is_marked: bool | None) -> None:
     """Remember whether the claim has marked this job (True), only checked it (False), or done neither (None)."""
+    # A job that was not checked gets no `StartMark`, which is how `is_checked()` tells.
     if is_marked is not None:
         StartMark(is_stored=is_marked).attach_to(job)
 
@@ -37,8 +41,15 @@ def is_checked(job: Delivery) -> bool:
 
 
 def is_freshly_checked(job: Delivery) -> bool:
-    """Return whether the claim's check is recent enough to use. It expires because the worker may miss later changes."""
-    return is_checked(job) and time.monotonic() - job.held_since < FRESH_SECONDS
+    """
+    Return whether the claim's check is recent enough for the run to rely on.
+
+    The check expires because the worker may miss later changes: a task can be revoked while its job waits in the buffer.
+    """
+    if not is_checked(job):
+        return False
+    seconds_since_claim = time.monotonic() - job.held_since
+    return seconds_since_claim < FRESH_SECONDS
 
 
 def is_marked(job: Delivery) -> bool:

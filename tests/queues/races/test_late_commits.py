@@ -52,7 +52,7 @@ def test_a_late_commit_is_found_by_a_rescan(late, clock):
     assert claim_one(line=line).id == id
 
 
-@fails_if(without_code("found.below_floor[job.level].append(job)", fault="a rescan ignores jobs below the floor"))
+@fails_if(without_code("poll.below_floor[job.level].append(job)", fault="a rescan ignores jobs below the floor"))
 def test_a_late_commit_is_found_by_a_rescan_after_the_worker_was_idle(clock):
     """An idle worker takes over the end of the line as its floor; the late one was in it already."""
     line = Claimer()
