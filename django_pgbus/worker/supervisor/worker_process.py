@@ -348,7 +348,7 @@ def run(
         # Let the supervisor renew this process's leases while a C call holds the GIL. It must know the leases on stream
         # entries for that, and this process must know of the renewals, or it would take its leases for expired.
         _answer_probes(vitals, echoes)
-        leases.series = vitals.renewals
+        leases.supervisor_renewals = vitals.renewals
         leases.report_ranges = lambda group, held: report_pipe.send(("ranges", {group: held}))
 
         use_database(plan.database)  # the alias of the database that has the queues
