@@ -1,8 +1,15 @@
 """
 What one worker process knows about the jobs that wait for rate limits, and which of them it should claim next.
 
-The process computes when a job is due from the limit in its own code. It claims a due job if that precedes the next
-ready job by queue order, priority and its queue's turn. Age counts only within one queue and priority.
+Each queue group has a `Backlog`, which `scanner.py` fills and the consumer asks. For each rate key and queue it holds only
+the first parked job, the *head*. A head is *due* from the time at which it should be claimed, shortly before its token. The
+process computes that time from the limit in its own code.
+
+A due head competes with the ready jobs. It is claimed if it precedes the next ready job by queue order, by priority, and
+then by which queue has supplied fewer jobs. Age counts only within one queue and priority, which is a *level*.
+
+Heads wait in one heap until they are due, and then in one heap for each level. Removing an entry from a heap is expensive.
+So when a key is read again, its old heads stay in the heaps as *outdated* entries, and are dropped when they reach the top.
 """
 
 from __future__ import annotations
@@ -15,8 +22,12 @@ from typing import Final
 from django_pgbus.limits.rate.pacing import Head
 from django_pgbus.queues.message import Delivery, Level
 
-KEYS_PER_PAGE: Final = 500
+KEYS_PER_PAGE: Final = 500  # the most keys whose heads one statement reads
+SPARE_HEAP_ENTRIES: Final = 500  # so many outdated entries are always tolerated, so that small heaps are not rebuilt
 RETRY_SECONDS: Final = 0.02  # the wait after a claim has found a key locked, or has got no job from it
+
+# These take the place of a monotonic time.
+AT_ONCE: Final = 0.0
 NEVER: Final = float("inf")
 
 
@@ -27,8 +38,8 @@ class Backlog:
     This is only a hint: a claim reads the rows again. Three functions describe the queue group:
 
     rank: returns a queue's place in the claim order, or None if the group does not serve the queue.
-    surplus: returns how many more jobs a level has supplied than others of equal rank and priority. Such levels take turns,
-        so the one with the lowest number goes first.
+    surplus: returns how many more jobs a level has supplied than others of equal rank and priority. Of such levels, the
+        one with the lowest number goes first.
     accepts: returns whether the group's pool runs a task.
     """
 
@@ -41,12 +52,14 @@ class Backlog:
         self._queue_rank = rank
         self._surplus = surplus
         self._accepts = accepts
-        self._heads: dict[str, list[Head]] = {}  # by key
-        self._head_count = 0
-        # Each head is also in one of these heaps. A stale entry, which is no longer in `_heads`, is dropped once it
-        # reaches the top of its heap.
+
+        self._heads: dict[str, list[Head]] = {}  # the current heads, by key
+        self._head_count = 0  # of all keys together
+
+        # Each head is also in one of these heaps. An outdated entry, which is not in `_heads`, is dropped once it reaches
+        # the top of its heap.
         self._not_yet_due: list[tuple[float, Head]] = []  # (due time, head), soonest first
-        self._due: dict[Level, list[Head]] = {}  # oldest job first
+        self._due: dict[Level, list[Head]] = {}  # oldest job first, because a `Head` sorts by its id
 
     @property
     def has_due(self) -> bool:
@@ -58,107 +71,140 @@ class Backlog:
         return list(self._heads)
 
     def update(self, heads: Mapping[str, Sequence[Head]]) -> None:
-        """Replace what is known about these keys."""
-        for key, found in heads.items():
-            self._head_count -= len(self._heads.pop(key, ()))
-            in_served_queues = [head for head in found if self._queue_rank(head.queue) is not None]
-            if served := [head for head in in_served_queues if self._accepts(head.task)]:
-                self._heads[key] = served
-                self._head_count += len(served)
-                for head in served:
+        """Replace the heads of these keys. A key without a head that this queue group can run is forgotten."""
+        for key, new_heads in heads.items():
+            old_heads = self._heads.pop(key, ())
+            self._head_count -= len(old_heads)
+
+            # A queue has no rank if the group does not serve it. A task is not accepted if it runs in the other pool.
+            in_served_queues = [head for head in new_heads if self._queue_rank(head.queue) is not None]
+            runnable = [head for head in in_served_queues if self._accepts(head.task)]
+            if runnable:
+                self._heads[key] = runnable
+                self._head_count += len(runnable)
+                for head in runnable:  # `_update_heaps()` moves those that are already due.
                     heapq.heappush(self._not_yet_due, (head.due, head))
-        # Removing an entry from a heap is expensive, so the replaced heads stay there as *stale* entries.
-        entries = len(self._not_yet_due) + sum(map(len, self._due.values()))
-        if entries > 2 * self._head_count + KEYS_PER_PAGE:  # Most entries are stale, so rebuild the heaps.
-            self._not_yet_due = sorted((head.due, head) for of_key in self._heads.values() for head in of_key)
+
+        # The replaced heads stay in the heaps as outdated entries. Once they clearly outnumber the current ones, rebuild.
+        entry_count = len(self._not_yet_due) + sum(map(len, self._due.values()))
+        outdated_count = entry_count - self._head_count
+        if outdated_count > self._head_count + SPARE_HEAP_ENTRIES:
+            # A sorted list is a valid heap.
+            self._not_yet_due = sorted((head.due, head) for key_heads in self._heads.values() for head in key_heads)
             self._due = {}
 
     def next_due(self) -> float:
-        """Return the monotonic time from which a job can be claimed: 0 if one is due now, NEVER if none waits."""
+        """Return the monotonic time from which a job can be claimed: AT_ONCE (0) if one is due, NEVER if none waits."""
         self._update_heaps()
         if self._due:
-            return 0.0
+            return AT_ONCE
         if not self._not_yet_due:
             return NEVER
-        soonest, _ = self._not_yet_due[0]
+
+        soonest, _head = self._not_yet_due[0]
         return soonest
 
     def _update_heaps(self) -> None:
-        """Move due heads to `_due`, and keep stale heads from deciding the result of `next_due()`."""
+        """Move due heads to `_due`, and keep outdated heads from deciding the result of `next_due()`."""
         now = time.monotonic()
-        # The top of `_not_yet_due` must be a current head, because it gives the next due time. So a stale head moves
+
+        # The top of `_not_yet_due` must be a current head, because it gives the next due time. So an outdated head moves
         # too, even if it is not due. It is dropped from `_due` later.
         while self._not_yet_due:
             due, head = self._not_yet_due[0]
             if due > now and self._is_current(head):
                 break
             heapq.heappop(self._not_yet_due)
-            heapq.heappush(self._due.setdefault(Level(head.queue, head.priority), []), head)
-        # Callers take a non-empty `_due` to mean that a job is due. So drop stale heads, which `update()` has replaced or
-        # removed, until a current head is found or `_due` is empty.
+            due_in_level = self._due.setdefault(Level(head.queue, head.priority), [])
+            heapq.heappush(due_in_level, head)
+
+        # Callers take a non-empty `_due` to mean that a job is due. So drop the levels that have only outdated heads,
+        # until a current head is found or `_due` is empty.
         while self._due:
             level = next(iter(self._due))
-            if self._oldest_or_forget(level) is not None:
+            if self._oldest_or_drop_level(level) is not None:
                 break
 
     def precedes(self, job: Delivery) -> bool:
-        """Return whether a parked job is due that should start before this claimed job."""
-        own_level = Level(job.queue, job.priority)  # without the suspect flag, like the levels of parked jobs
-        own_order = self._claim_order(job.level)
+        """Return whether a parked job is due that should start before `job`, an ordinary job that is already claimed."""
+        job_level = Level(job.queue, job.priority)  # without the suspect flag, like the levels of parked jobs
+        job_order = self._claim_order(job.level)
+
         for level, head in self._due_levels():
-            if level == own_level:
+            if level == job_level:
                 if head.id < job.id:  # Within a level, the older job goes first.
                     return True
-            elif self._claim_order(level) <= own_order:
+            elif (
+                self._claim_order(level) <= job_order
+            ):  # Between levels, age does not count. The parked job wins a tie.
                 return True
         return False
 
     def choose(
-        self, limit: int, first_ready_ids: Mapping[Level, int], paused: Container[str]
+        self, max_heads: int, first_ready_ids: Mapping[Level, int], paused_queues: Container[str]
     ) -> dict[Head, int | None]:
         """
-        Return up to `limit` due heads that precede the ready jobs, in order. Pass the result of the claim to `update()`.
+        Return up to `max_heads` due heads that precede the ready jobs, in order. After the claim, `update()` their keys.
 
-        A head is the first parked job of a key in a queue. `first_ready_ids` has the first ready job of each level.
+        `first_ready_ids` has the first ready job of each level that has one. Levels are served in claim order, whether
+        their jobs are ready or parked. Within a level, the older job goes first.
 
-        Levels are served in claim order, whether their jobs are ready or parked. Within a level, the older job goes first.
-        Each head maps to the id at which its claim must stop: that of its level's first ready job, or None.
+        Each head maps to the id at which its claim must stop: that of its level's first ready job, or None. Say a level
+        has the heads 5 and 12, and job 9 is ready. The result is {head 5: 9}, so that key's jobs 5 to 8 may be claimed.
         """
-        # The claim order of the first level that has a ready job. The heads of later levels must wait.
+        # The claim order of the first level that has a ready job, or None if no job is ready. Later levels must wait.
         first_ready_order = min(map(self._claim_order, first_ready_ids), default=None)
-        chosen: dict[Head, int | None] = {}
         by_order_and_age = sorted((self._claim_order(level), head.id, level) for level, head in self._due_levels())
+
+        chosen: dict[Head, int | None] = {}
         for order, _head_id, level in by_order_and_age:
-            if level.queue in paused:
-                del self._due[level]  # `Scanner` reads the level's heads again once the queue is resumed.
-            elif first_ready_order is None or order <= first_ready_order:
-                first_ready_id = first_ready_ids.get(level)
-                for head in self._peek(level, limit - len(chosen), first_ready_id):
-                    chosen[head] = first_ready_id
+            if level.queue in paused_queues:
+                # Forget these heads, or `next_due()` would keep asking for a claim. `Scanner` reads them again once the
+                # queue is resumed.
+                del self._due[level]
+                continue
+
+            is_behind_ready_level = first_ready_order is not None and order > first_ready_order
+            if is_behind_ready_level:
+                continue
+
+            first_ready_id = first_ready_ids.get(level)
+            for head in self._peek(level, max_heads - len(chosen), first_ready_id):
+                chosen[head] = first_ready_id
         return chosen
 
-    def _peek(self, level: Level, limit: int, first_ready_id: int | None) -> list[Head]:
+    def _peek(self, level: Level, max_heads: int, first_ready_id: int | None) -> list[Head]:
         """
-        Return up to `limit` of a level's due heads, oldest first, without removing them.
+        Return up to `max_heads` of a level's due heads, oldest first, without removing them.
 
-        A *head* is the first parked job of one rate key in one queue. Only those older than `first_ready_id` are returned.
+        If the level has a ready job, `first_ready_id`, only the heads that are older than it are returned.
         """
         heads: list[Head] = []
-        while len(heads) < limit:
-            head = self._oldest_or_forget(level)
-            if head is None or (first_ready_id is not None and head.id >= first_ready_id):
+        while len(heads) < max_heads:
+            head = self._oldest_or_drop_level(level)
+            if head is None:
+                break
+            is_behind_ready_job = first_ready_id is not None and head.id >= first_ready_id
+            if is_behind_ready_job:
                 break
             heads.append(heapq.heappop(self._due[level]))
-        for head in heads:  # A heap can only be read in order by popping, so put the heads back.
+
+        # A heap can only be read in order by popping, so put the heads back. If that emptied the heap, it was dropped.
+        for head in heads:
             heapq.heappush(self._due.setdefault(level, []), head)
         return heads
 
     def postpone(self, keys: Iterable[str]) -> None:
-        """Make the first parked jobs of these keys due no sooner than `RETRY_SECONDS` from now."""
+        """
+        Make the heads of these keys due no sooner than `RETRY_SECONDS` from now.
+
+        The consumer calls this after a claim has returned no job, so that it does not try again in a tight loop.
+        """
         soonest = time.monotonic() + RETRY_SECONDS
-        self.update(
-            {key: [head._replace(due=max(head.due, soonest)) for head in self._heads.get(key, ())] for key in keys}
-        )
+        postponed = {}
+        for key in keys:
+            postponed[key] = [head._replace(due=max(head.due, soonest)) for head in self._heads.get(key, ())]
+        self.update(postponed)
 
     def _claim_order(self, level: Level) -> tuple[int | None, int, int]:
         """Return a sort key for levels. The queue group claims from the level with the lowest value first."""
@@ -168,17 +214,26 @@ class Backlog:
     def _due_levels(self) -> list[tuple[Level, Head]]:
         """Return each level that has a due head, with its oldest one."""
         self._update_heaps()
-        return [(level, head) for level in list(self._due) if (head := self._oldest_or_forget(level))]
 
-    def _oldest_or_forget(self, level: Level) -> Head | None:
-        """Return the oldest due head of a level, or forget the level if it has none."""
+        levels = []
+        for level in list(self._due):  # a copy, because the loop may drop levels
+            head = self._oldest_or_drop_level(level)
+            if head is not None:
+                levels.append((level, head))
+        return levels
+
+    def _oldest_or_drop_level(self, level: Level) -> Head | None:
+        """Return the oldest due head of a level. If it has only outdated ones, drop it from `_due` and return None."""
         heap = self._due[level]
         while heap and not self._is_current(heap[0]):
             heapq.heappop(heap)
+
         if not heap:
             del self._due[level]
-        return heap[0] if heap else None
+            return None
+        return heap[0]
 
     def _is_current(self, head: Head) -> bool:
         """Return whether this heap entry is still valid, that is, `update()` has not replaced or removed it."""
-        return any(head is one for one in self._heads.get(head.key, ()))
+        # Compare by identity. Reading a key again can give an equal head, which has its own entry in the heaps.
+        return any(head is current for current in self._heads.get(head.key, ()))

@@ -1,7 +1,18 @@
 """
 Start claimed, rate-limited jobs on time: hold them until their tokens are due, and spend a token at each start.
 
-The jobs of one key in a process share their tokens. The last job to leave gives the unspent ones back.
+A job is claimed shortly before its token is due. The token is valid only for a short time, such as 24 ms.
+
+1. The consumer gives the job to `PacedJobs.hold()`. The token goes into a *purse*, which this process's claimed jobs of one
+   key share, and the job gets a `Start`.
+2. When the token is almost due, a timer thread passes the job to its queue group.
+3. The job's thread calls `Start.reserve()` to set the purse's earliest valid token aside, and `Start.spend()` just before
+   it calls the task. If the purse has no valid token, the thread gets new ones from the database.
+4. `Start.close()` is called when the job has ended, or will not start here. Once no job of the key is left to start, the
+   consumer gives the unspent tokens back.
+
+Sharing keeps jobs punctual. Say A has the token for second 10.0 and B the one for 10.1, but no thread is free until 10.1.
+A's token has expired by then, so A uses B's, and only B needs a new one.
 """
 
 from __future__ import annotations
@@ -15,18 +26,21 @@ from collections.abc import Callable, Container, Iterable, Sequence
 from typing import Final, NamedTuple, Protocol
 
 from django_pgbus.limits.rate import pacing, tokens
+from django_pgbus.limits.rate.policy import Rate
 from django_pgbus.limits.rate.tokens import Token
 from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import report_error
 
 TIMER_IDLE_SECONDS: Final = 1.0  # the timer thread ends after this long without a job
-# The minimum time between two calls of `on_capacity`, which tells the consumer that it may be able to claim more
-# jobs.
-CAPACITY_REPORT_SECONDS: Final = 0.05
+CAPACITY_REPORT_SECONDS: Final = 0.05  # how often the timer tells the consumer that there may be room for more jobs
 MAX_EXPIRED_PER_JOB: Final = 20  # a job gives up its thread once more than this many of its tokens have expired unspent
+
 SWITCH_SECONDS: Final = 0.0005  # the shortened value for `sys.setswitchinterval()`
+# Python truncates that value to whole microseconds. Adding this keeps a rounding error from costing a microsecond.
+SWITCH_ROUNDING_SECONDS: Final = 1e-7
+
 # A job is passed to its thread a little before its token is due: by a third of the lead time (`clock.lead`), but at most
-# by a quarter of the interval between tokens.
+# by a quarter of the interval between tokens. With a lead time of 12 ms and an interval of 100 ms, that is 4 ms early.
 EARLY_LEAD_DIVISOR: Final = 3
 EARLY_INTERVAL_DIVISOR: Final = 4
 
@@ -41,22 +55,31 @@ class _SwitchInterval:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._users: set[object] = set()
-        self._usual_interval = 0.0
+        self._requesters: set[object] = set()  # those who need the short interval now
+        self._usual_interval = 0.0  # the interval to restore, read before it is shortened
 
-    def shorten(self, user: object, *, wanted: bool) -> None:
-        """Record whether the caller, `user`, needs a short GIL switch interval. Restore the usual one if no caller does."""
-        if wanted == (user in self._users):
-            return  # Nothing has changed.
+    def shorten(self, requester: object, *, wanted: bool) -> None:
+        """
+        Record whether `requester` needs Python to switch threads more often, so that its rate-limited jobs start on time.
+
+        The interval applies to the whole interpreter, so the usual one is restored only when no requester is left.
+        """
+        was_wanted = requester in self._requesters
+        if wanted == was_wanted:
+            return
+
         with self._lock:
-            if not self._users:
+            if not self._requesters:  # The interval is not shortened yet, so this is the value to restore.
                 self._usual_interval = sys.getswitchinterval()
+
             if wanted:
-                self._users.add(user)
+                self._requesters.add(requester)
             else:
-                self._users.discard(user)
-            interval = min(SWITCH_SECONDS, self._usual_interval) if self._users else self._usual_interval
-            sys.setswitchinterval(interval + 1e-7)  # Python truncates the value to whole microseconds.
+                self._requesters.discard(requester)
+
+            # If the project has set an even shorter interval, keep that.
+            interval = min(SWITCH_SECONDS, self._usual_interval) if self._requesters else self._usual_interval
+            sys.setswitchinterval(interval + SWITCH_ROUNDING_SECONDS)  # Python truncates to whole microseconds.
 
 
 switch_interval: Final = _SwitchInterval()
@@ -88,7 +111,7 @@ class _Purse:
     def __init__(self) -> None:
         self.tokens: list[Token] = []  # earliest first
         self.expired: list[Token] = []  # to be given back
-        self.unstarted_jobs: set[Start] = set()
+        self.unstarted_jobs: set[Start] = set()  # the jobs that have not spent a token yet
         self.refilling = threading.Lock()  # held by the one thread that gets new tokens from the database
 
 
@@ -96,7 +119,7 @@ class Start:
     """Decides when one claimed job may start, by setting a token aside and spending it. Implements `StartGate`."""
 
     def __init__(self, paced: PacedJobs, purse: _Purse, delivery: Delivery, original_token: Token) -> None:
-        self._paced = paced
+        self._paced = paced  # Its `lock` guards the purse and `token`.
         self.purse = purse  # the tokens that this job shares with the other claimed jobs of its key
         self._delivery = delivery
         self._original_token = original_token  # the token that the job was claimed with, which tells its key and limit
@@ -105,34 +128,41 @@ class Start:
 
     def reserve(self) -> bool:
         """Set a token aside for the job, from the database if necessary. Return False if none is due soon."""
+        # Say the process is so overloaded that each token expires before the job can spend it. Do not try forever.
         if self._expired_count > MAX_EXPIRED_PER_JOB:
             return False
+
         if self._take_from_purse():
             return True
-        with self.purse.refilling:
+
+        with self.purse.refilling:  # One thread asks the database for all jobs that share the purse.
             # Another thread may have refilled the purse while this one waited for the lock.
             return self._take_from_purse() or self._refill_purse()
 
     def _refill_purse(self) -> bool:
         """
-        Exchange the expired tokens for new ones, for all jobs that lack one. Return whether this job got a token.
+        Exchange the purse's expired tokens for new ones, for all jobs that lack one. Return whether this job got a token.
 
-        The new tokens go into the *purse*, which this process's claimed jobs of one key share.
+        The caller must hold `purse.refilling`.
         """
         with self._paced.lock:
             expired = self.purse.expired
             self.purse.expired = []
-            count = sum(job.token is None for job in self.purse.unstarted_jobs)
+            jobs_without_token = sum(job.token is None for job in self.purse.unstarted_jobs)
+
+        # Do not hold the lock while the database answers, because the jobs of all keys need it to start.
         try:
-            fresh = pacing.exchange(self._original_token, expired, count)
+            fresh = pacing.exchange(self._original_token, expired, jobs_without_token)
         except Exception as error:
+            # The expired tokens are dropped. The commit may have succeeded, and a second refund would break the limit.
             report_error("replacement of a rate limit's token", error)
             return False
+
         with self._paced.lock:
-            if fresh is None:  # Nothing was exchanged, so the tokens must still be given back.
+            if fresh is None:  # The exchange could not run, so the expired tokens must still be given back.
                 self.purse.expired += expired
-            elif fresh:
-                self.token = fresh[0]
+            elif fresh:  # The list is empty if no token is due soon.
+                self.token = fresh[0]  # This job takes the earliest, and the other jobs share the rest.
                 self.purse.tokens = sorted(self.purse.tokens + fresh[1:])
         return self.token is not None
 
@@ -147,22 +177,32 @@ class Start:
                     self.token = token
                 else:
                     purse.expired.append(token)
-            del purse.expired[: -tokens.MAX_GIVEN_BACK]  # Cap the list. Older tokens are not refunded.
+
+            # Keep only the newest expired tokens, so that the list cannot grow forever. Older ones are not given back.
+            del purse.expired[: -tokens.MAX_EXPIRED_TOKENS]
         return self.token is not None
 
     def spend(self) -> float | None:
-        """Spend the token and return 0 if it is due. Return the seconds to wait if it is not, and None if it has expired."""
+        """
+        Try to spend the token that `reserve()` has set aside. The job's thread calls this just before it calls the task.
+
+        Return 0 if the token is spent, so the job must start at once. Return the seconds to wait if it is not due yet.
+        Return None if the job has no valid token, and must call `reserve()` again.
+        """
         with self._paced.lock:
             now = time.monotonic()
             if self.token is None:
                 return None
+
             if now < self.token.earliest:
                 return self.token.earliest - now
-            if now > self.token.latest:
+
+            if now > self.token.latest:  # The token has expired. It is given back later.
                 self.purse.expired.append(self.token)
                 self.token = None
                 self._expired_count += 1
                 return None
+
             # The job counts as started, so `close()` will not return its token.
             self.purse.unstarted_jobs.discard(self)
             return 0.0
@@ -175,22 +215,28 @@ class Start:
                 purse.unstarted_jobs.remove(self)
                 if self.token is not None:
                     insort(purse.tokens, self.token)
+
             if purse.unstarted_jobs:
                 return  # The key's other jobs may still need the shared tokens.
+
+            # No job is left to start, so empty the purse and forget it.
             unspent = purse.expired + purse.tokens
             purse.expired = []
             purse.tokens = []
+
+            # Another job that has ended may have removed this purse already, and a later claim may have created a new one.
             purse_key = (self._original_token.key, self._original_token.rate)
-            if self._paced.purses.get(purse_key) is purse:  # A later claim may have created a new purse for the key.
+            if self._paced.purses.get(purse_key) is purse:
                 del self._paced.purses[purse_key]
+
         if unspent:
             self._paced.unspent.extend(unspent)
-            self._paced.on_capacity()  # Wake the thread that claims jobs, which gives the tokens back.
+            self._paced.on_capacity()  # Wake the consumer, which gives the tokens back.
 
     def refuse(self) -> None:
-        """Pass a job that got no token to the thread that claims jobs, which parks it again."""
+        """Pass a job that got no token to the consumer, which parks it again."""
         self._paced.refused.append(self._delivery)
-        self._paced.on_capacity()
+        self._paced.on_capacity()  # Wake the consumer.
 
 
 class PacedJobs:
@@ -202,70 +248,86 @@ class PacedJobs:
     """
 
     def __init__(self, on_capacity: Callable[[], None]) -> None:
-        self.on_capacity = on_capacity
+        self.on_capacity = on_capacity  # wakes the consumer
+
         self.lock = threading.Lock()  # guards the purses
-        self.purses: dict[object, _Purse] = {}  # the unspent tokens that jobs share, by (key, limit)
+        self.purses: dict[tuple[str, Rate], _Purse] = {}  # the unspent tokens that jobs share, by (key, limit)
+
+        # Any thread may append to these. They need no lock, because a deque's `append()` and `popleft()` are atomic.
         self.unspent: deque[Token] = deque()  # for the consumer to give back
         self.refused: deque[Delivery] = deque()  # for the consumer to park
+
         self._changed = threading.Condition()  # guards the next two fields, and wakes the timer
         self._has_timer = False
         self._held_jobs: list[_HeldJob] = []  # soonest first
 
     def hold(self, group: QueueGroup, deliveries: Sequence[Delivery]) -> list[Delivery]:
-        """Hold back the jobs that were claimed with a token, and return the others."""
-        if all(delivery.rate_token is None for delivery in deliveries):
+        """Hold back the jobs that were claimed with a token until it is almost due. Return the others, which can run now."""
+        if all(delivery.rate_token is None for delivery in deliveries):  # Most claims have no token, and need no lock.
             return list(deliveries)
+
         with self._changed, self.lock:
             for delivery in deliveries:
-                if (token := delivery.rate_token) is not None:
-                    # Move the token to the *purse* that the key's jobs share. `Start` draws one when the job is to run.
-                    purse = self.purses.setdefault((token.key, token.rate), _Purse())
-                    start = Start(self, purse, delivery, token)
-                    delivery.start = start
-                    delivery.rate_token = None
-                    purse.unstarted_jobs.add(start)
-                    insort(purse.tokens, token)
-                    # Pass the job on a little early: while threads compete for the GIL, it takes a while to reach its task.
-                    early_by = min(tokens.clock.lead / EARLY_LEAD_DIVISOR, token.rate.interval / EARLY_INTERVAL_DIVISOR)
-                    held = _HeldJob(token.earliest - early_by, group, delivery)
-                    insort(self._held_jobs, held, key=lambda job: job.due)
+                token = delivery.rate_token
+                if token is None:
+                    continue
+
+                # Move the token to the purse that the key's jobs share. `Start` draws one when the job is to run.
+                purse = self.purses.setdefault((token.key, token.rate), _Purse())
+                start = Start(self, purse, delivery, token)
+                delivery.start = start
+                delivery.rate_token = None
+                purse.unstarted_jobs.add(start)
+                insort(purse.tokens, token)
+
+                # Pass the job on a little early: while threads compete for the GIL, it takes a while to reach its task.
+                # That competition also lengthens the measured lead time, so a share of that serves as the estimate.
+                early_by = min(tokens.clock.lead / EARLY_LEAD_DIVISOR, token.rate.interval / EARLY_INTERVAL_DIVISOR)
+                held = _HeldJob(token.earliest - early_by, group, delivery)
+                insort(self._held_jobs, held, key=lambda job: job.due)
+
             if not self._has_timer:
                 self._start_timer()
-            self._changed.notify()
+            self._changed.notify()  # A new job may be due before the one that the timer waits for.
+
         return [delivery for delivery in deliveries if delivery.start is None]
 
     def forgo(self, deliveries: Iterable[Delivery]) -> None:
-        """Give up the tokens of claimed jobs that will not start now."""
+        """Give up the tokens of claimed jobs that will not start now. Other jobs use them, or `give_back()` refunds them."""
         for delivery in deliveries:
-            if delivery.start is not None:  # `hold()` has already pooled the job's token with the others of its key.
+            if delivery.start is not None:  # `hold()` has already moved the job's token to its key's purse.
                 delivery.start.close()
-            elif delivery.rate_token is not None:
+            elif delivery.rate_token is not None:  # The job still has the token that it was claimed with.
                 self.unspent.append(delivery.rate_token)
                 delivery.rate_token = None
 
     def take_refused(self) -> list[Delivery]:
         """Remove and return the jobs for which their thread could not get a token."""
+        # Other threads may append meanwhile, so remove the jobs one by one instead of copying and clearing.
         return [self.refused.popleft() for _ in range(len(self.refused))]
 
     def give_back(self) -> bool:
-        """Give back the unspent tokens, and return whether there were any."""
+        """Refund the unspent tokens to their keys in the database, and return whether there were any."""
         if not self.unspent:
             return False
-        # After an error the tokens are dropped. The commit may have succeeded, and a second refund would break the limit.
+
+        # Remove the tokens first, so that an error drops them. The commit may have succeeded despite the error, and a
+        # second refund would break the limit.
         unspent = [self.unspent.popleft() for _ in range(len(self.unspent))]
-        to_retry = pacing.give_back(unspent)
-        self.unspent.extend(to_retry)
+        tokens_of_locked_keys = pacing.give_back(unspent)
+        self.unspent.extend(tokens_of_locked_keys)  # The next call tries these again.
         return True
 
     def count(self, group: QueueGroup) -> int:
-        """Return the number of jobs that wait here for the queue group `group`. They count against its capacity."""
-        if not self._held_jobs:
+        """Return how many jobs of `group` are held until their tokens are due. They count against its capacity."""
+        if not self._held_jobs:  # This is the usual case, and needs no lock.
             return 0
+
         with self._changed:
             return sum(job.group is group for job in self._held_jobs)
 
     def take(self, queues: Container[str] | None = None) -> list[Delivery]:
-        """Remove and return the jobs of these queues, or all jobs."""
+        """Remove and return the held jobs of these queues, which have been paused, or all held jobs if `queues` is None."""
         with self._changed:
             taken = [job.delivery for job in self._held_jobs if queues is None or job.delivery.queue in queues]
             self._held_jobs = [job for job in self._held_jobs if job.delivery not in taken]
@@ -275,8 +337,9 @@ class PacedJobs:
         """Start the timer thread. The caller must hold `_changed`."""
         try:
             threading.Thread(target=self._run_timer, name="pgbus-rate-timer", daemon=True).start()
-        except RuntimeError as error:
+        except RuntimeError as error:  # The system allows no more threads.
             report_error("start of a thread", error)
+
             # Pass the jobs on early. Each pool thread then sleeps until its job's start time.
             for job in self._held_jobs:
                 job.group.put_first(job.delivery)
@@ -286,17 +349,23 @@ class PacedJobs:
 
     def _run_timer(self) -> None:
         """Pass each job to its queue group at its start time. End when no job has been held for a while."""
-        reported_at = 0.0
+        capacity_reported_at = 0.0
         with self._changed:
+            # If no job is held, wait for one. `wait_for()` returns the empty list if none has come in time.
             while self._held_jobs or self._changed.wait_for(lambda: self._held_jobs, TIMER_IDLE_SECONDS):
                 now = time.monotonic()
-                if (wait := self._held_jobs[0].due - now) > 0:
-                    self._changed.wait(wait)
-                    continue
+                seconds_until_due = self._held_jobs[0].due - now
+                if seconds_until_due > 0:
+                    self._changed.wait(seconds_until_due)
+                    continue  # Look again, because jobs may have been added or removed during the wait.
+
                 job = self._held_jobs.pop(0)
                 job.group.put_first(job.delivery)
+
                 # There may be room to claim more jobs now. Tell the consumer, but do not wake it for every job.
-                if not self._held_jobs or now - reported_at > CAPACITY_REPORT_SECONDS:
-                    reported_at = now
+                was_last_job = not self._held_jobs
+                if was_last_job or now - capacity_reported_at > CAPACITY_REPORT_SECONDS:
+                    capacity_reported_at = now
                     self.on_capacity()
-            self._has_timer = False
+
+            self._has_timer = False  # The next `hold()` starts a new thread.
