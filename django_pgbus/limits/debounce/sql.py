@@ -1,13 +1,21 @@
-"""The SQL statement that stores debounced calls."""
+"""
+The SQL statement that stores debounced calls.
+
+The fragments belong to its ON CONFLICT clause, in which `waiting` is the delayed job that already has the key, and
+`excluded` is the new call.
+"""
 
 from django_pgbus.postgres import Statement
 
+# `first_call_at` is NULL until a second call is merged into the job. Until then, `enqueued_at` is the first call's time.
 _FIRST_CALL_AT = "coalesce(waiting.first_call_at, waiting.enqueued_at)"
 _LAST_CALL_AT = "greatest(waiting.enqueued_at, excluded.enqueued_at)"
-_MAX_DUE_AT = f"{_FIRST_CALL_AT} + %(at_most)s::interval"  # NULL without `at_most`
+# The time beyond which calls cannot postpone the job. Without `at_most` it is NULL, which least() ignores.
+_MAX_DUE_AT = f"{_FIRST_CALL_AT} + %(at_most)s::interval"
 
 # If a job can expire, its payload starts with the option `due_in`, the seconds from `enqueued_at` to the due time (see
-# formats/document.py). This is the new call's payload with that number updated.
+# formats/document.py). This is the new call's payload with that number updated. For example, if `at_most` lets the last
+# call wait only 2 of its 5 seconds, `{"options":{"due_in":5.0,...` gets a 2 instead. Any other payload stays as it is.
 _PAYLOAD_WITH_NEW_DUE_IN = f"""regexp_replace(
     excluded.payload::text,
     '^[{{]"options":[{{]"due_in":[^,]+',
@@ -22,8 +30,11 @@ _KEY_RELEASED_AFTER_MAX_WAIT = f"""CASE
     ELSE waiting.debounce_key
 END"""
 
-# Inserts one delayed job per key, or updates the job that already waits with that key. The keys must be distinct. They
+# Insert one delayed job per key, or update the job that already waits with that key. The keys must be distinct. They
 # are taken in ascending order, so two callers that pass many keys cannot deadlock.
+#
+#   asked   the calls, each with the id that its job gets if it is new. A row that returns with that id was inserted.
+#   stored  the inserted and updated jobs. split_part() removes the id that may just have been appended to a key.
 #
 # An updated row stays locked until the caller's transaction ends. Workers skip locked rows when they move due jobs to
 # their queues, so the job cannot run before the caller's changes are visible. If a worker has moved the job first, nothing
@@ -32,12 +43,14 @@ END"""
 # The update sets these columns as follows:
 # - `enqueued_at` becomes the time of the last call. An admin action that was confirmed before that call then treats the
 #   job as new, and skips it.
-# - `due_at` is postponed. greatest() keeps a call that has waited for the lock from moving it back.
+# - `due_at` is postponed. greatest() keeps a call that has waited for the lock from moving it back, and least()
+#   applies `at_most`. The subquery names the result `postponed`, because the payload needs it too.
 DEBOUNCE = Statement(
     sql=f"""
     WITH asked AS (
-        SELECT nextval('pgbus_task_id') AS id, one.key, one.payload, one.constraints
-        FROM unnest(%(keys)s::text[], %(payloads)s::text[], %(constraints)s::text[]) AS one (key, payload, constraints)
+        SELECT nextval('pgbus_task_id') AS id, new_call.key, new_call.payload, new_call.constraints
+        FROM unnest(%(keys)s::text[], %(payloads)s::text[], %(constraints)s::text[])
+             AS new_call (key, payload, constraints)
     ), stored AS (
         INSERT INTO pgbus_delayed AS waiting (id, queue, priority, task, backend, payload, constraints, due_at, reason,
                                               debounce_key)

@@ -1,4 +1,9 @@
-"""Merge the calls of a debounced task into the delayed jobs that have their keys."""
+"""
+Merge the calls of a debounced task into the delayed jobs that have their keys.
+
+An enqueue offers its jobs to `merge_calls()` before it inserts them, in the caller's thread and transaction. It passes one
+job or, for a bulk enqueue, several jobs of the same task.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +33,9 @@ def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
     Locks: delayed.
     """
     first = jobs[0]  # The jobs differ only in their arguments and keys.
+    # Every job here has a `call`, with its task and arguments. `if job.call` only tells the type checker so.
     calls = [job.call for job in jobs if job.call]
+
     rule = merging_rule(calls[0].task)
     if not isinstance(rule, Debounce):
         return None
@@ -36,13 +43,16 @@ def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
         raise InvalidTask(
             f"{first.task} is debounced, so its due time comes from debounce(wait=...). Remove run_after."
         )
+
     keys = [_stored_key(rule, job.call, job.payload) for job in jobs if job.call]
-    last = dict(zip(keys, jobs, strict=True))  # the last job of each key
+    last_job_by_key = dict(zip(keys, jobs, strict=True))  # A later job replaces an earlier one with the same key.
+
     wait = as_timedelta(rule.wait)
     rows = sql.DEBOUNCE.rows(
-        keys=texts(list(last)),
-        payloads=texts([with_delay(job.payload, wait) for job in last.values()]),
-        constraints=texts([job.constraints.text() for job in last.values()]),
+        keys=texts(list(last_job_by_key)),
+        # If the job can expire, its time to start counts from the end of the wait.
+        payloads=texts([with_delay(job.payload, wait) for job in last_job_by_key.values()]),
+        constraints=texts([job.constraints.text() for job in last_job_by_key.values()]),
         queue=first.queue,
         priority=first.priority,
         task=first.task,
@@ -50,16 +60,22 @@ def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
         wait=wait,
         at_most=None if rule.at_most is None else as_timedelta(rule.at_most),
     )
-    soonest_due = max(0.0, min(row.due_in for row in rows))
-    # Tell the workers when the first job is due.
-    wake.after_commit({Level(first.queue, first.priority): wake.NO_READY_JOBS}, {first.queue: soonest_due})
-    by_key = {row.key: row for row in rows}
-    outcomes: list[AdmissionResult] = []
+
+    # Tell the workers that no job is ready yet, and in how many seconds the first is due. That time may have passed.
+    seconds_until_due = max(0.0, min(row.due_in for row in rows))
+    wake.after_commit({Level(first.queue, first.priority): wake.NO_READY_JOBS}, {first.queue: seconds_until_due})
+
+    row_by_key = {row.key: row for row in rows}
+    results: list[AdmissionResult] = []
     for key, job in zip(keys, jobs, strict=True):
-        row = by_key[key]
-        job.call = last[key].call  # Each result shows the arguments that were stored.
-        outcomes.append(Enqueued(row.id, row.enqueued_at, is_new=row.is_new and job is last[key]))
-    return outcomes
+        row = row_by_key[key]
+        stored_job = last_job_by_key[key]
+        job.call = stored_job.call  # Each result shows the arguments that were stored.
+
+        # Say three calls with one key have created a job. Only the last, which was stored, counts as having created it.
+        has_created_job = row.is_new and job is stored_job
+        results.append(Enqueued(row.id, row.enqueued_at, is_new=has_created_job))
+    return results
 
 
 def _stored_key(rule: Debounce, call: TaskCall, payload: str) -> str:
@@ -69,7 +85,10 @@ def _stored_key(rule: Debounce, call: TaskCall, payload: str) -> str:
     With the path, one task cannot replace the job of another. With the hash, a key may have any length and contain
     sensitive arguments.
     """
-    # A call that an inbox has received is not in its sender's context, so its tenant comes from the payload.
+    # Each tenant has its own keys, and the tenant is normally that of the current context. But a call that an inbox has
+    # received from another database is not in its sender's context, so its tenant comes from the payload.
     with tenant_keys.of_job(payload) if call.is_received else nullcontext():
         key = rule.scoped_key_of(call.task, call.arguments.args, call.arguments.kwargs)
-    return hashlib.sha256(f"{default_keys.of(call.task)}\x00{key}".encode()).hexdigest()
+
+    original_path = default_keys.of(call.task)
+    return hashlib.sha256(f"{original_path}\x00{key}".encode()).hexdigest()

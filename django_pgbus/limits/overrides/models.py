@@ -26,6 +26,7 @@ class LimitOverride(models.Model):
         default_permissions = ()
         permissions = [("override_limit", _("Can override concurrency and rate limits"))]
         constraints = [models.UniqueConstraint(fields=["kind", "key"], name="pgbus_overrides_once")]
+        # An index of the paused keys alone.
         indexes = [models.Index(fields=["kind", "key"], name="pgbus_overrides_paused", condition=Q(value=0))]
 
     def __str__(self) -> str:
