@@ -16,7 +16,7 @@ _NAMES_JOB: Final = r"^(?:Replaced by job|Job) ([0-9]{1,18})(?: held its key)?\.
 
 def was_dropped(note: str) -> bool:
     """Return whether a worker claimed the job, and dropped it instead of running it."""
-    return note.endswith(parked_sql.DROPPED_NOTE_END)
+    return note.endswith(parked_sql.DUPLICATE_NOTE_END)
 
 
 def named_job(note: str) -> int | None:
