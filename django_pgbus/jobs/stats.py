@@ -42,7 +42,7 @@ STATES: Final = {
     "skipped": DONE,
     "dead": DEAD,
 }
-MAX_JOB_ID: Final = 2**63 - 1
+MAX_JOB_ID: Final = 2**63 - 1  # the largest bigint
 MAX_PAGE_SIZE: Final = 50
 MAX_RECENT_ROWS: Final = 50_000  # archive rows that `recently_discarded()` scans
 
@@ -74,7 +74,7 @@ class JobRow:
     key: str
     constraints: str | None
     suspect: bool
-    discard_requested: bool
+    discard_requested: bool  # whether the job is running and has a cancel request
     leased_until: datetime | None
     worker: UUID | None
 
@@ -113,8 +113,8 @@ class JobDetails(JobRow):
     delivery: int
     payload: str = field(repr=False)
     errors: str | None = field(repr=False)
-    position: int
-    semaphore: str | None
+    position: int  # the queue position; 0 unless the job is ready or running
+    semaphore: str | None  # a parked job's concurrency key, even if it waits for something else
     result: str | None = field(repr=False)
     started_at: datetime | None
     ended_at: datetime | None
@@ -143,7 +143,7 @@ class JobCounts:
     ready: Count
     running: Count
     delayed: Count
-    retrying: Count
+    retrying: Count  # those of the delayed jobs that wait for a retry
     parked: Count
     dead: Count
     finished: Count
@@ -160,11 +160,15 @@ def at_key(key: str, limit: int) -> KeyUsers:
 
     `key` can be the key as the application gave it, or its stored form.
     """
-    if key_problem(key):
+    if key_problem(key):  # No job can have this key, and PostgreSQL might reject it.
         return KeyUsers()
+
+    # A key may be stored as a hash, so search for both forms.
+    key_forms = sorted({key, stored(key)})
     ids_by_role: dict[str, list[int]] = {"parked": [], "slot": [], "lock": [], "batch": []}
-    for role, id in sql.AT_KEYS.tuples(keys=sorted({key, stored(key)}), limit=limit):
+    for role, id in sql.AT_KEYS.tuples(keys=key_forms, limit=limit):
         ids_by_role[role].append(id)
+
     return KeyUsers(
         parked=tuple(ids_by_role["parked"]),
         slots=tuple(ids_by_role["slot"]),
@@ -186,7 +190,9 @@ def job(id: int) -> JobDetails | None:
 
 def finished_jobs(ids: Sequence[int]) -> list[JobDetails]:
     """Return the details of those of the jobs that are finished, lowest id first."""
-    return [JobDetails(**row._asdict()) for row in sql.FINISHED_JOBS.rows(ids=list(ids))] if ids else []
+    if not ids:
+        return []
+    return [JobDetails(**row._asdict()) for row in sql.FINISHED_JOBS.rows(ids=list(ids))]
 
 
 def last_id() -> int:
@@ -198,15 +204,17 @@ def counts() -> JobCounts:
     """Return the number of jobs in each state."""
     queue_totals = queue_stats.totals(queue_stats.queues())
     retrying = sum((delays.retrying for delays in queue_stats.delays().values()), Count(0))
-    row = sql.COUNTS.row(limit=MAX_COUNT)
+    row = sql.COUNTS.row(limit=MAX_COUNT)  # Parked and finished jobs are not counted by queue.
+
+    # A sum over several queues can exceed `MAX_COUNT`. `cut_off()` caps it, so that all states have the same maximum.
     return JobCounts(
         ready=queue_totals.ready.cut_off(),
         running=queue_totals.running.cut_off(),
         delayed=queue_totals.delayed.cut_off(),
         retrying=retrying.cut_off(),
-        parked=_count(row.parked),
+        parked=Count.capped(row.parked),
         dead=queue_totals.dead.cut_off(),
-        finished=_count(row.finished),
+        finished=Count.capped(row.finished),
     )
 
 
@@ -226,14 +234,9 @@ def discard_reason(state: str, note: str) -> DiscardReason | None:
 def recently_discarded(seconds: float) -> dict[DiscardReason, Count]:
     """Return how many jobs were discarded in the last `seconds`, by reason. Scans at most `MAX_RECENT_ROWS` jobs."""
     row = sql.RECENTLY_DISCARDED.row(seconds=seconds, limit=MAX_RECENT_ROWS)
-    is_lower_bound = row.scanned == MAX_RECENT_ROWS
+    is_lower_bound = row.scanned == MAX_RECENT_ROWS  # The scan stopped before the start of the period.
     return {
         "cancelled": Count(row.cancelled, is_lower_bound),
         "expired": Count(row.expired, is_lower_bound),
         "other": Count(row.other, is_lower_bound),
     }
-
-
-def _count(number: int) -> Count:
-    """Cap a count at `MAX_COUNT`, and record whether it was higher."""
-    return Count(min(number, MAX_COUNT), number > MAX_COUNT)

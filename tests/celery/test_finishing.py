@@ -197,7 +197,7 @@ def test_a_task_that_has_lost_its_lease_takes_its_job_back(seen, during, how, re
 def test_a_heartbeat_takes_a_running_task_back_before_another_worker_fails_it(seen, during):
     def lose(task):
         lose_lease()
-        hooks.take_back([current_job.get()], str(uuid.uuid4()))
+        hooks.restore_leases([current_job.get()], str(uuid.uuid4()))
         seen.append(run_enqueued())
 
     during.append(lose)
