@@ -13,12 +13,14 @@ from __future__ import annotations
 from datetime import timedelta
 
 import pytest
+from django.db import transaction
 from django.db.models.functions import Now
 
 from django_pgbus import (
     ConcurrencyLimitExceeded,
     JobNotUnique,
     Stream,
+    cancel,
     consume,
     ensures_uniqueness,
     limits_concurrency,
@@ -258,12 +260,14 @@ def test_a_promotion_never_exceeds_the_limit():
 
 
 def test_a_promotion_applies_each_jobs_own_limit_to_a_shared_key():
-    two_at_a_time.using(queue_name="early").enqueue("first")
-    two_at_a_time.using(queue_name="early").enqueue("second")
+    first = two_at_a_time.enqueue("first")
+    second = two_at_a_time.enqueue("second")
     tolerant = two_at_a_time.enqueue("tolerant")
     strict = one_at_a_time.enqueue("strict")
 
-    run_enqueued("early")
+    with transaction.atomic():  # Both slots become free at once, but the strict job may not run beside another.
+        cancel(first)
+        cancel(second)
     assert (holders(), parked()) == ([tolerant.id], [strict.id])
 
 
