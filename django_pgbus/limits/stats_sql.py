@@ -1,11 +1,17 @@
-"""The read-only statements behind `stats.py`. Each reads a bounded number of rows."""
+"""
+The read-only statements behind `stats.py`. Each reads a bounded number of rows.
+
+The parameter `keys` is either an array of keys, or NULL for all keys up to a limit. Each case has its own branch of a
+UNION ALL, of which only one returns rows, so that each can use an index in its own way.
+
+An override's `kind` is 'semaphore' for a concurrency limit, and 'rate' for a rate limit. Its `value` 0 pauses the key.
+"""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import first_parked
 
-# In these statements, `keys` is either an array of keys or NULL for all keys. Each case has its own branch of a UNION ALL.
-
-# A key is halted while a dead letter holds its slot. Up to `max_examined_slots` slots of ordered jobs are examined.
+# Find the halted keys, each with the id of the dead letter that holds its slot. Only an ordered job keeps its slot as a dead
+# letter, so only their slots are examined: those of `keys`, or else the first `max_examined_slots`.
 _HALTED = """
     SELECT slot.key, slot.message_id
     FROM (
@@ -26,7 +32,10 @@ _HALTED = """
 
 def _overrides(condition: str) -> str:
     """
-    Return a query for the overrides that meet the condition.
+    Return a query for the overrides that meet the SQL `condition`: those of `keys`, or else the first `limit`.
+
+    `name` is the key as it is displayed. The name in the semaphore or rate row is preferred, because an enqueue has masked
+    any secret in it.
 
     `in_use` is true if a job is parked for the key, or if a job has filled in the key's semaphore or rate row. A rate row
     counts only if it has `starts`, because setting an override also creates the row, but without that value.
@@ -57,7 +66,8 @@ def _overrides(condition: str) -> str:
 # List the overrides of either concurrency limits or rate limits.
 OVERRIDES = Statement(sql=f"{_overrides('kind = %(kind)s::text')} ORDER BY override.key")
 
-# List the halted keys, each with its dead letter as `job`, and then the paused keys.
+# List the halted keys, each with its dead letter as `job`, and then the paused keys, whose NULL sorts last.
+# `in_use` tells the caller that the name comes from a job, as it always does for a halted key.
 STOPPED = Statement(
     sql=f"""
     SELECT 'semaphore' AS kind, halted.key, coalesce(semaphore.name, '') AS name, true AS in_use, halted.message_id AS job
