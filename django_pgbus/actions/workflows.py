@@ -58,7 +58,7 @@ class Send(Action):
         except ValueError as error:
             raise RefusedError(str(error), invalid=True) from None
         tenant = middleware.current_tenant()
-        awaited = (one for one in dict.fromkeys([key, key.strip()]) if waking.first_waiting(one, tenant))
+        awaited = (spelling for spelling in dict.fromkeys([key, key.strip()]) if waking.first_waiting(spelling, tenant))
         return Recipient(next(awaited, key), tenant=tenant)
 
     def form(self, found: Recipient, data: Data | None) -> MessageForm:
