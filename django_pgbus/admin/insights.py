@@ -97,14 +97,14 @@ class InsightsAdmin(SinglePageAdmin, InsightsEntry):
             "charts": _charts(points, filters.window) if overall.number else [],
             "slower": [
                 {
-                    "path": path_html(one.task),
-                    "url": filters.url(task=one.task),
-                    "factor": formatting.decimal(round(one.now / one.before, 1)),
-                    "now": formatting.age(one.now),
-                    "before": formatting.age(one.before),
-                    "runs": formatting.number(one.runs),
+                    "path": path_html(slowdown.task),
+                    "url": filters.url(task=slowdown.task),
+                    "factor": formatting.decimal(round(slowdown.now / slowdown.before, 1)),
+                    "now": formatting.age(slowdown.now),
+                    "before": formatting.age(slowdown.before),
+                    "runs": formatting.number(slowdown.runs),
                 }
-                for one in stats.slowdowns(filters.window, task=filters.task, queue=filters.queue)
+                for slowdown in stats.slowdowns(filters.window, task=filters.task, queue=filters.queue)
             ],
             "nothing": not overall.number,
             "orders": {name: filters.url(order=name) for name in stats.ORDERS},
@@ -237,21 +237,21 @@ def sparkline(values: Sequence[float]) -> dict[str, str]:
 
 def stacked(times: Sequence[datetime], series: Sequence[Series], tick: Tick) -> dict[str, Any]:
     """Return a stacked bar chart with one bar per timestamp."""
-    sums = [sum(value or 0 for value in at) for at in zip(*(one.values for one in series), strict=True)]
+    sums = [sum(value or 0 for value in at) for at in zip(*(data_series.values for data_series in series), strict=True)]
     top = _rounded_up(max(sums, default=0))
     bar_width = WIDTH / max(1, len(times))
     below = [0.0] * len(times)
     shapes = []
-    for one in series:
+    for data_series in series:
         bars = []
-        for index, value in enumerate(one.values):
+        for index, value in enumerate(data_series.values):
             if value:
                 high = value / top * HEIGHT
                 below[index] += high
                 left, upper = _coordinate(index * bar_width + bar_width * GAP / 2), _coordinate(HEIGHT - below[index])
                 width = _coordinate(bar_width * (1 - GAP))
                 bars.append(f"M{left} {upper}h{width}v{_coordinate(high)}h-{width}z")
-        shapes.append({"kind": one.kind, "path": "".join(bars)})
+        shapes.append({"kind": data_series.kind, "path": "".join(bars)})
     return _chart(
         times, series, shapes, tick, [formatting.decimal(top), formatting.decimal(top / 2), "0"], formatting.decimal
     )
@@ -259,19 +259,19 @@ def stacked(times: Sequence[datetime], series: Sequence[Series], tick: Tick) -> 
 
 def lines(times: Sequence[datetime], series: Sequence[Series], tick: Tick) -> dict[str, Any]:
     """Return a line chart of durations in seconds. A value of None leaves a gap in the line."""
-    largest = max((value for one in series for value in one.values if value is not None), default=0.0)
+    largest = max((value for data_series in series for value in data_series.values if value is not None), default=0.0)
     top = next((limit for limit in TIME_STEPS_SECONDS if limit >= largest), 0) or _rounded_up(largest)
     bar_width = WIDTH / max(1, len(times))
     shapes = []
-    for one in series:
+    for data_series in series:
         path, drawing = "", False
-        for index, value in enumerate(one.values):
+        for index, value in enumerate(data_series.values):
             if value is not None:
                 high = _coordinate(HEIGHT - value / top * HEIGHT)
                 # Draw a horizontal step, so that an isolated value is visible too.
                 path += f"{'L' if drawing else 'M'}{_coordinate(index * bar_width)} {high}h{_coordinate(bar_width)}"
             drawing = value is not None
-        shapes.append({"kind": one.kind, "path": path})
+        shapes.append({"kind": data_series.kind, "path": path})
     return _chart(times, series, shapes, tick, [formatting.age(top), formatting.age(top / 2), "0"], formatting.age)
 
 
@@ -285,7 +285,8 @@ def _chart(
 ) -> dict[str, Any]:
     """Return a chart's template context: `shapes` plus the legend, axis labels, tooltips and table of values."""
     cells = [
-        [formatting.EMPTY_VALUE if value is None else format_value(value) for value in one.values] for one in series
+        [formatting.EMPTY_VALUE if value is None else format_value(value) for value in data_series.values]
+        for data_series in series
     ]
     rows = [
         {"at": formatting.timestamp(at), "cells": list(row_cells)}
@@ -298,7 +299,7 @@ def _chart(
             "text": " · ".join(
                 [
                     formatting.timestamp(at),
-                    *(f"{one.label} {cell}" for one, cell in zip(series, row_cells, strict=True)),
+                    *(f"{data_series.label} {cell}" for data_series, cell in zip(series, row_cells, strict=True)),
                 ]
             ),
         }
@@ -306,7 +307,7 @@ def _chart(
     ]
     return {
         "box": f"0 0 {WIDTH} {HEIGHT}",
-        "legend": [{"kind": one.kind, "label": one.label} for one in series],
+        "legend": [{"kind": data_series.kind, "label": data_series.label} for data_series in series],
         "shapes": shapes,
         "scale": scale,
         "times": [tick(times[round(index * (len(times) - 1) / (LABEL_COUNT - 1))]) for index in range(LABEL_COUNT)]
@@ -315,7 +316,7 @@ def _chart(
         "hints": hints,
         "wide": _coordinate(bar_width),
         "rows": rows,
-        "empty": not any(value for one in series for value in one.values),
+        "empty": not any(value for data_series in series for value in data_series.values),
     }
 
 

@@ -77,11 +77,11 @@ def chart(rows: Sequence[Row], now: datetime, notes: Sequence[Text] = ()) -> dic
         }
 
     return {
-        "rows": [drawn(*one) for one in flat],
+        "rows": [drawn(*row_and_depth) for row_and_depth in flat],
         "ticks": ["0", f"+{formatting.age(seconds / 2)}", f"+{formatting.age(seconds)}"],
         "notes": [note for note in notes if note],
     }
 
 
 def _flattened(rows: Sequence[Row], depth: int = 0) -> list[tuple[Row, int]]:
-    return [one for row in rows for one in [(row, depth), *_flattened(row.children, depth + 1)]]
+    return [row_and_depth for row in rows for row_and_depth in [(row, depth), *_flattened(row.children, depth + 1)]]

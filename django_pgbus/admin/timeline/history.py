@@ -56,7 +56,7 @@ def _known_deliveries(job: Any) -> int:
     """Return the highest delivery number that the job's failures, suspensions and last run explain."""
     attempts, steps = job.view.attempts, job.view.steps
     # The supervisor uses another number when it requeues the job of a crashed process.
-    crashes = sum(one.exception.endswith(".WorkerLost") for one in attempts)
+    crashes = sum(attempt.exception.endswith(".WorkerLost") for attempt in attempts)
     suspensions = steps.total - sum(step.kind == "step" for step in steps.steps)
     has_last_run = job.leased_until is not None if isinstance(job, Message) else _has_unfailed_run(job)
     return int(len(attempts) + crashes + suspensions + has_last_run)
@@ -178,7 +178,7 @@ def _has_unfailed_run(job: Any) -> bool:
     """Return whether the job has ended with a run that is not among its failed attempts."""
     if getattr(job, "started_at", None) is None:
         return False
-    return not any(one.failed_at and one.failed_at >= aware(job.started_at) for one in job.view.attempts)
+    return not any(attempt.failed_at and attempt.failed_at >= aware(job.started_at) for attempt in job.view.attempts)
 
 
 def _on_worker(job: Any, worker: Any) -> str:
