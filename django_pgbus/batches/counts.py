@@ -45,9 +45,11 @@ def count(
     counters = {"added": Counter(added), "succeeded": Counter(succeeded), "failed": Counter(failed)}
     batches = sorted({batch for counter in counters.values() for batch in counter if batch is not None})
     if len(batches) == 1:
-        sql.COUNT_ONE.count(batch=batches[0], **{name: one[batches[0]] for name, one in counters.items()})
+        sql.COUNT_ONE.count(batch=batches[0], **{name: counter[batches[0]] for name, counter in counters.items()})
     elif batches:
-        sql.COUNT.count(batches=batches, **{name: [one[id] for id in batches] for name, one in counters.items()})
+        sql.COUNT.count(
+            batches=batches, **{name: [counter[id] for id in batches] for name, counter in counters.items()}
+        )
 
 
 def totals(ids: Iterable[int]) -> list[BatchTotals]:
