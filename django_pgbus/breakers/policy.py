@@ -60,7 +60,7 @@ class CircuitBreaker(Rule):
     def problem(self) -> str | None:
         """Return why the terms are invalid, or None."""
         classes = self.on if isinstance(self.on, tuple) else (self.on,)
-        if not (classes and all(isinstance(one, type) and issubclass(one, BaseException) for one in classes)):
+        if not (classes and all(isinstance(kind, type) and issubclass(kind, BaseException) for kind in classes)):
             return (
                 f"on must be an exception class or a tuple of them, as in on=ConnectionError, got {short_repr(self.on)}"
             )
