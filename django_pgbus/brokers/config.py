@@ -372,8 +372,10 @@ def _inbox(alias: str, values: object, brokers: Mapping[str, BrokerConfig], orig
 def _require_separate_subjects(inboxes: Mapping[str, InboxConfig], brokers: Mapping[str, BrokerConfig]) -> None:
     """Refuse inboxes that would both get a message. Each records its own ids, so neither would see a duplicate."""
     for first, second in combinations(inboxes.values(), 2):
-        one, other = brokers[first.broker], brokers[second.broker]
-        same_stream = one is other or (one.stream == other.stream and not set(one.servers).isdisjoint(other.servers))
+        broker, other = brokers[first.broker], brokers[second.broker]
+        same_stream = broker is other or (
+            broker.stream == other.stream and not set(broker.servers).isdisjoint(other.servers)
+        )
         if same_stream and first.subscription.overlaps(second.subscription):
             raise ImproperlyConfigured(
                 f"PGBUS['INBOXES'] has inboxes with overlapping subjects: {first.alias!r} reads "

@@ -104,11 +104,15 @@ def _examine(broker: BrokerConfig, transport: Transport) -> Findings:
     status = transport.status()
     found = [*_replicas(broker, status), *_retention(broker, status), *_id_retention(broker, status)]
     ours = {
-        one.config.subscription.name: one.read_sequence for one in stats.inboxes() if one.config.broker == broker.alias
+        inbox.config.subscription.name: inbox.read_sequence
+        for inbox in stats.inboxes()
+        if inbox.config.broker == broker.alias
     }
     targets = _targets(broker)
     for name, subjects in targets.items():
-        if not all(any(one.takes(subject) for one in subscriptions) for subject in subjects):
+        if not all(
+            any(broker_subscription.takes(subject) for broker_subscription in subscriptions) for subject in subjects
+        ):
             found.append(
                 _warn(
                     f"no inbox on broker {broker.alias!r} reads the messages for {name!r}",
@@ -118,7 +122,11 @@ def _examine(broker: BrokerConfig, transport: Transport) -> Findings:
                 )
             )
     sent = [subject for subjects in targets.values() for subject in subjects]
-    relevant = [one for one in subscriptions if one.name in ours or any(map(one.takes, sent))]
+    relevant = [
+        broker_subscription
+        for broker_subscription in subscriptions
+        if broker_subscription.name in ours or any(map(broker_subscription.takes, sent))
+    ]
     for subscription in relevant[:MAX_SUBSCRIPTIONS]:
         found += _backlog(subscription, transport.status(subscription).since(ours.get(subscription.name, 0)))
     yield from found
@@ -281,7 +289,7 @@ def _inboxes() -> Findings:
 def _relayed_streams() -> Findings:
     """Compare with this project's INBOX_RETENTION, since the receivers' setting cannot be read from here."""
     ids_kept = get_config().inbox_retention
-    for name, stream in {one.relay.stream: one.stream for one in stats.relays()}.items():
+    for name, stream in {relay_stats.relay.stream: relay_stats.stream for relay_stats in stats.relays()}.items():
         if stream is not None and (stream.retention is None or stream.retention.total_seconds() > ids_kept):
             kept = "forever" if stream.retention is None else f"for {age(stream.retention.total_seconds())}"
             yield _warn(

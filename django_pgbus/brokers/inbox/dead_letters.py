@@ -26,7 +26,7 @@ def insert(inbox: str, refused: Sequence[tuple[str, Incoming, RefusedMessage]]) 
         backend=backend,
         queue=queue,
         exception=f"{MessageRefused.__module__}.{MessageRefused.__name__}",
-        payloads=texts(_payload(inbox, *one) for one in refused),
+        payloads=texts(_payload(inbox, *refusal) for refusal in refused),
         reasons=texts(verdict.reason for _, _, verdict in refused),
     )
     return sorted(id for (id,) in rows)

@@ -150,7 +150,7 @@ def _store_or_split(inbox: str, items: Sequence[_InboxItem], batch: ReceivedBatc
 
 def _is_outage(error: BaseException) -> bool:
     """Return whether the database is at fault. A key function's query reports that as the cause of InvalidKey."""
-    return any(one and is_outage(one) for one in (error, error.__cause__))
+    return any(exception and is_outage(exception) for exception in (error, error.__cause__))
 
 
 def _commit(inbox: str, items: Sequence[_InboxItem], lock_timeout: str | None) -> Counter[str]:
@@ -187,7 +187,7 @@ def _enqueue(items: Sequence[_InboxItem]) -> list[tuple[str, str, Exception]]:
             groups[verdict.group].append((id, verdict))
     rejected: list[tuple[str, str, Exception]] = []
     for group in groups.values():
-        jobs = _new_jobs(one for _, one in group)
+        jobs = _new_jobs(job_to_enqueue for _, job_to_enqueue in group)
         for (id, _), job, outcome in zip(group, jobs, create.create(jobs, create.INBOX), strict=True):
             if isinstance(outcome, Enqueued):  # Nobody needs its TaskResult.
                 continue
@@ -199,12 +199,14 @@ def _enqueue(items: Sequence[_InboxItem]) -> list[tuple[str, str, Exception]]:
 def _new_jobs(verdicts: Iterable[JobToEnqueue]) -> list[NewJob]:
     """Describe the jobs. Consecutive ones that differ only in their arguments share the lookups of their task."""
     jobs: list[NewJob] = []
-    for _, alike in groupby(verdicts, key=lambda one: (id(one.task), one.document)):
+    for _, alike in groupby(verdicts, key=lambda job_to_enqueue: (id(job_to_enqueue.task), job_to_enqueue.document)):
         run = list(alike)
         task, document = run[0].task, run[0].document
         default_keys.prepare(task)
         with tenant_keys.of_job(document.around(run[0].payload.text)):
-            jobs += create.new_jobs(task.get_backend(), task, [one.payload for one in run], document, is_received=True)
+            jobs += create.new_jobs(
+                task.get_backend(), task, [job_to_enqueue.payload for job_to_enqueue in run], document, is_received=True
+            )
     return jobs
 
 

@@ -86,7 +86,7 @@ async def send(connection: NatsConnection, messages: Sequence[Outgoing]) -> list
         rejected or await _send_result(connection, replies[f"{inbox}.{number}"], messages[number])
         for number, rejected in enumerate(rejections)
     ]
-    if duplicates := [json.loads(replies[f"{inbox}.{one}"].data) for one in valid if results[one] is DUPLICATE]:
+    if duplicates := [json.loads(replies[f"{inbox}.{index}"].data) for index in valid if results[index] is DUPLICATE]:
         await _require_originals(connection, duplicates)
     return results
 
@@ -95,7 +95,8 @@ async def _require_originals(connection: NatsConnection, duplicates: Sequence[di
     """Raise if a limit has deleted the original of a duplicate. A relay that is rewound to replace it must try again."""
     stream = await stream_info(connection)
     if stream["config"]["retention"] == "limits" and any(
-        one["stream"] == connection.config.stream and one["seq"] < stream["state"]["first_seq"] for one in duplicates
+        duplicate["stream"] == connection.config.stream and duplicate["seq"] < stream["state"]["first_seq"]
+        for duplicate in duplicates
     ):
         raise BrokerUnavailable(
             "The stream has deleted a message, but refuses its id until the duplicate window has passed (two minutes by "
@@ -348,7 +349,10 @@ async def subscriptions(connection: NatsConnection) -> list[BrokerSubscription] 
         page = await connection.api(f"CONSUMER.LIST.{stream}", {"offset": len(consumers)})
         consumers += page["consumers"] or ()
         if not page["consumers"] or len(consumers) >= page["total"]:
-            return [BrokerSubscription(one["name"], one["config"].get("filter_subject") or ">") for one in consumers]
+            return [
+                BrokerSubscription(consumer["name"], consumer["config"].get("filter_subject") or ">")
+                for consumer in consumers
+            ]
 
 
 def nanoseconds(timestamp: str) -> int:
