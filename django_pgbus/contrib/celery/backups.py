@@ -40,7 +40,7 @@ def store(call: partial[Any], payload: str, queue: str, time_limit: float | None
     """Create the backup of a call, and return its id. `payload` is that of the job whose end has led to the call."""
     task: Any = call.func
     serializer = serialization.registry.type_to_name.get(payloads.envelope(payload)["content-type"], "json")
-    arguments = [[_packed(one, serializer) for one in call.args], _storable_values(call.keywords, serializer)]
+    arguments = [[_packed(argument, serializer) for argument in call.args], _storable_values(call.keywords, serializer)]
     content_type, encoding, body = serialization.dumps(arguments, serializer)
     packed = [base64.b64encode(str_to_bytes(body)).decode(), content_type, encoding]
     around = Document(

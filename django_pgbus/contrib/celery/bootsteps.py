@@ -21,8 +21,8 @@ def is_built(step: Any) -> bool:
     """Return whether `runworker` builds this member of `app.steps`, which is a class or its path."""
     try:
         return all(
-            getattr(one, name, None) in (getattr(Step, name, None), getattr(StartStopStep, name, None))
-            for one in _in_order([step])
+            getattr(needed_step, name, None) in (getattr(Step, name, None), getattr(StartStopStep, name, None))
+            for needed_step in _in_order([step])
             for name in LIFECYCLE
         )
     except (ImportError, AttributeError, ValueError):  # A path leads nowhere, or the steps require each other.
@@ -46,7 +46,9 @@ def _in_order(steps: Iterable[Any]) -> Iterator[Any]:
     for step in pending:
         if step not in graph:
             graph[step] = [
-                one for one in map(symbol_by_name, step.requires) if not one.__module__.startswith("celery.")
+                required_step
+                for required_step in map(symbol_by_name, step.requires)
+                if not required_step.__module__.startswith("celery.")
             ]
             pending += graph[step]
     yield from TopologicalSorter(graph).static_order()

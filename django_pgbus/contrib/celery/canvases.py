@@ -45,7 +45,7 @@ def jobs_of(ids: Sequence[str], limit: int) -> list[int]:
 
 
 def _valid(found: Any) -> list[str]:
-    ids = dict.fromkeys(payloads.id_text(one) for one in found if one)
+    ids = dict.fromkeys(payloads.id_text(candidate) for candidate in found if candidate)
     return list(islice((id for id in ids if len(id) <= MAX_ID_CHARACTERS and not key_problem(id)), MAX_IDS))
 
 

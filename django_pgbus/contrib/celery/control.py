@@ -91,13 +91,16 @@ def _ids(given: Any) -> list[str]:
 
 
 def _stats(processes: list[WorkerStats]) -> dict[str, Any]:
-    uptime = max((one.beat_at - one.started_at).total_seconds() + one.silent_for for one in processes)
-    pool = {"max-concurrency": sum(one.capacity for one in processes), "processes": [one.pid for one in processes]}
+    uptime = max((worker.beat_at - worker.started_at).total_seconds() + worker.silent_for for worker in processes)
+    pool = {
+        "max-concurrency": sum(worker.capacity for worker in processes),
+        "processes": [worker.pid for worker in processes],
+    }
     return {"pid": processes[0].pid, "uptime": round(uptime), "pool": pool, "broker": {"transport": "pgbus"}}
 
 
 def _queues(processes: list[WorkerStats]) -> list[dict[str, Any]]:
-    groups = [group for one in processes if one.queues for group in parse_queues(one.queues, threads=1)]
+    groups = [group for worker in processes if worker.queues for group in parse_queues(worker.queues, threads=1)]
     known = {unquote(name): Queue(unquote(name)) for group in groups for name in group.names}
     known |= celery_app().amqp.queues
     served = (queue for queue in known.values() if any(group.serves(queue_name(queue.name)) for group in groups))

@@ -210,7 +210,7 @@ def _routers(project: Project) -> Iterator[Finding]:
 
 def _other_apps(project: Project) -> Iterator[Finding]:
     found, creations = loaded_apps() if project.tasks else {}, project.sources.creations
-    copying = {f"{one.module}:{one.variable}" for one in creations if one.copies_setting}
+    copying = {f"{creation.module}:{creation.variable}" for creation in creations if creation.copies_setting}
     left, lacking = [], set()
     for app, path in found.items():
         if app is project.app or app.conf.task_always_eager:
@@ -221,8 +221,9 @@ def _other_apps(project: Project) -> Iterator[Finding]:
         elif app.finalized and project.has_all_tasks:
             lacking |= app.tasks.keys() - project.tasks.keys()
     modules = {path.partition(":")[0] for path in found.values()}
-    unseen = [one for one in creations if one.module not in modules]  # created in a function, or not imported
-    left += [one.place for one in unseen if not (one.copies_setting or one.reads_settings)]
+    # These apps are created in a function, or their module is not imported.
+    unseen = [creation for creation in creations if creation.module not in modules]
+    left += [creation.place for creation in unseen if not (creation.copies_setting or creation.reads_settings)]
     if left:
         yield Finding(
             id="pgbus.W027",
@@ -439,7 +440,10 @@ def _foreign_tasks(project: Project) -> Iterator[Finding]:
             own.add(queue)
         elif not _is_converted(pattern):
             sent.add(queue)
-    named = [*project.sources.sent_names, *((task, one.get("queue")) for _, task, one in _beat_entries(app))]
+    named = [
+        *project.sources.sent_names,
+        *((task, entry_options.get("queue")) for _, task, entry_options in _beat_entries(app)),
+    ]
     sent |= {_name_of(queue) for task, queue in named if task not in project.tasks and not _is_converted(task)}
     if queues := sorted(sent - own - {""}):
         yield Finding(
@@ -571,25 +575,25 @@ def _control(project: Project) -> Iterator[Finding]:
 def _settings_module(project: Project) -> Iterator[Finding]:
     """Report settings that the app's module chooses. `runworker` has loaded its settings before it imports that module."""
     choices, current = project.sources.settings_choices, project.sources.settings_module
-    usual = {one.settings for one in choices if one.module == "manage"} or {current}
+    usual = {choice.settings for choice in choices if choice.module == "manage"} or {current}
     # If this command has other settings than its program would choose, the environment overrides every default.
     if project.sources.has_manage_py:
         is_overridden = current not in usual
     else:
-        is_overridden = all(one.settings != current for one in choices)
+        is_overridden = all(choice.settings != current for choice in choices)
     path = (get_settings().CELERY_APP or "").replace(":", ".")
-    creators = {one.module for one in project.sources.creations}
-    for one in choices:
-        is_of_app = one.module in creators or f"{path}.celery.".startswith(f"{one.module}.")
-        differs = one.settings != current and not (is_overridden and one.is_default)
-        if is_of_app and (one.settings not in usual or (differs and not one.is_default)):
+    creators = {creation.module for creation in project.sources.creations}
+    for choice in choices:
+        is_of_app = choice.module in creators or f"{path}.celery.".startswith(f"{choice.module}.")
+        differs = choice.settings != current and not (is_overridden and choice.is_default)
+        if is_of_app and (choice.settings not in usual or (differs and not choice.is_default)):
             yield Finding(
                 id="pgbus.W035",
-                message=f"The module of the Celery app chooses the settings {one.settings}, but `runworker` uses those "
+                message=f"The module of the Celery app chooses the settings {choice.settings}, but `runworker` uses those "
                 "of manage.py.",
-                hint=f"Pass --settings={one.settings} to `runworker` and to this check, unless the environment of your "
+                hint=f"Pass --settings={choice.settings} to `runworker` and to this check, unless the environment of your "
                 "workers sets DJANGO_SETTINGS_MODULE.",
-                names=[one.place],
+                names=[choice.place],
                 blocks=differs,
                 is_check=False,
             )

@@ -147,7 +147,10 @@ def _run_foreign_checks() -> None:
 @contextlib.contextmanager
 def _without_django_setup() -> Iterator[None]:
     """Keep Celery's fixups from calling `django.setup()` again. That applies LOGGING again, which can disable loggers."""
-    receivers = (one() if isinstance(one, weakref.ref) else one for _, one in list(signals.import_modules.receivers))
+    receivers = (
+        reference() if isinstance(reference, weakref.ref) else reference
+        for _, reference in list(signals.import_modules.receivers)
+    )
     owners = (getattr(receiver, "__self__", None) for receiver in receivers)
     before = {owner: owner.worker_fixup for owner in owners if isinstance(owner, DjangoFixup)}
     for fixup in before:

@@ -68,7 +68,9 @@ class Migration:
         self.delayed_left = 0  # in RabbitMQ's delay queues
         self.refusals: dict[str, None] = {}  # an ordered set, because each pass meets them again
         self.signal = 0
-        outages = (one.connection_errors + one.channel_errors for one in (self.source, self.destination))
+        outages = (
+            connection.connection_errors + connection.channel_errors for connection in (self.source, self.destination)
+        )
         self.outages = (DatabaseError, OperationalError, *(error for errors in outages for error in errors))
 
     def run(self) -> int:

@@ -112,7 +112,7 @@ def _patch_for_threads() -> None:
     unpatched = (_sleep, time.sleep)  # They differ if another library has wrapped the function in the meantime.
     patches.install(patches.When.CELERY_THREADS)
     for module in filter(None, (sys.modules.get(task.__module__) for task in worker.app.tasks.values())):
-        if any(vars(module).get("sleep") is one for one in unpatched):  # It ran `from time import sleep` earlier.
+        if any(vars(module).get("sleep") is sleep for sleep in unpatched):  # It ran `from time import sleep` earlier.
             vars(module)["sleep"] = time.sleep
 
 

@@ -148,7 +148,7 @@ def _own_key(queue: str) -> str:
 def _patterns(queue: Any) -> list[str]:
     """Return the routing keys with which Celery's worker binds a queue to the delay queues."""
     bindings = [queue] if queue.exchange else queue.bindings
-    return [one.routing_key for one in bindings if one.exchange.type != "direct"]
+    return [binding.routing_key for binding in bindings if binding.exchange.type != "direct"]
 
 
 def _receivers(queues: list[Any], routing_key: str) -> list[str]:

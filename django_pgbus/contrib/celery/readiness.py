@@ -45,7 +45,7 @@ def report(path: str | None) -> dict[str, Any]:
     with override_settings(PGBUS={**(getattr(settings, "PGBUS", None) or {}), "CELERY_APP": path}):
         app, found = _load(path)
         app_paths = (path, loaded_apps().get(app, path))  # `path` may only import the app from another package.
-        code = sources.scan(settings_module, [one.partition(":")[0] for one in app_paths])
+        code = sources.scan(settings_module, [app_path.partition(":")[0] for app_path in app_paths])
         project = Project(app=app, tasks=app.tasks if app.finalized else {}, has_all_tasks=not found, sources=code)
         others = {other: name for other, name in loaded_apps().items() if other is not app}
         for other in others:
@@ -60,29 +60,44 @@ def report(path: str | None) -> dict[str, Any]:
     found = [replace(finding, blocks=False) if finding.id in silenced else finding for finding in found]
     return {
         "ready": not any(finding.blocks for finding in found),
-        "apps": [_described(one, name) for one, name in {app: path, **others}.items()],
+        "apps": [_described(celery_app, name) for celery_app, name in {app: path, **others}.items()],
         "steps": [*steps, *_broker_steps(app, path)],
         "findings": [
-            {"id": one.id, "blocks": one.blocks, "message": one.message, "names": list(one.names), "hint": one.hint}
-            for one in sorted(found, key=lambda finding: not finding.blocks)
+            {
+                "id": reported.id,
+                "blocks": reported.blocks,
+                "message": reported.message,
+                "names": list(reported.names),
+                "hint": reported.hint,
+            }
+            for reported in sorted(found, key=lambda finding: not finding.blocks)
         ],
     }
 
 
 def _guess_path(code: sources.Sources) -> str:
     """Return the path of the app that the workers most likely run."""
-    created = sorted((one for one in code.creations if one.variable), key=lambda one: one.module.count("."))
-    usual = [one for one in created if one.module.rpartition(".")[2] in APP_MODULES]
+    created = sorted(
+        (creation for creation in code.creations if creation.variable), key=lambda creation: creation.module.count(".")
+    )
+    usual = [creation for creation in created if creation.module.rpartition(".")[2] in APP_MODULES]
     if not usual and not loaded_apps():
         with contextlib.suppress(Exception):  # The system checks report it.
             get_resolver().url_patterns  # noqa: B018
         autodiscover(["tasks"], send_signal=False)
     loaded = {path: app for app, path in loaded_apps().items() if ":" in path}
-    paths = [f"{one.module}:{one.variable}" for one in sorted(usual, key=lambda one: one.module not in sys.modules)]
+    paths = [
+        f"{creation.module}:{creation.variable}"
+        for creation in sorted(usual, key=lambda creation: creation.module not in sys.modules)
+    ]
     # A module with another name is not imported on a guess, because it might be a script.
     paths += sorted(loaded, key=lambda path: not follows_setting(loaded[path]))
     if not paths:
-        seen = f" Apps are created in {', '.join(one.place for one in code.creations)}." if code.creations else ""
+        seen = (
+            f" Apps are created in {', '.join(creation.place for creation in code.creations)}."
+            if code.creations
+            else ""
+        )
         raise LookupError(f"Found no Celery app. Pass what you pass to `celery -A` as --app.{seen}")
     return paths[0]
 

@@ -146,7 +146,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     def drain_events(self, connection: Any, timeout: float | None = None) -> None:
         """Deliver the next message. All replies exist as soon as their command has been published."""
-        super().drain_events(connection, timeout=timeout if any(one.readers for one in self.channels) else 0)
+        super().drain_events(connection, timeout=timeout if any(channel.readers for channel in self.channels) else 0)
 
 
 def _is_converted(name: str) -> bool:

@@ -101,7 +101,7 @@ class Source(NamedTuple):
     def _stored(self, ids: Collection[str]) -> dict[str, tuple[str, Any]] | None:
         """Return the backend's states and values, or None if it is unavailable."""
         if self.eager:
-            return {one.id: (one.state, one.result) for one in self.eager}
+            return {async_result.id: (async_result.state, async_result.result) for async_result in self.eager}
         key, now = (self.app, type(self.backend)), time.monotonic()
         first, latest = _outages.get(key, (now, -math.inf))
         if now - latest >= PAUSE_SECONDS:
@@ -132,7 +132,7 @@ def follow(given: object) -> Followed | None:
     if not isinstance(given, AsyncResult | ResultSet):
         return None
     tasks, last = _tasks(given, with_parents=True), _tasks(given, with_parents=False)
-    eager = tuple(one for one in tasks.values() if isinstance(one, EagerResult))
+    eager = tuple(async_result for async_result in tasks.values() if isinstance(async_result, EagerResult))
     first = next(iter(last.values()), None)
     if eager or first is None:
         source = Source(None, eager=eager)
@@ -145,15 +145,15 @@ def _tasks(result: Any, *, with_parents: bool) -> dict[str, Any]:
     """Return the results of the single tasks in a result, by id."""
     found, seen, waiting = {}, set(), [result]
     while waiting:
-        if (one := waiting.pop()) is None or id(one) in seen:
+        if (async_result := waiting.pop()) is None or id(async_result) in seen:
             continue
-        seen.add(id(one))
+        seen.add(id(async_result))
         if with_parents:
-            waiting.append(one.parent)
-        if isinstance(one, ResultSet):
-            waiting.extend(reversed(one.results or ()))
+            waiting.append(async_result.parent)
+        if isinstance(async_result, ResultSet):
+            waiting.extend(reversed(async_result.results or ()))
         else:
-            found[str(one.id)] = one
+            found[str(async_result.id)] = async_result
     if len(found) > MAX_TASKS:
         raise ValueError(f"Expected a canvas of at most {MAX_TASKS} tasks, got {len(found)}. Pass its last task's id.")
     return found
@@ -266,4 +266,6 @@ def _reading(job: Any, state: str, value: Any) -> Reading | None:
 
 
 def _number(meta: dict[Any, Any], *keys: str) -> int | None:
-    return next((int(one) for one in map(meta.get, keys) if isinstance(one, int | float) and 0 <= one < 1 << 63), None)
+    return next(
+        (int(value) for value in map(meta.get, keys) if isinstance(value, int | float) and 0 <= value < 1 << 63), None
+    )
