@@ -38,7 +38,7 @@ def check() -> Findings:
     """Check the privileges on the schema, tables, sequences and functions."""
     me = sql.ROLE.row()
     rows = sql.MISSING_PRIVILEGES.rows()
-    found = [one for row in rows for one in _relation(me.role, row)]
+    found = [finding for row in rows for finding in _relation(me.role, row)]
     if not any(row.name == "pgbus_messages" for row in rows):
         closed = [_lacks(me.role, "USAGE", row.name, "SCHEMA ") for row in sql.CLOSED_SCHEMAS.rows()]
         found += closed or [

@@ -70,11 +70,13 @@ def merged(subject: str, findings: Findings, reported: Callable[[], Sequence[Pro
     """Yield a check's findings and the problems of its subject. A problem replaces the "ok" that it contradicts."""
     found = reported() if subject in SUBJECTS.values() else ()
     if isinstance(found, Exception):
-        yield from (one for one in findings if one.grade is not Grade.OK)
+        yield from (own_finding for own_finding in findings if own_finding.grade is not Grade.OK)
         yield Finding(Grade.WARN, subject, f"the status could not be read: {first_line(found)}")
         return
-    problems = [one for one in found if (SUBJECTS.get(one.code) or SUBJECTS.get(one.page, "queues")) == subject]
-    contradicted = {(subject, where) for one in problems for where in ("", one.where)}
+    problems = [
+        problem for problem in found if (SUBJECTS.get(problem.code) or SUBJECTS.get(problem.page, "queues")) == subject
+    ]
+    contradicted = {(subject, where) for problem in problems for where in ("", problem.where)}
     named: set[str] = set()
     for finding in findings:
         if finding.grade is not Grade.OK:
@@ -82,7 +84,7 @@ def merged(subject: str, findings: Findings, reported: Callable[[], Sequence[Pro
             yield finding
         elif (finding.subject, finding.where) not in contradicted:
             yield finding
-    for one in problems:
-        if one.code not in EXAMINED or one.where not in named:
-            text = escaped(f"{one.subject}: {one.cause}").removesuffix(".")
-            yield Finding(Grade.WARN, subject, text, one.action or "See the admin's overview.", one.where)
+    for problem in problems:
+        if problem.code not in EXAMINED or problem.where not in named:
+            text = escaped(f"{problem.subject}: {problem.cause}").removesuffix(".")
+            yield Finding(Grade.WARN, subject, text, problem.action or "See the admin's overview.", problem.where)

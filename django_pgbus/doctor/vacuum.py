@@ -19,7 +19,7 @@ FILLFACTORS: Final = {"pgbus_messages": 45, "pgbus_stream_cursors": 20, "pgbus_s
 def tables() -> Findings:
     """Check that autovacuum is on and keeps up with the pgbus tables, and that they have the expected fillfactor."""
     rows = sql.TABLES.rows()
-    found = [one for row in rows for one in _table(row)]
+    found = [finding for row in rows for finding in _table(row)]
     if rows and not rows[0].autovacuum:
         yield Finding(
             Grade.FAIL,
