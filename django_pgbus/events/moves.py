@@ -43,14 +43,15 @@ def _likely_moves(view: known.View) -> Iterator[tuple[_Subscriber, _Subscriber]]
     for row in subscriptions.stored():
         subscribed[row.handler].add(row.pattern)
     own = [
-        _Subscriber(name, path_of(name, one), set(one.terms["patterns"])) for name, one in HANDLERS.declared().items()
+        _Subscriber(name, path_of(name, declaration), set(declaration.terms["patterns"]))
+        for name, declaration in HANDLERS.declared().items()
     ]
     first_names = names.first_names(view)
 
     def first_name(name: str) -> str:
         return first_names.get(name, name)
 
-    kept = {first_name(one.name) for one in own}
+    kept = {first_name(subscriber.name) for subscriber in own}
     for name, patterns in subscribed.items():
         if first_name(name) in kept:
             continue

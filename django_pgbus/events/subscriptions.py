@@ -106,7 +106,7 @@ def _declare_release(*, rebinds: bool, waits: bool) -> int:
     """
     own = HANDLERS.declared()
     reconciling.reconcile(own=own, rebinds=rebinds, waits=waits)
-    count = sum(len(one.terms["patterns"]) for one in own.values())
+    count = sum(len(declaration.terms["patterns"]) for declaration in own.values())
     if count and rebinds:
         signals.subscriptions_declared.send_robust(sender=None, count=count)
     return count
