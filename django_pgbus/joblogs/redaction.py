@@ -56,7 +56,7 @@ def observe(record: logging.LogRecord, callback: Callback) -> Sequence[logging.F
     for owner in owners:
         if not _is_observed(owner):
             # Build a new list, because another thread may be iterating over the old one.
-            others = [each for each in owner.filters if not isinstance(each, _Observer)]
+            others = [log_filter for log_filter in owner.filters if not isinstance(log_filter, _Observer)]
             with suppress(AttributeError):  # If `filters` is read-only, this owner passes no record to `callback`.
                 owner.filters = [*others, _Observer(owner, callback)]
     return owners
@@ -86,7 +86,7 @@ def _may_write(handler: logging.Handler, level: int) -> bool:
         return False
     listener = getattr(handler, "listener", None)
     if isinstance(listener, QueueListener) and listener.respect_handler_level:
-        return any(_may_write(one, level) for one in listener.handlers)
+        return any(_may_write(target, level) for target in listener.handlers)
     return True
 
 
@@ -117,14 +117,21 @@ def _writes_what_it_accepts(handler: logging.Handler, level: int) -> bool:
             return False
         if not (_has_standard(handler, "prepare", "enqueue") and _has_standard(listener, "prepare", "handle")):
             return False
-        targets = [one for one in listener.handlers if level >= one.level or not listener.respect_handler_level]
+        targets = [
+            target_handler
+            for target_handler in listener.handlers
+            if level >= target_handler.level or not listener.respect_handler_level
+        ]
     elif isinstance(handler, BufferingHandler):
         target = getattr(handler, "target", None)  # Only a MemoryHandler has one.
         targets = [target] if target and _has_standard(handler, "flush") else []
     else:
         return True
     # These handlers get the record later or in another thread, where no observer can tell its job.
-    return bool(targets) and all(_changes_nothing(one) and _writes_what_it_accepts(one, level) for one in targets)
+    return bool(targets) and all(
+        _changes_nothing(target_handler) and _writes_what_it_accepts(target_handler, level)
+        for target_handler in targets
+    )
 
 
 def _changes_nothing(handler: logging.Handler) -> bool:
@@ -137,4 +144,4 @@ def _has_standard(owner: object, *methods: str) -> bool:
 
 
 def _has_filters(owner: logging.Filterer) -> bool:
-    return any(not isinstance(each, _Observer) for each in owner.filters)
+    return any(not isinstance(log_filter, _Observer) for log_filter in owner.filters)

@@ -56,8 +56,8 @@ class LogWriter:
 
     def write_ended(self, outcomes: Iterable[Outcome]) -> None:
         """Store the logs that these runs keep, and delete those that were stored only while they ran."""
-        logged = [one for one in outcomes if RunLog in one.delivery.states]
-        self._write((one.delivery, capturing.final(one)) for one in logged)
+        logged = [outcome for outcome in outcomes if RunLog in outcome.delivery.states]
+        self._write((outcome.delivery, capturing.final(outcome)) for outcome in logged)
 
     def _write(self, logs: Iterable[tuple[Delivery, Excerpt | None]]) -> None:
         """Re-raise a lost connection, and only report any other error."""
