@@ -144,7 +144,11 @@ class Hub:
             del _hubs[self._loop]  # If the process goes on serving, later clients get a new hub.
 
     def _on_notifications(self, notifications: list[Any]) -> None:
-        streams = [one[1] for one in notifications if isinstance(one, list) and len(one) == 2 and one[0] == "stream"]
+        streams = [
+            notification[1]
+            for notification in notifications
+            if isinstance(notification, list) and len(notification) == 2 and notification[0] == "stream"
+        ]
         for feed in list(self.feeds.values()):
             if feed.stream_id in streams and not feed.due.is_set():
                 with contextlib.suppress(RuntimeError):  # The event loop has just been closed.

@@ -106,18 +106,21 @@ def _subject(given: Any) -> Subject:
 
 def read_states(subjects: Collection[Subject]) -> dict[Subject, State]:
     """Return the current states, using one query for all jobs and chains, and one for all batches."""
-    readings = external.read([one.followed for one in subjects if one.followed])
+    readings = external.read([subject.followed for subject in subjects if subject.followed])
     started = {
-        one.job_id for own in readings.values() for one in own.values() if one.job_id and one.status == "RUNNING"
+        reading.job_id
+        for own in readings.values()
+        for reading in own.values()
+        if reading.job_id and reading.status == "RUNNING"
     }
     job_ids = sorted(started.union(*(subject.jobs for subject in subjects)))
     jobs = {row.id: row for row in sql.JOB_STATES.rows(ids=job_ids)} if job_ids else {}
     batch_ids = {subject.batch for subject in subjects if subject.batch is not None}
-    batches = {one.id: _batch_state(one) for one in counts.totals(batch_ids)} if batch_ids else {}
-    states = {one: batches.get(one.batch or 0) or _chain_state(one.jobs, jobs) for one in subjects}
-    for one in subjects:
-        if one.followed:
-            states[one] = _canvas_state(one.followed, readings[one.followed.source], jobs)
+    batches = {totals.id: _batch_state(totals) for totals in counts.totals(batch_ids)} if batch_ids else {}
+    states = {subject: batches.get(subject.batch or 0) or _chain_state(subject.jobs, jobs) for subject in subjects}
+    for subject in subjects:
+        if subject.followed:
+            states[subject] = _canvas_state(subject.followed, readings[subject.followed.source], jobs)
     return states
 
 
@@ -145,14 +148,14 @@ def _canvas_state(
         values = [tasks[id].value for id in canvas.last]
         end = State("SUCCESSFUL", 100, state="SUCCESS", value=values) if canvas.is_group else tasks[canvas.last[0]]
         return replace(end, done=total, total=total)
-    failed = [one for one in tasks.values() if one.status == "FAILED"]
-    done = sum(one.is_finished for one in tasks.values())
+    failed = [reading for reading in tasks.values() if reading.status == "FAILED"]
+    done = sum(reading.is_finished for reading in tasks.values())
     if failed and done == len(tasks):  # Nothing is left that could send the other tasks.
-        current = next((one for one in failed if one.job_id), failed[0])
+        current = next((reading for reading in failed if reading.job_id), failed[0])
     else:
         between = State("RUNNING", state="STARTED") if done else State("READY", state="PENDING")
-        current = next((one for one in tasks.values() if one.status == "RUNNING"), between)
-    percent = sum(100 if one.is_finished else one.percent or 0 for one in tasks.values()) // total
+        current = next((reading for reading in tasks.values() if reading.status == "RUNNING"), between)
+    percent = sum(100 if reading.is_finished else reading.percent or 0 for reading in tasks.values()) // total
     return replace(current, percent=percent, done=done, total=total, failed=len(failed))
 
 
@@ -195,7 +198,7 @@ class JobFeed(hub.Feed):
     async def poll(self) -> bool:
         """Read the states of all subjects."""
         try:
-            subjects = frozenset(one.subject for one in self.clients)
+            subjects = frozenset(client.subject for client in self.clients)
             self.states = await self.hub.call(read_states, subjects, is_external=self.is_external) or {}
             self.error = None
         except Exception as error:

@@ -44,7 +44,9 @@ class ViewContext:
         # A coroutine has a connection object of its own, on which the middleware of django-tenants has selected nothing.
         has_selection = tenants.in_tenant_schema if _in_event_loop() else tenants.has_tenants
         self._tenants = {
-            one.alias: tenants.selection(one) for one in connections.all(initialized_only=True) if has_selection(one)
+            connection.alias: tenants.selection(connection)
+            for connection in connections.all(initialized_only=True)
+            if has_selection(connection)
         }
 
     def run(self, function: Callable[..., T], *args: Any) -> T:
