@@ -51,16 +51,16 @@ def _run(terminal: Terminal, options: Options) -> None:
     document = {
         "breakers": [
             {
-                "key": one.label,
-                "reference": one.reference,
-                "parked": one.parked,
-                "task": one.task or None,
-                "exception": one.exception or None,
-                "message": one.message,
-                "opened_at": one.opened_at,
-                "job": one.job,
+                "key": breaker.label,
+                "reference": breaker.reference,
+                "parked": breaker.parked,
+                "task": breaker.task or None,
+                "exception": breaker.exception or None,
+                "message": breaker.message,
+                "opened_at": breaker.opened_at,
+                "job": breaker.job,
             }
-            for one in opened.listed
+            for breaker in opened.listed
         ],
         "groups": [
             {
@@ -106,13 +106,13 @@ def _entries(filter: JobFilter | None, stream: str, limit: int, deadline: float)
 
 
 def _render(terminal: Terminal, document: Document) -> None:
-    for index, one in enumerate(document["breakers"]):
+    for index, breaker in enumerate(document["breakers"]):
         if index:
             terminal.line()
-        terminal.line(f"{one['parked']} behind the open breaker of the key {one['key']}")
-        if one["job"]:
-            terminal.line(f"  {console.error_line(one['exception'], one['message'])}")
-            terminal.line(f"  opened {timestamp(one['opened_at'])} by job {one['job']} of {one['task']}")
+        terminal.line(f"{breaker['parked']} behind the open breaker of the key {breaker['key']}")
+        if breaker["job"]:
+            terminal.line(f"  {console.error_line(breaker['exception'], breaker['message'])}")
+            terminal.line(f"  opened {timestamp(breaker['opened_at'])} by job {breaker['job']} of {breaker['task']}")
     for index, group in enumerate(document["groups"] + document["streams"], len(document["breakers"])):
         if index:
             terminal.line()

@@ -30,14 +30,17 @@ def _run(terminal: Terminal, options: Options) -> None:
     limit, name = shared.limit(options), shared.string(options, "name").strip()
     found = stats.named(name) if name else stats.newest(name=shared.string(options, "search"), limit=MAX_SORTED + 1)
     if name and not found:
-        hint = suggestion(name, [one.definition.name for one in stats.newest(limit=MAX_SORTED)])
+        hint = suggestion(name, [schedule.definition.name for schedule in stats.newest(limit=MAX_SORTED)])
         raise CommandError(f"There is no schedule named {name!r}. {hint or '`pgbus schedules` lists them.'}")
-    ordered = sorted(found[:MAX_SORTED], key=lambda one: (one.next_slot is None, one.next_slot, one.definition.name))
+    ordered = sorted(
+        found[:MAX_SORTED],
+        key=lambda schedule: (schedule.next_slot is None, schedule.next_slot, schedule.definition.name),
+    )
     shown = ordered[:limit]
     runs = shown[0].runs if name else []
-    ids = [*(run.job_id for run in runs), *(one.last_job_id for one in shown if one.last_job_id)]
+    ids = [*(run.job_id for run in runs), *(schedule.last_job_id for schedule in shown if schedule.last_job_id)]
     states = {job.id: job.state for job in job_stats.jobs(ids)} if ids else {}
-    document = {"schedules": [_schedule(one, states) for one in shown], "more": len(found) > len(shown)}
+    document = {"schedules": [_schedule(schedule, states) for schedule in shown], "more": len(found) > len(shown)}
     if name:
         document["runs"] = [{"job": id, "at": at, "manual": manual, "state": states.get(id)} for id, at, manual in runs]
     terminal.result(document, _render)
@@ -70,18 +73,18 @@ def _render(terminal: Terminal, document: Document) -> None:
         ("~name", "timing", "state", "next run", ">late by", ">last job", "outcome", "~task"),
         (
             (
-                one["name"],
-                f"{one['cron']} ({one['timezone']})"
-                if one["cron"]
-                else f"every {console.duration(one['every_seconds'])}",
-                one["state"],
-                timestamp(one["next_run_at"]),
-                console.duration(one["late_seconds"]) if one["late_seconds"] >= 1 else "",
-                one["last_job"],
-                one["last_job_state"],
-                "" if one["task"] == one["name"] else one["task"],
+                schedule["name"],
+                f"{schedule['cron']} ({schedule['timezone']})"
+                if schedule["cron"]
+                else f"every {console.duration(schedule['every_seconds'])}",
+                schedule["state"],
+                timestamp(schedule["next_run_at"]),
+                console.duration(schedule["late_seconds"]) if schedule["late_seconds"] >= 1 else "",
+                schedule["last_job"],
+                schedule["last_job_state"],
+                "" if schedule["task"] == schedule["name"] else schedule["task"],
             )
-            for one in document["schedules"]
+            for schedule in document["schedules"]
         ),
     )
     if runs := document.get("runs"):

@@ -26,15 +26,17 @@ class Command(BaseCommand):
     def add_arguments(self, parser: CommandParser) -> None:
         """Declare the options."""
         add = parser.add_argument
-        one = parser.add_mutually_exclusive_group()
-        one.add_argument(
+        exclusive_options = parser.add_mutually_exclusive_group()
+        exclusive_options.add_argument(
             "--unbind",
             metavar="HANDLER",
             help="Remove the subscriptions of this handler, such as `shop.handlers.audit`. Events that were already "
             "published are still delivered. If the handler is still in the code, the next worker to start "
             "subscribes it again.",
         )
-        one.add_argument("--declare", action="store_true", help="Store the subscriptions defined in the code.")
+        exclusive_options.add_argument(
+            "--declare", action="store_true", help="Store the subscriptions defined in the code."
+        )
         add("--pattern", help="With --unbind, remove only the subscription to this topic pattern.")
         add("--database", help="Alias of the database with the pgbus tables. Overrides the settings.")
 
