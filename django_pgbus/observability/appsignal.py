@@ -88,7 +88,10 @@ def _send(families: Sequence[Family], state: State) -> State:
     from appsignal import increment_counter, set_gauge
 
     now, before = time.monotonic(), state.counted
-    of_kind = {kind: {one.metric: one.numbers() for one in families if one.metric.kind is kind} for kind in MetricKind}
+    of_kind = {
+        kind: {family.metric: family.numbers() for family in families if family.metric.kind is kind}
+        for kind in MetricKind
+    }
     gauges = of_kind[MetricKind.GAUGE]
     counted = {
         (metric, labels): value for metric, found in of_kind[MetricKind.COUNTER].items() for labels, value in found

@@ -183,7 +183,7 @@ def read_workers(readings: Readings) -> None:
     readings.set_each(OF_RESPONSIVE, [worker for worker in workers if worker.health is not Health.SILENT])
     alike = _grouped_by_queues(workers)
     for queue in readings.first(queue_stats.names()):
-        readings.set(SERVING, sum(number for one, number in alike if one.serves(queue)), queue)
+        readings.set(SERVING, sum(number for representative, number in alike if representative.serves(queue)), queue)
 
 
 def _grouped_by_queues(workers: list[WorkerStats]) -> list[tuple[WorkerStats, int]]:

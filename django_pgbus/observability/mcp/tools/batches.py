@@ -60,10 +60,10 @@ def pgbus_batches(
 def _page(before: int, limit: int) -> Batches:
     found = stats.newest(before, limit + 1)  # The extra row shows whether there is another page.
     page = found[:limit]
-    progress = stats.progress_by_id(one.id for one in page)
+    progress = stats.progress_by_id(batch.id for batch in page)
     return Batches(
         # A batch that was deleted between the two statements has no progress.
-        batches=[_batch(one, progress[one.id], places=None) for one in page if one.id in progress],
+        batches=[_batch(batch, progress[batch.id], places=None) for batch in page if batch.id in progress],
         next=page[-1].id if len(found) > limit else None,
     )
 
@@ -71,7 +71,7 @@ def _page(before: int, limit: int) -> Batches:
 def _one_batch(id: int) -> BatchInfo:
     # If the batch exists, it is the newest one before the next id.
     found = stats.newest(before=min(id + 1, _MAX_BIGINT), most=1)
-    progress = stats.progress_by_id(one.id for one in found if one.id == id)
+    progress = stats.progress_by_id(batch.id for batch in found if batch.id == id)
     if id not in progress:
         raise Refused("There is no batch with this id. Either it never existed, or it has finished and was deleted.")
     return _batch(found[0], progress[id], places=stats.member_counts(id))

@@ -104,14 +104,16 @@ def pgbus_errors(
         groups=[_info(group, show_message=payloads.may_show(include_payload)) for group in found.groups],
         breakers=[
             OpenBreakerInfo(
-                key=formatting.name(one.label),
-                task=formatting.name(one.task),
-                exception=formatting.name(one.exception),
-                message=formatting.safe_text(one.message) if payloads.may_show(include_payload) else payloads.REDACTED,
-                opened_at=formatting.known_utc(one.opened_at),
-                job=one.job,
+                key=formatting.name(breaker.label),
+                task=formatting.name(breaker.task),
+                exception=formatting.name(breaker.exception),
+                message=(
+                    formatting.safe_text(breaker.message) if payloads.may_show(include_payload) else payloads.REDACTED
+                ),
+                opened_at=formatting.known_utc(breaker.opened_at),
+                job=breaker.job,
             )
-            for one in (() if cursor else breakers.failing(filter).listed)
+            for breaker in (() if cursor else breakers.failing(filter).listed)
         ],
         total=found.total,
         dead=found.dead,

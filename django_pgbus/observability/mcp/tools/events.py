@@ -127,19 +127,21 @@ def pgbus_events(
         copies=[_copy(copy, situation) for copy in LISTS[where](text, limit)],
         subscriptions=[
             SubscriptionInfo(
-                pattern=formatting.name(one.pattern),
-                handler=formatting.name(one.handler),
-                queue=formatting.name(one.queue),
-                idempotent=one.idempotent,
-                served=bool(worker_stats.serving(one.queue, situation.workers)),
+                pattern=formatting.name(subscription.pattern),
+                handler=formatting.name(subscription.handler),
+                queue=formatting.name(subscription.queue),
+                idempotent=subscription.idempotent,
+                served=bool(worker_stats.serving(subscription.queue, situation.workers)),
             )
-            for one in stats.subscriptions(text, MAX_SUBSCRIPTIONS)
+            for subscription in stats.subscriptions(text, MAX_SUBSCRIPTIONS)
         ],
         unrouted=[
             UnroutedTopicInfo(
-                topic=formatting.name(one.topic), number=one.number, last_at=formatting.known_utc(one.last_at)
+                topic=formatting.name(unrouted.topic),
+                number=unrouted.number,
+                last_at=formatting.known_utc(unrouted.last_at),
             )
-            for one in stats.unrouted(text, MAX_TOPICS)
+            for unrouted in stats.unrouted(text, MAX_TOPICS)
         ],
     )
 
@@ -169,12 +171,12 @@ def pgbus_event(
         copies=[_copy(copy, situation) for copy in copies],
         claims=[
             ClaimInfo(
-                handler=formatting.name(one.handler),
-                job=one.message_id,
-                state="completed" if one.completed_at else "silent" if one.silent else "running",
-                until=formatting.utc(one.leased_until),
+                handler=formatting.name(claim.handler),
+                job=claim.message_id,
+                state="completed" if claim.completed_at else "silent" if claim.silent else "running",
+                until=formatting.utc(claim.leased_until),
             )
-            for one in stats.claims_of(event)
+            for claim in stats.claims_of(event)
         ],
         payload=formatting.safe_text(as_json(published.document)) if show else payloads.REDACTED,
         redaction=payloads.why_redacted(include_payload),

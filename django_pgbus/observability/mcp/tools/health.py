@@ -207,24 +207,24 @@ def pgbus_workers(limit: inputs.Limit = 50) -> Workers:
     return Workers(
         workers=[
             WorkerInfo(
-                id=one.id,
-                name=formatting.name(one.name),
-                host=formatting.name(one.host),
-                pid=one.pid,
-                version=one.version,
-                health=one.health,
-                takes_jobs=one.takes_jobs,
-                dispatcher=one.dispatcher,
-                queues=formatting.name(one.queues),
-                streams=formatting.name(one.streams),
-                running=one.running,
-                threads=one.capacity,
-                superseded=one.superseded,
-                started_at=formatting.known_utc(one.started_at),
-                last_beat_seconds=round(one.silent_for, 3),
-                lease_seconds=one.lease,
+                id=worker.id,
+                name=formatting.name(worker.name),
+                host=formatting.name(worker.host),
+                pid=worker.pid,
+                version=worker.version,
+                health=worker.health,
+                takes_jobs=worker.takes_jobs,
+                dispatcher=worker.dispatcher,
+                queues=formatting.name(worker.queues),
+                streams=formatting.name(worker.streams),
+                running=worker.running,
+                threads=worker.capacity,
+                superseded=worker.superseded,
+                started_at=formatting.known_utc(worker.started_at),
+                last_beat_seconds=round(worker.silent_for, 3),
+                lease_seconds=worker.lease,
             )
-            for one in found[:limit]
+            for worker in found[:limit]
         ],
         more=len(found) > limit,
     )

@@ -83,7 +83,7 @@ def pgbus_schedules(
     """
     found = stats.newest(name=name, state=state, before=inputs.before_of(before), limit=limit + 1)
     return Schedules(
-        schedules=[_schedule(one, show_payload=payloads.may_show(include_payload)) for one in found[:limit]],
+        schedules=[_schedule(schedule, show_payload=payloads.may_show(include_payload)) for schedule in found[:limit]],
         next=found[limit - 1].id if len(found) > limit else None,
         redacted=payloads.why_redacted(include_payload),
     )

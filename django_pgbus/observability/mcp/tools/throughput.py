@@ -92,7 +92,7 @@ def pgbus_throughput(
     return Throughput(
         overall=_runs_info(overall),
         runs_per_second=round(sum(stats.rates().values()), 3),
-        rows=[_runs_info(one) for one in rows],
+        rows=[_runs_info(runs) for runs in rows],
         step_seconds=span.step,
         series=[
             IntervalInfo(
