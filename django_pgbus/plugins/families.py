@@ -63,11 +63,13 @@ class Family:
 
     def numbers(self) -> list[tuple[tuple[str, ...], float]]:
         """Return (labels, value) of the samples that are single numbers."""
-        return [(one.labels, float(one.value)) for one in self.samples if not isinstance(one.value, Histogram)]
+        return [
+            (sample.labels, float(sample.value)) for sample in self.samples if not isinstance(sample.value, Histogram)
+        ]
 
     def histograms(self) -> list[tuple[tuple[str, ...], Histogram]]:
         """Return (labels, histogram) of the samples that are histograms."""
-        return [(one.labels, one.value) for one in self.samples if isinstance(one.value, Histogram)]
+        return [(sample.labels, sample.value) for sample in self.samples if isinstance(sample.value, Histogram)]
 
 
 class Readings:
