@@ -91,11 +91,11 @@ def restore_connections(alias: str) -> Iterator[None]:
 def _close(alias: str, outer: int) -> bool:
     connection: Any = connections[alias]
     if not outer:
-        for each in connections.all(initialized_only=True):
-            if is_left_open(each):
-                abandon(each)
-            elif each.errors_occurred:
-                each.close_if_unusable_or_obsolete()
+        for django_connection in connections.all(initialized_only=True):
+            if is_left_open(django_connection):
+                abandon(django_connection)
+            elif django_connection.errors_occurred:
+                django_connection.close_if_unusable_or_obsolete()
         return False
     left = depth(connection) > outer
     while depth(connection) > outer:

@@ -177,12 +177,12 @@ def _backend(session: psycopg.Connection[Any]) -> int:
     return int(pid)
 
 
-def _is_transaction_pooled(one: psycopg.Connection[Any], another: psycopg.Connection[Any]) -> bool:
+def _is_transaction_pooled(connection: psycopg.Connection[Any], another: psycopg.Connection[Any]) -> bool:
     """Detect a transaction pooler: return whether one client sees two server sessions, or two clients share one."""
     ours, theirs = set(), set()
     for _ in range(POOLER_TEST_ROUNDS):
         # Read each client's server pid twice. Otherwise a pooler that alternates between two sessions would always give
         # each client the same one.
-        ours |= {_backend(one), _backend(one)}
+        ours |= {_backend(connection), _backend(connection)}
         theirs.add(_backend(another))
     return len(ours) > 1 or bool(ours & theirs)
