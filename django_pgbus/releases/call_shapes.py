@@ -28,7 +28,8 @@ def shape_of(positional: int, keywords: Iterable[str]) -> str:
 def terms_of(signature: Signature, *, takes_context: bool) -> Terms:
     """Return a task's signature as a release stores it."""
     parameters = [
-        [one.name, _PARAMETER_KINDS.index(one.kind), one.default is one.empty] for one in signature.parameters.values()
+        [parameter.name, _PARAMETER_KINDS.index(parameter.kind), parameter.default is parameter.empty]
+        for parameter in signature.parameters.values()
     ]
     return {"parameters": parameters, "context": takes_context}
 

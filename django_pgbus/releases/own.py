@@ -55,7 +55,7 @@ def declarations(kind: Kind, view: known.View) -> dict[str, Declaration]:
     aliases: dict[str, list[str]] = {}
     ours = kind.declared().keys()
     new_functions = {name.rpartition(".")[2] for name in ours - others.keys()}
-    renamed = {alias for name in ours if (one := others.get(name)) for alias in one.aliases}
+    renamed = {alias for name in ours if (other_declaration := others.get(name)) for alias in other_declaration.aliases}
     for other in sorted(others.keys() - ours):
         # Importing another service's module would declare its contents here. A new namesake suggests a renamed app.
         if _is_foreign(others[other], view) and other not in renamed and other.rpartition(".")[2] not in new_functions:
@@ -101,7 +101,11 @@ def _describe(kinds: Iterable[Kind]) -> dict[str, str]:
     by_kind = {kind.name: declarations(kind, view) for kind in kinds}
     discovered = [f"{app}.{module}" for app in names for module in DISCOVERED]
     core = {
-        kind: {name: one.terms for name, one in named.items() if known.is_in_apps(one.module, discovered)}
+        kind: {
+            name: declaration.terms
+            for name, declaration in named.items()
+            if known.is_in_apps(declaration.module, discovered)
+        }
         for kind, named in by_kind.items()
     }
     return {

@@ -45,11 +45,11 @@ def identities(by_precedence: Sequence[Declared], in_use_first: Sequence[Declare
     first_names: dict[str, str] = {}
     links: defaultdict[str, set[str]] = defaultdict(set)
     for declared in reversed(by_precedence):  # The release whose terms apply overwrites the others.
-        for name, one in declared.items():
-            first_names[name] = one.first_name or name
-            for alias in one.aliases:
+        for name, declaration in declared.items():
+            first_names[name] = declaration.first_name or name
+            for alias in declaration.aliases:
                 links[name].add(alias)
-                links[alias].update((name, *one.aliases))
+                links[alias].update((name, *declaration.aliases))
 
     by_first_name: defaultdict[str, list[str]] = defaultdict(list)
     for name, first in first_names.items():
@@ -70,11 +70,11 @@ def _trace(releases: Sequence[Declared]) -> dict[str, str]:
     """Return a first name for every name, alias and recorded first name. The first release to mention a name decides."""
     traced: dict[str, str] = {}
     for declared in releases:
-        for name, one in declared.items():
-            traced.setdefault(name, traced.get(one.first_name, one.first_name) or name)
-        for name, one in declared.items():
-            for alias in one.aliases:
+        for name, declaration in declared.items():
+            traced.setdefault(name, traced.get(declaration.first_name, declaration.first_name) or name)
+        for name, declaration in declared.items():
+            for alias in declaration.aliases:
                 traced.setdefault(alias, traced[name])
-            if one.first_name:
-                traced.setdefault(one.first_name, traced[name])
+            if declaration.first_name:
+                traced.setdefault(declaration.first_name, traced[name])
     return traced
