@@ -167,7 +167,9 @@ def error_groups(
         dead=counts.get("dead", 0),
         retrying=counts.get("retrying", 0),
         scanned=sum(scan.scanned for scan in scans),
-        cursor="".join(f"d{one.micros}_{one.below}" if one.state == "dead" else f"r{one.below}" for one in unfinished),
+        cursor="".join(
+            f"d{scan.micros}_{scan.below}" if scan.state == "dead" else f"r{scan.below}" for scan in unfinished
+        ),
         unfinished=tuple(scan.state for scan in unfinished),
         covered_to=next((scan.covered_to for scan in unfinished if scan.state == "dead"), None),
     )

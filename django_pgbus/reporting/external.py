@@ -77,13 +77,17 @@ def follow(given: object) -> Followed | None:
 def read(followed: Collection[Followed]) -> dict[Source, dict[str, Reading]]:
     """Read all the tasks, asking each source for its ids together."""
     ids: dict[Source, set[str]] = {}
-    for one in followed:
-        ids.setdefault(one.source, set()).update(id for id in one.ids if not (key_problem(id) or first_missing(id)))
+    for followed_tasks in followed:
+        ids.setdefault(followed_tasks.source, set()).update(
+            id for id in followed_tasks.ids if not (key_problem(id) or first_missing(id))
+        )
     found = {source: source.read(own) if own else {} for source, own in ids.items()}
     unknown: dict[Source, set[str]] = {}
-    for one in followed:
-        if one.is_expected and found[one.source].keys().isdisjoint(one.ids):
-            unknown.setdefault(one.source, set()).update(ids[one.source].intersection(one.last[:1]))
+    for followed_tasks in followed:
+        if followed_tasks.is_expected and found[followed_tasks.source].keys().isdisjoint(followed_tasks.ids):
+            unknown.setdefault(followed_tasks.source, set()).update(
+                ids[followed_tasks.source].intersection(followed_tasks.last[:1])
+            )
     for source, own in unknown.items():
         found[source] |= source.read_unsent(own)
     return found

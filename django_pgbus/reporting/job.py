@@ -381,7 +381,7 @@ def _link_arguments(link: links.Link, secrets: list[Any] | None) -> str:
         return MASK
     shown = [value_without(part, Scrubber(secrets)) for part in own]
     args = [ELLIPSIS] * link.takes_result + [
-        json.dumps(one, ensure_ascii=False) for one in shown[0][link.takes_result :]
+        json.dumps(argument, ensure_ascii=False) for argument in shown[0][link.takes_result :]
     ]
     kwargs = [f"{name}={json.dumps(value, ensure_ascii=False)}" for name, value in shown[1].items()]
     return f"({', '.join(args + kwargs)})"

@@ -88,11 +88,18 @@ class SystemSnapshot:
 
     def halted_by(self, job: Any) -> bool:
         """Return whether a dead letter halts its key."""
-        return any(one.job == job.id for one in self.stopped)
+        return any(stopped_key.job == job.id for stopped_key in self.stopped)
 
     def stop_of(self, job: Any) -> StoppedKey | None:
         """Return the stopped key that a parked job waits for, if any."""
-        return next((one for one in self.stopped if (one.waits_for, one.key) == (job.waits_for, job.key)), None)
+        return next(
+            (
+                stopped_key
+                for stopped_key in self.stopped
+                if (stopped_key.waits_for, stopped_key.key) == (job.waits_for, job.key)
+            ),
+            None,
+        )
 
     def waits_without_timeout(self, job: Any) -> bool:
         """Return whether the job waits for its children, or for a message without a timeout. Its due time is internal."""

@@ -147,7 +147,12 @@ class Scan:
         ids = self._restrictions(among, reach)
         # The window must end where the ids passed to it end, even if it is not full because some of those jobs are gone.
         floor = max(
-            (one[end - reach] for one in among.values() if (end := bisect_left(one, self.before)) > reach), default=0
+            (
+                candidate_ids[end - reach]
+                for candidate_ids in among.values()
+                if (end := bisect_left(candidate_ids, self.before)) > reach
+            ),
+            default=0,
         )
         floor = max(floor, self.floor)
         window = sql.WINDOW.row(places=self.places, low=floor, before=self.before, reach=reach, **ids)

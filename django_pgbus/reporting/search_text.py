@@ -94,7 +94,8 @@ class Matcher:
                 headers = [value for name, value in shown.document["headers"].items() if name not in TRACE_HEADERS]
                 # The correlation and causation headers usually hold event ids.
                 yield from (
-                    UUID(one) if isinstance(one, str) and _UUID.fullmatch(one) else one for one in _strings(headers)
+                    UUID(text) if isinstance(text, str) and _UUID.fullmatch(text) else text
+                    for text in _strings(headers)
                 )
         bound = constraints.parse_or_empty(job.constraints)
         keys = {rule.label for rule in bound.rules}
