@@ -46,7 +46,8 @@ class CodeVersion:
 
     def __init__(self, definitions: Sequence[Definition], *, lease_seconds: float) -> None:
         self.definitions = sorted(definitions, key=lambda definition: definition.name)
-        self.fingerprint = hashlib.sha256(repr([astuple(one) for one in self.definitions]).encode()).hexdigest()[:32]
+        digest = hashlib.sha256(repr([astuple(definition) for definition in self.definitions]).encode())
+        self.fingerprint = digest.hexdigest()[:32]
         self._lease = timedelta(seconds=lease_seconds)
         # Whether the last sync() kept a newer definition only because PostgreSQL has just started.
         self.awaits_roll_back = False

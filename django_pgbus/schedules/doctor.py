@@ -22,7 +22,7 @@ def check() -> Findings:
     yield from problems
     if counts["failing"].number > MAX_FINDINGS:
         text = f"{counts['failing']} schedules are failing in total"
-        grade = Grade.FAIL if any(one.grade is Grade.FAIL for one in problems) else Grade.WARN
+        grade = Grade.FAIL if any(finding.grade is Grade.FAIL for finding in problems) else Grade.WARN
         yield Finding(grade, SUBJECT, text, "The Schedules page of the admin lists them.")
     if not problems:
         yield Finding(Grade.OK, SUBJECT, f"{counts['active']} active, {counts['paused']} paused, none late")
@@ -75,10 +75,11 @@ def _late() -> Findings:
 
 def _ahead() -> Findings:
     if ahead := clock.find_ahead():
+        count = sum(len(schedules.ids) for schedules in ahead)
         yield Finding(
             Grade.WARN,
             SUBJECT,
-            f"{sum(len(one.ids) for one in ahead):,} will pass over their next slot; {ahead[0].name!r} is not due until "
+            f"{count:,} will pass over their next slot; {ahead[0].name!r} is not due until "
             f"{ahead[0].due_at:%Y-%m-%d %H:%M:%S} UTC",
             "Check the clock of the database server. If it was ahead and is right now, a running worker moves each schedule "
             "back within a minute. Slots that have already run do not run again.",

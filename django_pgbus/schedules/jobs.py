@@ -60,15 +60,16 @@ def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -
     that a feature, which sends the jobs of these schedules itself, has stored no job.
     """
     if send := slots[0][0].target.sender():
-        return [send(one, slot.astimezone(one.timing.zone)) for one, slot in slots]
-    calls = [payload.Payload(one.payload, *payload.decode(one.payload)) for one, _ in slots]
-    times = [slot.astimezone(one.timing.zone).isoformat() for one, slot in slots]
+        return [send(definition, slot.astimezone(definition.timing.zone)) for definition, slot in slots]
+    calls = [payload.Payload(definition.payload, *payload.decode(definition.payload)) for definition, _ in slots]
+    times = [slot.astimezone(definition.timing.zone).isoformat() for definition, slot in slots]
     return [*backend_of(task).enqueue_payloads(task, calls, times)]
 
 
 def unfinished_jobs(schedules: Sequence[StoredSchedule]) -> dict[int, int]:
     """Return the id of an unfinished job by the id of each schedule that has one. Locks: schedule_jobs."""
-    if not (ids := [one.id for one in schedules if one.definition.overlap == "skip" and one.last_job_id]):
+    ids = [schedule.id for schedule in schedules if schedule.definition.overlap == "skip" and schedule.last_job_id]
+    if not ids:
         return {}
     sql.ADOPT_JOBS.count(ids=ids, limit=MAX_SEARCHED)
     return dict(sql.UNFINISHED_JOBS.tuples(ids=ids, limit=MAX_ROWS, max_failed=MAX_FAILED))

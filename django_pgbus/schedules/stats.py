@@ -101,7 +101,9 @@ def newest(*, limit: int, name: str = "", state: State | None = None, before: in
 
 def named(name: str) -> list[ScheduleStats]:
     """Return the schedule with exactly this name, or an empty list."""
-    return [one for row in sql.FIND.rows(names=[name]) for one in newest(name=name, before=row.id + 1, limit=1)]
+    return [
+        schedule for row in sql.FIND.rows(names=[name]) for schedule in newest(name=name, before=row.id + 1, limit=1)
+    ]
 
 
 def _read(row: Any) -> ScheduleStats:

@@ -113,8 +113,8 @@ class Timing:
         """Return whether both timings have the same run times, apart from those in an hour that is skipped or repeated."""
         if self == other or _same_slots(self, other):
             return True
-        noons = (Timing(cron="0 12 * * *", every=None, timezone=one.timezone) for one in (self, other))
-        in_utc = (replace(one, timezone="UTC") for one in (self, other))
+        noons = (Timing(cron="0 12 * * *", every=None, timezone=timing.timezone) for timing in (self, other))
+        in_utc = (replace(timing, timezone="UTC") for timing in (self, other))
         return bool(self.cron and other.cron) and _same_slots(*in_utc) and _same_slots(*noons)
 
 
@@ -160,17 +160,17 @@ def _matches(cron: str, start: datetime) -> Iterator[datetime]:
     return matches
 
 
-def _same_slots(one: Timing, other: Timing) -> bool:
+def _same_slots(first: Timing, other: Timing) -> bool:
     """Compare enough consecutive run times to cover a day, and then the first run time of each day for four years."""
     now = datetime.now(UTC)
     ones, others = (
         list(takewhile(lambda slot: slot < now + MAX_SEARCH, islice(timing.slots_after(now), 2 * 24 * 60)))
-        for timing in (one, other)
+        for timing in (first, other)
     )
     if ones != others:
         return False
     days = (now + timedelta(days=number) for number in range(4 * 366))
-    return all(one.next_slot(day) == other.next_slot(day) for day in days if ones and day > ones[-1])
+    return all(first.next_slot(day) == other.next_slot(day) for day in days if ones and day > ones[-1])
 
 
 def parse_timing(cron: object = None, every: object = None, timezone: object = None) -> Timing:

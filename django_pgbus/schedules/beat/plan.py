@@ -60,9 +60,9 @@ def translate(entries: Sequence[BeatEntry], task_paths: Mapping[str, str], *, fo
     """
     registry.autodiscover()
     in_code = registry.registry.definitions()
-    fired = {one.name: one.target.path for one in in_code if one.target.sender()}
+    fired = {definition.name: definition.target.path for definition in in_code if definition.target.sender()}
     if for_code:
-        in_code = [one for one in in_code if one.name not in fired]
+        in_code = [definition for definition in in_code if definition.name not in fired]
     steps = []
     for entry in sorted(entries, key=lambda entry: entry.name):
         is_fired = fired.get(schedule_name(entry.name)) == entry.task
@@ -81,9 +81,9 @@ def compare(steps: Sequence[Step]) -> list[Step]:
     # Beat runs two equal entries twice, so they are not duplicates of each other.
     known = {step.entry.name for step in steps} | registry.registry.declarations.keys()
     others = defaultdict(list)
-    for one in stats.newest(limit=stats.MAX_ROWS):
-        if one.state != "removed" and one.definition.name not in known:
-            others[one.definition.target.path].append(one.definition)
+    for stored_schedule in stats.newest(limit=stats.MAX_ROWS):
+        if stored_schedule.state != "removed" and stored_schedule.definition.name not in known:
+            others[stored_schedule.definition.target.path].append(stored_schedule.definition)
     return [
         _compared(step, stored[step.entry.name])
         if step.entry.name in stored
@@ -155,18 +155,18 @@ def _beside(step: Step, others: Iterable[Definition]) -> Step:
     return step
 
 
-def _is_same_timing(one: Definition, stored: Definition) -> bool:
+def _is_same_timing(definition: Definition, stored: Definition) -> bool:
     try:
-        return one.timing.means_the_same(stored.timing)
+        return definition.timing.means_the_same(stored.timing)
     except Exception:  # The row was edited by hand, or this host lacks its time zone.
         return False
 
 
-def _is_same_call(one: Definition, other: Definition) -> bool:
+def _is_same_call(first: Definition, other: Definition) -> bool:
     """Return whether the task receives the same values, whether by position, by keyword or as defaults."""
-    if one.target.path != other.target.path:
+    if first.target.path != other.target.path:
         return False
-    task = one.target.load()
+    task = first.target.load()
     signature = read_signature(task.func, follow_wrapped=False)
 
     def values(definition: Definition) -> Mapping[str, object]:
@@ -176,7 +176,7 @@ def _is_same_call(one: Definition, other: Definition) -> bool:
         return bound.arguments
 
     try:
-        return one.payload == other.payload or values(one) == values(other)
+        return first.payload == other.payload or values(first) == values(other)
     except (TypeError, ValueError):  # The stored arguments no longer fit the task.
         return False
 
