@@ -142,7 +142,7 @@
   /* Return a copy of the region with its <details> elements closed, for comparison with the fetched version. */
   function without(region) {
     const plain = region.cloneNode(true);
-    for (const one of plain.querySelectorAll("details[id]")) one.open = false;
+    for (const details of plain.querySelectorAll("details[id]")) details.open = false;
     return plain;
   }
 
@@ -153,15 +153,15 @@
 
   function replace(region, next) {
     const focus = region.contains(document.activeElement) ? place(region, document.activeElement) : null;
-    const open = [...region.querySelectorAll("details[id][open]")].map((one) => one.id);
-    const scrolled = [...region.querySelectorAll(SCROLLING)].map((one) => [one.scrollLeft, one.scrollTop]);
+    const open = [...region.querySelectorAll("details[id][open]")].map((details) => details.id);
+    const scrolled = [...region.querySelectorAll(SCROLLING)].map((element) => [element.scrollLeft, element.scrollTop]);
     region.replaceChildren(...next.childNodes);
     for (const id of open) {
       const again = document.getElementById(id);
       if (again) again.open = true;
     }
-    region.querySelectorAll(SCROLLING).forEach((one, nth) => {
-      if (scrolled[nth]) [one.scrollLeft, one.scrollTop] = scrolled[nth];
+    region.querySelectorAll(SCROLLING).forEach((element, nth) => {
+      if (scrolled[nth]) [element.scrollLeft, element.scrollTop] = scrolled[nth];
     });
     if (focus) found(region, focus)?.focus({ preventScroll: true });
   }
@@ -177,7 +177,7 @@
 
   function found(region, { name, nth }) {
     const all = [...region.querySelectorAll(FOCUSABLE)];
-    const same = name === null ? [] : all.filter((one) => nameOf(one) === name);
+    const same = name === null ? [] : all.filter((candidate) => nameOf(candidate) === name);
     if (same.length) return same.includes(all[nth]) ? all[nth] : same[0];
     return all[Math.min(nth, all.length - 1)];
   }
