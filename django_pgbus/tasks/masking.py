@@ -82,7 +82,7 @@ def _defaults_of(func: Callable[..., Any]) -> list[tuple[str, Any]]:
         parameters = read_signature(func).parameters.values()
     except (TypeError, ValueError):  # A key function may be a builtin without a signature.
         return []
-    return [(one.name, one.default) for one in parameters if one.default is not one.empty]
+    return [(parameter.name, parameter.default) for parameter in parameters if parameter.default is not parameter.empty]
 
 
 def receiving_secrets(

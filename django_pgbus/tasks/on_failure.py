@@ -57,16 +57,19 @@ def _uses_pgbus(task: AnyTask) -> bool:
 def _misfit(func: Callable[..., Any], skipped: int, follower: Callable[..., Any], leading: int) -> str | None:
     """Return why `follower` refuses a call that `func` accepts, or None. The numbers count their context parameters."""
     parameters = _parameters(func)[skipped:]
-    stars = [one for one in parameters if one.kind not in {*_BY_POSITION, *_BY_NAME}]
+    stars = [parameter for parameter in parameters if parameter.kind not in {*_BY_POSITION, *_BY_NAME}]
     if stars and hasattr(func, "__wrapped__"):  # A decorator may add or remove arguments, so the calls are unknown.
         return None
-    kinds = {one.kind for one in _parameters(follower)}
-    if lacked := [one for one in stars if one.kind not in kinds]:
+    kinds = {parameter.kind for parameter in _parameters(follower)}
+    if lacked := [parameter for parameter in stars if parameter.kind not in kinds]:
         return f"it lacks {lacked[0]}"
     # For each number of positional arguments, try the calls with the fewest and the most keywords.
-    for count in range(sum(one.kind in _BY_POSITION for one in parameters) + 1):
-        rest = [one for one in parameters[count:] if one.kind in _BY_NAME]
-        for names in ([one.name for one in rest if one.default is one.empty], [one.name for one in rest]):
+    for count in range(sum(parameter.kind in _BY_POSITION for parameter in parameters) + 1):
+        rest = [parameter for parameter in parameters[count:] if parameter.kind in _BY_NAME]
+        for names in (
+            [parameter.name for parameter in rest if parameter.default is parameter.empty],
+            [parameter.name for parameter in rest],
+        ):
             if not call_error(func, skipped + count, names) and (error := call_error(follower, leading + count, names)):
                 return error
     return None
@@ -106,4 +109,4 @@ def _inherited_secrets(task: AnyTask, follower: AnyTask) -> list[str]:
 
 @lru_cache(maxsize=1024)  # Each enqueue describes the task again.
 def _layout(func: Callable[..., Any], skipped: int) -> list[tuple[str, int]]:
-    return [(one.name, one.kind) for one in list(read_signature(func).parameters.values())[skipped:]]
+    return [(parameter.name, parameter.kind) for parameter in list(read_signature(func).parameters.values())[skipped:]]

@@ -46,9 +46,9 @@ def restore_method(task: Any, name: str) -> None:
 
 def replacement(task: Any, name: str) -> Callable[..., Any] | None:
     """Return what replaces this method on `task`, or else on another copy of the same task, or None."""
-    for one in (patched.get(id(task)), *patched.values()):
-        if one is not None and one.func is task.func and name in vars(one):
-            return vars(one)[name]  # type: ignore[no-any-return]
+    for patched_task in (patched.get(id(task)), *patched.values()):
+        if patched_task is not None and patched_task.func is task.func and name in vars(patched_task):
+            return vars(patched_task)[name]  # type: ignore[no-any-return]
     return None
 
 

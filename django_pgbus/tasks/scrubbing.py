@@ -67,7 +67,7 @@ class Scrubber:
             if at < resume:
                 continue
             candidates = (text[at : at + length] for length in lengths[text[at : at + MIN_SECRET_LENGTH]])
-            piece = max((one for one in candidates if one in pieces), key=len, default="")
+            piece = max((candidate for candidate in candidates if candidate in pieces), key=len, default="")
             if not piece:
                 continue
             form, offset = pieces[piece]
@@ -124,21 +124,21 @@ def strings_in(value: Any) -> Iterator[str]:
     """Yield the strings, numbers and typed values inside a value, as strings. Dict keys are not treated as secrets."""
     pending = [value]
     while pending:
-        match one := pending.pop():
+        match item := pending.pop():
             case dict():
-                pending += one.values()
+                pending += item.values()
             case list() | tuple() | set() | frozenset():
-                pending += one
+                pending += item
             case bytes():  # A parameter's default need not be JSON.
-                yield from (one.decode("utf-8", "replace"), repr(one)[2:-1])
+                yield from (item.decode("utf-8", "replace"), repr(item)[2:-1])
             case bool() | None:
                 pass
             case UUID():
-                yield from (str(one), one.hex)
+                yield from (str(item), item.hex)
             case date() | time() | timedelta():
-                yield from (to_text(one)[0], str(one), repr(one))
+                yield from (to_text(item)[0], str(item), repr(item))
             case _:
-                yield one if isinstance(one, str) else str(one)
+                yield item if isinstance(item, str) else str(item)
 
 
 def _common_length(left: str, right: str) -> int:
@@ -221,7 +221,9 @@ def _masked_key(known: set[str], haystack: str, scrub: Scrubber, key: str) -> st
             hidden.update(range(*word.span()))
     if not hidden:
         return scrub(key)  # The key may still contain an encoded secret.
-    masked = "".join(one if at not in hidden else "" if at - 1 in hidden else MASK for at, one in enumerate(key))
+    masked = "".join(
+        character if at not in hidden else "" if at - 1 in hidden else MASK for at, character in enumerate(key)
+    )
     return scrub(masked)
 
 

@@ -45,7 +45,7 @@ def find() -> list[Decoration]:
         # With another backend, as in tests, Django's own `@task` creates a task without telling pgbus.
         if task := loaded_task(decoration.module, decoration.path):
             mark_used(task.func)
-    return sorted(_unused, key=lambda one: (one.path, one.decorator))
+    return sorted(_unused, key=lambda unused_rule: (unused_rule.path, unused_rule.decorator))
 
 
 def _decorations(function: Any) -> tuple[Decoration, ...]:
