@@ -187,15 +187,15 @@ def _relayed(broker: str | None, *, raise_failures: bool) -> list[Incoming]:
     """Run the relays of one broker, or of all, and return the new messages."""
     autodiscover()
     chosen = [
-        (one, _memory_transport(one.broker))
-        for one in relays.declared()
+        (relay, _memory_transport(relay.broker))
+        for relay in relays.declared()
         # A relay that declare_remotes() declared in an earlier test outlives that test's settings.
-        if broker in (None, one.broker) and (not isinstance(one, JobRelay) or one.broker in _remote_brokers())
+        if broker in (None, relay.broker) and (not isinstance(relay, JobRelay) or relay.broker in _remote_brokers())
     ]
     sent = []
-    for one, transport in chosen:
+    for relay, transport in chosen:
         before = {message.broker_id for message in transport.messages}
-        consume_stream(one.stream, one.group, include_delayed=True, raise_failures=raise_failures)
+        consume_stream(relay.stream, relay.group, include_delayed=True, raise_failures=raise_failures)
         sent += [message for message in transport.messages if message.broker_id not in before]
     return sent
 
