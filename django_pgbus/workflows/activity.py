@@ -26,14 +26,15 @@ def is_working(task: asyncio.Task[Any], main: asyncio.Task[Any] | None) -> bool:
         return False
     # wait(), and wait_for() on Python 3.11, await a future of their own in place of those that they were given.
     names = last[0].f_locals if last and _module(last[0]) == "asyncio.tasks" else {}
-    given = [one for one in (names.get("fut"), *names.get("fs", ())) if asyncio.isfuture(one)]
+    given = [awaited for awaited in (names.get("fut"), *names.get("fs", ())) if asyncio.isfuture(awaited)]
     return any(_is_work(future, main) for future in given or [waiter])
 
 
 def blocked_in(task: asyncio.Task[Any]) -> str | None:
     """Return the method of an asyncio lock, event or queue that a task awaits, such as "Event.wait", or None."""
     return next(
-        (one.f_code.co_qualname for one in _frames(task) if _module(one) in {"asyncio.locks", "asyncio.queues"}), None
+        (frame.f_code.co_qualname for frame in _frames(task) if _module(frame) in {"asyncio.locks", "asyncio.queues"}),
+        None,
     )
 
 

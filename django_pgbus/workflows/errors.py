@@ -35,8 +35,10 @@ def _summary(error: BaseException, node: dict[str, Any]) -> dict[str, Any]:
             value["messages"] = messages if _is_plain(messages) else None
         value["code"] = code if _is_plain(code := node["attributes"].get("code")) else None
     else:
-        value["args"] = [one if _is_plain(one) else _text_of(one) for one in node["args"]]
-        value["attributes"] = {name: one for name, one in node["attributes"].items() if _is_plain(one)}
+        value["args"] = [argument if _is_plain(argument) else _text_of(argument) for argument in node["args"]]
+        value["attributes"] = {
+            name: attribute_node for name, attribute_node in node["attributes"].items() if _is_plain(attribute_node)
+        }
     return {**value, "classes": node["classes"]}  # last, because `pgbus show` cuts a long value short
 
 
@@ -65,13 +67,13 @@ def error_from_value(value: dict[str, Any]) -> BaseException:
 
 def _from_summary(value: dict[str, Any]) -> BaseException:
     if "group" in value:
-        return new_error(value["classes"], value["message"] or "", [_from_summary(one) for one in value["group"]])
+        return new_error(value["classes"], value["message"] or "", [_from_summary(member) for member in value["group"]])
     error = new_error(value["classes"])
     if isinstance(error, ValidationError):
         ValidationError.__init__(error, value.get("messages") or "", value.get("code"))
     else:
         error.args = tuple(value.get("args", ()))
-    for attribute, one in value.get("attributes", {}).items():
+    for attribute, attribute_value in value.get("attributes", {}).items():
         with Probing():  # a read-only or typed attribute
-            object.__setattr__(error, attribute, one)
+            object.__setattr__(error, attribute, attribute_value)
     return error

@@ -49,19 +49,20 @@ def seen_among(failures: Sequence[Failure]) -> list[Failure]:
 
     Code that catches the first error of several tasks or pool calls moves past the others too, without reading them.
     """
-    seen = [one for one in failures if one.may_be_seen()]
-    joined = {caller for one in seen for caller in _reached(one.pool_call)}
+    seen = [failure for failure in failures if failure.may_be_seen()]
+    joined = {caller for failure in seen for caller in _reached(failure.pool_call)}
     # The errors of these tasks have been read, so exception() changes nothing.
     has_joined_tasks = any(
-        (task := one.task) and task.done() and not task.cancelled() and task.exception() is not None for one in seen
+        (task := failure.task) and task.done() and not task.cancelled() and task.exception() is not None
+        for failure in seen
     )
     return [
-        one
-        for one in failures
-        if one in seen
-        or (one.task is not None and has_joined_tasks)
-        or (one.pool_call is not None and one.pool_call.parent in joined)
-        or not joined.isdisjoint(_reached(one.pool_call))
+        failure
+        for failure in failures
+        if failure in seen
+        or (failure.task is not None and has_joined_tasks)
+        or (failure.pool_call is not None and failure.pool_call.parent in joined)
+        or not joined.isdisjoint(_reached(failure.pool_call))
     ]
 
 

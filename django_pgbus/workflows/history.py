@@ -53,10 +53,16 @@ def hash_of_code(module_name: str) -> str | None:
     try:
         own = sys.modules[module_name]
         # isinstance() would evaluate lazy objects.
-        named = [one for one in list(vars(own).values()) if issubclass(type(one), (ModuleType, FunctionType, type))]
-        modules = {one for one in map(inspect.getmodule, named) if one and not one.__name__.startswith("django_pgbus")}
-        others = sorted(Path(file).read_bytes() for one in modules - {own} if (file := vars(one).get("__file__")))
-        sources = [Path(inspect.getfile(own)).read_bytes(), *(one for one in others if b"workflows" in one)]
+        named = [
+            value for value in list(vars(own).values()) if issubclass(type(value), (ModuleType, FunctionType, type))
+        ]
+        modules = {
+            module
+            for module in map(inspect.getmodule, named)
+            if module and not module.__name__.startswith("django_pgbus")
+        }
+        others = sorted(Path(file).read_bytes() for module in modules - {own} if (file := vars(module).get("__file__")))
+        sources = [Path(inspect.getfile(own)).read_bytes(), *(source for source in others if b"workflows" in source)]
     except (KeyError, OSError, TypeError):
         return None
     return hashlib.sha256(b"".join(sources)).hexdigest()[:16]

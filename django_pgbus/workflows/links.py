@@ -59,7 +59,9 @@ class StoredChain(NamedTuple):
 
 def encoded(chain: StoredChain) -> str:
     """Return the JSON of the "chain" member."""
-    remaining = [{name: value for name, value in one._asdict().items() if value is not None} for one in chain.remaining]
+    remaining = [
+        {name: value for name, value in link._asdict().items() if value is not None} for link in chain.remaining
+    ]
     return _encode({"ids": chain.ids, "next": remaining})
 
 
@@ -69,7 +71,7 @@ def chain_in(document: str) -> StoredChain | None:
         return None
     try:
         member = chain_member(document)
-        chain = StoredChain(tuple(member["ids"]), tuple(_link(one) for one in member["next"]))
+        chain = StoredChain(tuple(member["ids"]), tuple(_link(stored_link) for stored_link in member["next"]))
         if chain.position >= 0 and all(type(id) is int and 0 < id <= _MAX_ID for id in chain.ids):
             return chain
     except (TypeError, LookupError):

@@ -192,7 +192,9 @@ def _require_arguments(name: str, queryset: object, func: object, size: object, 
     if not 1 <= size <= MAX_SIZE:
         raise ValueError(f"size must be between 1 and {MAX_SIZE:,}, got {size:,}.")
     query = queryset.query
-    has_window = any(getattr(one, "contains_over_clause", False) for one in (query.where, *query.annotations.values()))
+    has_window = any(
+        getattr(expression, "contains_over_clause", False) for expression in (query.where, *query.annotations.values())
+    )
     subquery = "Select the rows with filter(pk__in=...) instead."
     for is_found, what, remedy in (
         (query.is_sliced, "a slice", "Limit the rows with filter() instead."),

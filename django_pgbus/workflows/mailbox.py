@@ -128,10 +128,10 @@ def _ages(waits: Sequence[tuple[int, str]]) -> dict[tuple[int, str], float]:
 
 def with_messages(sleepers: Sequence[Sleeper]) -> list[Sleeper]:
     """Return the sleepers whose key has an unexpired message."""
-    ages = _ages([(one.id, one.key) for one in sleepers])
-    return [one for one in sleepers if (one.id, one.key) in ages]
+    ages = _ages([(sleeper.id, sleeper.key) for sleeper in sleepers])
+    return [sleeper for sleeper in sleepers if (sleeper.id, sleeper.key) in ages]
 
 
 def arrays(sleepers: Collection[Sleeper]) -> dict[str, list[int]]:
     """Return the parameters that identify these waits in a statement."""
-    return {"ids": [one.id for one in sleepers], "deliveries": [one.delivery for one in sleepers]}
+    return {"ids": [sleeper.id for sleeper in sleepers], "deliveries": [sleeper.delivery for sleeper in sleepers]}

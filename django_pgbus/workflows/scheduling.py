@@ -192,7 +192,7 @@ class Scheduler:
         return bool(has_other_calls) or any(task is not call.task for task in self._other_tasks())
 
     def _seen_failures(self) -> list[Failure]:
-        return seen_among([one for one in list(self._run.failures) if one.pool_call is None])
+        return seen_among([failure for failure in list(self._run.failures) if failure.pool_call is None])
 
     # --- replaying a cancellation ---------------------------------------------------------------------
 
@@ -217,7 +217,11 @@ class Scheduler:
             self._active[call] = None
         if may_not_recur and call.cancelled is None:
             if not run.is_over:
-                names = [one.name for one in (call, *self._held) if run.was_cancelled_by_unstored_error(one.name)]
+                names = [
+                    async_call.name
+                    for async_call in (call, *self._held)
+                    if run.was_cancelled_by_unstored_error(async_call.name)
+                ]
                 # Halt first, so that no step begins in between. The next run loads a history without them.
                 run.set_halt(StepPending(0.0, AwaitedStep(step=call.name)))
                 await call.shielded(sync_to_async(run.forget)(*names))
@@ -457,8 +461,8 @@ class Scheduler:
                 )
             waits.sort(key=lambda wait: wait[0])
             # A sleep comes first, because it must end before anything but a message can move the job.
-            first, *others = sorted((wait for _, wait in waits), key=lambda one: bool(one.key))
-            awaited = AwaitedStep(step=first.step, key=first.key, also=tuple((one.step, one.key) for one in others))
+            first, *others = sorted((wait for _, wait in waits), key=lambda awaited_step: bool(awaited_step.key))
+            awaited = AwaitedStep(step=first.step, key=first.key, also=tuple((wait.step, wait.key) for wait in others))
             run.set_halt(StepPending(max(waits[0][0], 0.0), awaited))
         assert run.delivery.halt is not None
         is_first, self._has_interrupted = not self._has_interrupted, True

@@ -130,7 +130,7 @@ class Snapshot:
             name = ""  # These are the validation errors of a password field.
         if is_secret or _SECRET.fullmatch(name) or (_CLIENT.fullmatch(name) and kind not in (*_SCALARS, dict, list)):
             return self._unstored(value, "it may hold a secret")
-        parent = next((one for one in reversed(self._ancestors) if type(one) is not list), None)
+        parent = next((ancestor for ancestor in reversed(self._ancestors) if type(ancestor) is not list), None)
         if issubclass(kind, BaseException) and value is parent:
             return {TAG: "self"}
         self._nodes -= 1
@@ -151,12 +151,17 @@ class Snapshot:
         if issubclass(kind, type):
             return {TAG: "class", "classes": self.classes(value)}
         # A list may occur inside itself: a ValidationError shares its `error_list` with the error that contains it.
-        if len(self._ancestors) >= MAX_DEPTH or (kind is not list and any(value is one for one in self._ancestors)):
+        if len(self._ancestors) >= MAX_DEPTH or (
+            kind is not list and any(value is ancestor for ancestor in self._ancestors)
+        ):
             return self._unstored(value, "it is nested too deeply or contains itself")
         if issubclass(kind, BaseException):
             return self.error(value)
         base = next(base for base in _BASES if issubclass(kind, base))
-        in_c = any(one.__flags__ & _IMMUTABLE_TYPE and one not in _BASES for one in kind.__mro__)
+        in_c = any(
+            ancestor_class.__flags__ & _IMMUTABLE_TYPE and ancestor_class not in _BASES
+            for ancestor_class in kind.__mro__
+        )
         if in_c or hasattr(kind, "__del__") or kind in {object, Unstored}:
             return self._unstored(value, "its type cannot be stored")
         if issubclass(base, (dict, list, tuple, set, frozenset)) and len(value) > self._nodes:
@@ -193,11 +198,11 @@ class Snapshot:
 
     def _items(self, value: Any, base: Any) -> Any:
         if base in {dict, OrderedDict}:
-            return [[self.node(key), self.node(one, key)] for key, one in base.items(value)]
+            return [[self.node(key), self.node(element, key)] for key, element in base.items(value)]
         if base is tuple and len(value) in {2, 3} and type(value[0]) in {str, bytes}:  # perhaps a header
             return [*map(self.node, value[:-1]), self.node(value[-1], value[0])]
         if base in {list, tuple, set, frozenset}:
-            return [self.node(one) for one in base.__iter__(value)]
+            return [self.node(element) for element in base.__iter__(value)]
         return self.node(base.__getnewargs__(value)[0]) if base in {str, int, float} else None
 
     def _attributes(self, value: Any, *, is_request: bool = False) -> dict[str, Any]:
@@ -207,8 +212,8 @@ class Snapshot:
                 if isinstance(member, MemberDescriptorType) and not name.startswith("__"):
                     with contextlib.suppress(AttributeError):
                         # Setting an unused slot of a built-in exception to None would change its message.
-                        if (one := member.__get__(value)) is not None or kind.__module__ != "builtins":
-                            found[name] = one
+                        if (attribute := member.__get__(value)) is not None or kind.__module__ != "builtins":
+                            found[name] = attribute
         with contextlib.suppress(AttributeError):
             found |= object.__getattribute__(value, "__dict__")
         if isinstance(value, BaseExceptionGroup):
@@ -218,8 +223,8 @@ class Snapshot:
             found["_info"] = {int(field): read(field) for field in psycopg.pq.DiagnosticField}
         # Scalars go first, so that a large object cannot use up their share of the limits.
         return {
-            name: self.node(one, name, is_secret=is_request and name not in _REQUEST_ATTRIBUTES)
-            for name, one in sorted(found.items(), key=lambda item: type(item[1]) not in _SCALARS)
+            name: self.node(attribute, name, is_secret=is_request and name not in _REQUEST_ATTRIBUTES)
+            for name, attribute in sorted(found.items(), key=lambda item: type(item[1]) not in _SCALARS)
         }
 
     def error(self, error: BaseException) -> dict[str, Any]:
@@ -228,9 +233,9 @@ class Snapshot:
         with self._inside(error):
             if isinstance(error, BaseExceptionGroup):
                 node["message"] = self.node(error.message)
-                node["group"] = [self.error(one) for one in error.exceptions]
+                node["group"] = [self.error(member) for member in error.exceptions]
             else:
-                node["args"] = [self._argument(one) for one in error.args]
+                node["args"] = [self._argument(argument) for argument in error.args]
             node["attributes"] = self._attributes(error)
             if type(text := self._text(str, error)) is str:
                 node["str"] = text
@@ -258,7 +263,7 @@ class Snapshot:
 
     def classes(self, kind: type) -> list[str]:
         """Return the paths of a class and its bases."""
-        paths = [class_path(one) for one in kind.__mro__[:-1] or [kind]]
+        paths = [class_path(base) for base in kind.__mro__[:-1] or [kind]]
         self._size -= 60 + sum(map(len, paths))
         return paths
 
@@ -274,11 +279,11 @@ class Snapshot:
 def rebuild(node: Any, path: str, parent: object = None) -> Any:
     """Return the value that a node describes. `path` names it in errors, and `parent` is the enclosing object."""
     if isinstance(node, list):
-        return [rebuild(one, f"{path}[{index}]", parent) for index, one in enumerate(node)]
+        return [rebuild(element, f"{path}[{index}]", parent) for index, element in enumerate(node)]
     if not isinstance(node, dict):
         return node
     if TAG not in node:
-        return {key: rebuild(one, f"{path}[{key!r}]") for key, one in node.items()}
+        return {key: rebuild(element, f"{path}[{key!r}]") for key, element in node.items()}
     with Probing():
         match node[TAG]:
             case "self":
@@ -309,8 +314,8 @@ def _rebuild_object(node: dict[str, Any], path: str) -> Any:
     base: Any = next(base for base in _BASES if issubclass(kind, base))
     if base in {dict, OrderedDict}:
         value = base.__new__(kind)
-        for stored_key, one in node["items"]:
-            base.__setitem__(value, key := rebuild(stored_key, path), rebuild(one, f"{path}[{key!r}]"))
+        for stored_key, element in node["items"]:
+            base.__setitem__(value, key := rebuild(stored_key, path), rebuild(element, f"{path}[{key!r}]"))
     elif base in {list, set}:
         base.__init__(value := base.__new__(kind), rebuild(node["items"], path))
     else:
@@ -336,8 +341,9 @@ def rebuild_error(node: dict[str, Any], path: str) -> BaseException:
 
 def new_error(classes: Iterable[str | type], *group: Any) -> BaseException:
     """Create the first of these exception classes that exists. `group` is the message and members of a group."""
-    for one in classes:
-        if (kind := resolve_class(one) if isinstance(one, str) else one) and issubclass(kind, BaseException):
+    for class_or_path in classes:
+        kind = resolve_class(class_or_path) if isinstance(class_or_path, str) else class_or_path
+        if kind and issubclass(kind, BaseException):
             with contextlib.suppress(ValueError, TypeError):
                 builtin: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
                 return cast("BaseException", builtin.__new__(kind, *group))
@@ -347,7 +353,7 @@ def new_error(classes: Iterable[str | type], *group: Any) -> BaseException:
 def _filled_error(node: dict[str, Any], path: str, classes: Iterable[str | type]) -> BaseException:
     if "group" in node:
         message = rebuild(node["message"], path)
-        members = [rebuild_error(one, f"{path}.exceptions[{index}]") for index, one in enumerate(node["group"])]
+        members = [rebuild_error(member, f"{path}.exceptions[{index}]") for index, member in enumerate(node["group"])]
         error = new_error(classes, message if type(message) is str else "", members)
     else:
         error = new_error(classes)
@@ -359,8 +365,8 @@ def _filled_error(node: dict[str, Any], path: str, classes: Iterable[str | type]
 
 
 def _set_attributes(value: object, node: dict[str, Any], path: str) -> None:
-    for name, one in node.get("attributes", {}).items():
-        found = rebuild(one, f"{path}.{name}", value)
+    for name, attribute_node in node.get("attributes", {}).items():
+        found = rebuild(attribute_node, f"{path}.{name}", value)
         with contextlib.suppress(AttributeError, TypeError):  # a read-only or typed slot
             if isinstance(slot := getattr(type(value), name, None), MemberDescriptorType):
                 slot.__set__(value, found)
