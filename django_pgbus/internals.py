@@ -74,14 +74,14 @@ ASYNCIO: Final = (
 
 def has(*internals: Internal) -> bool:
     """Return whether all these names exist. Log a warning, once, for each that does not."""
-    return all([_exists_or_warn(one) for one in internals])  # noqa: C419  (a generator would skip warnings)
+    return all([_exists_or_warn(internal) for internal in internals])  # noqa: C419  (a generator would skip warnings)
 
 
 def require(*internals: Internal) -> None:
     """Raise ImproperlyConfigured unless all these names exist."""
-    for one in internals:
-        if not _exists(one):
-            raise ImproperlyConfigured(_describe(one))
+    for internal in internals:
+        if not _exists(internal):
+            raise ImproperlyConfigured(_describe(internal))
 
 
 @cache
