@@ -131,7 +131,7 @@ INSTALLED_APPS = [
     "shop",  # the example is tested too
 ]
 # Apps for the workers that tests start. Loading the admin and the shop would take a quarter of their startup time.
-WORKER_APPS = [*(app for app in INSTALLED_APPS if app in {"django_tasks", "django_pgbus"}), "tests.processes"]
+WORKER_APPS = [*(app for app in INSTALLED_APPS if app in {"django_tasks", "django_pgbus"}), "tests.processes.support"]
 MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
     "django.contrib.sessions.middleware.SessionMiddleware",

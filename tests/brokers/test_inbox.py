@@ -206,7 +206,7 @@ BAD = {
     "event queue": message("bad", job(tasks.ship, queue="@events")),
     "arguments": message("bad", job(tasks.ship, 1, 2)),
     "unknown type": message("bad", job(tasks.ship, "x", types=[[["args", 0], "os.system"]])),
-    "not listed": message("bad", job("tests.processes.broken_module.task")),
+    "not listed": message("bad", job("tests.processes.support.broken_module.task")),
     "listed but missing": message("bad", job("tests.missing.task")),
     "key function raises": message("bad", job(tasks.unique, {})),
     "delayed and debounced": message("bad", job(tasks.debounced, "a", 1, run_after="2999-01-01T00:00:00Z")),

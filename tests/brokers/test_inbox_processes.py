@@ -12,7 +12,7 @@ from django_pgbus.models import Archived, DeadLetter, InboxState, Message
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import inbox_settings, job
 from tests.processes.conftest import runworker  # noqa: F401
-from tests.processes.harness import execute, until
+from tests.processes.support.harness import execute, until
 
 pytestmark = pytest.mark.processes
 

@@ -14,7 +14,7 @@ from django_pgbus.brokers.transports import Outgoing, get_transport
 from django_pgbus.streams import groups, logs
 from django_pgbus.testing import consume_stream
 from tests.brokers.inboxes import receive
-from tests.processes.harness import count, execute, started, until, value
+from tests.processes.support.harness import count, execute, started, until, value
 from tests.support.following import empty_registries
 
 JOBS = 3

@@ -45,7 +45,7 @@ from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.calling import entry_of
 from django_pgbus.tasks import tracing
 from django_pgbus.testing import consume_stream
-from tests.processes.harness import execute
+from tests.processes.support.harness import execute
 from tests.support.following import empty_registries
 
 SETTINGS = {

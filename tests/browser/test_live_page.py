@@ -8,7 +8,7 @@ import signal
 import pytest
 
 from tests.live.servers import GUNICORN_ASGI, WebServer, own_postgres, restart
-from tests.processes.harness import until
+from tests.processes.support.harness import until
 
 pytestmark = [pytest.mark.timeout(400)]
 

@@ -10,7 +10,7 @@ from django.db import connection
 from shop.models import Export, Order
 
 from tests.browser.checks import keep
-from tests.processes.harness import started
+from tests.processes.support.harness import started
 from tests.support.shop import create_orders
 
 # All databases: the live server's requests close the connections that earlier tests left open.

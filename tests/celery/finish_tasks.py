@@ -10,7 +10,7 @@ from django.utils import translation
 
 from tests.celery.app import app
 from tests.celery.run_tasks import seen
-from tests.processes import tasks as native
+from tests.processes.support import tasks as native
 
 during = []  # functions that the next tasks call, one each
 

@@ -10,7 +10,7 @@ from django_pgbus.queues.message import current_job
 from tests.celery import finish_tasks as own
 from tests.celery import run_tasks as tasks
 from tests.celery.app import app
-from tests.processes.harness import execute
+from tests.processes.support.harness import execute
 from tests.support.redis_server import redis_server
 
 committing = pytest.mark.django_db(transaction=True)

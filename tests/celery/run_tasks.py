@@ -23,7 +23,7 @@ from django_pgbus import current_job, limits_concurrency, task
 from django_pgbus.exceptions import Snooze
 from tests.celery.app import app
 from tests.celery.tasks import add
-from tests.processes import tasks as native
+from tests.processes.support import tasks as native
 
 seen = []
 

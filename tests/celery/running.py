@@ -7,7 +7,7 @@ import pytest
 from django_pgbus.jobs import operations
 from django_pgbus.testing import run_enqueued
 from tests.celery import run_tasks as tasks
-from tests.processes.harness import until, value
+from tests.processes.support.harness import until, value
 
 
 @pytest.fixture(autouse=True)

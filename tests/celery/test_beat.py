@@ -27,8 +27,8 @@ from django_pgbus.testing import fire_schedules, run_enqueued
 from tests.celery import tasks
 from tests.celery.beat_schedule import NOON
 from tests.celery.beat_schedule import entries as entries
-from tests.processes import harness
-from tests.processes.harness import execute, until
+from tests.processes.support import harness
+from tests.processes.support.harness import execute, until
 from tests.settings import CELERY_APPS, WORKER_APPS
 
 pytestmark = pytest.mark.filterwarnings("ignore:datetime.datetime.utcnow:DeprecationWarning")  # Celery 5.3 calls it.
@@ -260,7 +260,7 @@ def start(transactional_db, tmp_path):
             "settings": {"INSTALLED_APPS": [*WORKER_APPS, *CELERY_APPS, *apps]},
         }
         variables = {
-            "DJANGO_SETTINGS_MODULE": "tests.processes.settings",
+            "DJANGO_SETTINGS_MODULE": "tests.processes.support.settings",
             "PGBUS_TEST_WORKER": json.dumps(given),
             "PGBUS_EMBEDDED": "0",
             "PYTHONPATH": os.pathsep.join([str(harness.ROOT), os.environ.get("PYTHONPATH", "")]),

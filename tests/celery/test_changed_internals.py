@@ -15,7 +15,7 @@ from django.db import connection, transaction
 from django_pgbus.contrib.celery import moving, running
 from django_pgbus.testing import enqueued, run_enqueued
 from tests.celery.tasks import add
-from tests.processes.harness import count
+from tests.processes.support.harness import count
 
 pytestmark = pytest.mark.django_db
 

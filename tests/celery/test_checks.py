@@ -23,7 +23,7 @@ from django_pgbus.models import DeadLetter
 from django_pgbus.tasks.lookup import as_worker
 from django_pgbus.testing import run_enqueued
 from tests.celery import control_tasks
-from tests.processes.harness import ROOT
+from tests.processes.support.harness import ROOT
 
 
 @pytest.fixture(autouse=True)

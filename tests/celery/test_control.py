@@ -24,7 +24,7 @@ from django_pgbus.testing import run_enqueued
 from tests.celery import control_tasks, tasks
 from tests.celery.app import app
 from tests.celery.conftest import PGBUS
-from tests.processes.harness import ROOT, subprocess_database_settings, until
+from tests.processes.support.harness import ROOT, subprocess_database_settings, until
 from tests.settings import CELERY_APPS, WORKER_APPS
 from tests.support.factories import BlockedExecutionFactory, IdleWorkerFactory, MessageFactory
 
@@ -331,7 +331,7 @@ def test_the_celery_program_reaches_the_tables(tmp_path):
         "settings": {"INSTALLED_APPS": [*WORKER_APPS, *CELERY_APPS]},
     }
     variables = {name: text for name, text in os.environ.items() if name != "DATABASE_URL"} | {
-        "DJANGO_SETTINGS_MODULE": "tests.processes.settings",
+        "DJANGO_SETTINGS_MODULE": "tests.processes.support.settings",
         "PGBUS_TEST_WORKER": json.dumps(project),
         "PGBUS_EMBEDDED": "0",
         "PYTHONPATH": os.pathsep.join(filter(None, [str(ROOT), str(tmp_path), os.environ.get("PYTHONPATH")])),

@@ -21,7 +21,7 @@ from tests.celery.app import app
 from tests.celery.converted import invert
 from tests.celery.running import ended, job_of, run_all, seen  # noqa: F401
 from tests.celery.tasks import add
-from tests.processes.harness import execute
+from tests.processes.support.harness import execute
 from tests.support.constrained import claim_and_pick_up
 
 pytestmark = pytest.mark.django_db

@@ -15,7 +15,7 @@ from tests.celery import run_tasks as tasks
 from tests.celery.app import app
 from tests.celery.running import job_of, run_all, seen  # noqa: F401
 from tests.celery.tasks import add
-from tests.processes.harness import execute, value
+from tests.processes.support.harness import execute, value
 
 pytestmark = pytest.mark.django_db
 

@@ -26,7 +26,7 @@ from tests.celery import finish_tasks as own
 from tests.celery.finishing import backend, committing, during, fail, lose_lease, redis_url, seen  # noqa: F401
 from tests.celery.running import job_of, run_all
 from tests.celery.tasks import add
-from tests.processes.harness import execute, runs, until, value
+from tests.processes.support.harness import execute, runs, until, value
 
 pytestmark = pytest.mark.django_db
 

@@ -39,7 +39,7 @@ from tests.celery.finishing import seen as seen
 from tests.celery.running import job_of, run_all
 from tests.celery.tasks import add
 from tests.processes.conftest import runworker_there, server  # noqa: F401
-from tests.processes.harness import count, execute, runs, until, value
+from tests.processes.support.harness import count, execute, runs, until, value
 from tests.settings import CELERY_APPS, WORKER_APPS
 from tests.support.running import a_worker
 from tests.support.sentry import recording_sentry, sent

@@ -26,7 +26,7 @@ from tests.celery.app import app
 from tests.celery.commands import FAR, jobs, migrate
 from tests.celery.conftest import PGBUS
 from tests.celery.tasks import add, echo
-from tests.processes.harness import ROOT, subprocess_database_settings, value
+from tests.processes.support.harness import ROOT, subprocess_database_settings, value
 from tests.settings import CELERY_APPS, WORKER_APPS
 from tests.support.redis_server import redis_server
 from tests.support.waiting import until
@@ -204,7 +204,7 @@ def start_migrate(*arguments):
         "settings": {"INSTALLED_APPS": [*WORKER_APPS, *CELERY_APPS]},
     }
     variables = {name: text for name, text in os.environ.items() if name != "DATABASE_URL"} | {
-        "DJANGO_SETTINGS_MODULE": "tests.processes.settings",
+        "DJANGO_SETTINGS_MODULE": "tests.processes.support.settings",
         "PGBUS_TEST_WORKER": json.dumps(project),
         "PGBUS_EMBEDDED": "0",
     }

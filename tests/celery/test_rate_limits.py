@@ -17,7 +17,7 @@ from django_pgbus.testing import fire_schedules, run_enqueued
 from tests.celery import control_tasks, tasks
 from tests.celery.app import app
 from tests.celery.beat_schedule import NOON, entries  # noqa: F401
-from tests.processes.harness import until
+from tests.processes.support.harness import until
 from tests.support import stored as releases
 
 

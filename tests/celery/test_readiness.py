@@ -12,7 +12,7 @@ import django
 import pytest
 
 from django_pgbus.management.cli import celery_check
-from tests.processes.harness import ROOT
+from tests.processes.support.harness import ROOT
 from tests.support.terminal import fields, pgbus
 
 pytestmark = pytest.mark.processes

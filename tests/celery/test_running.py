@@ -25,7 +25,7 @@ from tests.celery.running import job_of, run_all
 from tests.celery.running import listen as listen
 from tests.celery.running import seen as seen
 from tests.celery.tasks import add
-from tests.processes.harness import count, execute, value
+from tests.processes.support.harness import count, execute, value
 
 pytestmark = pytest.mark.django_db
 

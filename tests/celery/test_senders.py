@@ -29,7 +29,7 @@ from django_pgbus.contrib.celery.url import url_problem
 from django_pgbus.queues.models import Delayed, Message
 from django_pgbus.testing import enqueued, run_enqueued
 from tests.celery.send_tasks import alert, record, seen
-from tests.processes.harness import ROOT
+from tests.processes.support.harness import ROOT
 
 pytestmark = pytest.mark.django_db
 commits = pytest.mark.django_db(transaction=True)

@@ -35,7 +35,7 @@ from django_pgbus.tasks import tracing
 from django_pgbus.testing import assert_enqueued, enqueued, run_enqueued
 from tests.celery import tasks
 from tests.celery.send_tasks import record, seen
-from tests.processes.harness import ROOT, until
+from tests.processes.support.harness import ROOT, until
 from tests.support.factories import CeleryIdFactory
 
 pytestmark = pytest.mark.django_db

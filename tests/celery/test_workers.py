@@ -26,7 +26,7 @@ from tests.celery.conftest import PGBUS
 from tests.celery.running import ended, job_of
 from tests.celery.tasks import add
 from tests.processes.conftest import runworker_there, server  # noqa: F401
-from tests.processes.harness import DRAINING, alive, archived, finished, runs, until, value
+from tests.processes.support.harness import DRAINING, alive, archived, finished, runs, until, value
 from tests.settings import CELERY_APPS, WORKER_APPS
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True)]

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import pytest
 
 from tests.compatibility.database import HERE, ROOT, connect, environment, run_program
-from tests.processes.harness import signal_if_there, until
+from tests.processes.support.harness import signal_if_there, until
 from tests.support.previous_release import PREVIOUS, database, released  # noqa: F401
 
 pytestmark = pytest.mark.processes

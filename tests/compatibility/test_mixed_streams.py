@@ -7,8 +7,8 @@ import pytest
 
 from django_pgbus import Stream
 from tests.processes.conftest import holding, runworker  # noqa: F401
-from tests.processes.harness import ROOT, count, execute, suspend, until, value
-from tests.processes.stream_state import _nothing_is_remembered  # noqa: F401
+from tests.processes.support.harness import ROOT, count, execute, suspend, until, value
+from tests.processes.support.stream_state import _nothing_is_remembered  # noqa: F401
 from tests.settings import WORKER_APPS
 from tests.support.previous_release import PREVIOUS, released  # noqa: F401
 

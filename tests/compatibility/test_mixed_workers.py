@@ -15,7 +15,7 @@ from tests.compatibility.database import (
     environment,
     run_program,
 )
-from tests.processes.harness import until
+from tests.processes.support.harness import until
 from tests.support.previous_release import PREVIOUS
 from tests.support.previous_release import database as database
 from tests.support.previous_release import released as released

@@ -8,7 +8,7 @@ import pytest
 from django_pgbus.embedded import find_binaries
 from tests.compatibility.database import HERE, ROOT, environment
 from tests.compatibility.servers import POSTGRES_15, server
-from tests.processes.harness import until
+from tests.processes.support.harness import until
 from tests.support.previous_release import released  # noqa: F401
 
 pytestmark = [pytest.mark.release, pytest.mark.processes, pytest.mark.timeout(300)]

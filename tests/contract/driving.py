@@ -14,7 +14,7 @@ from django_pgbus.joblogs.reading import logs_of
 from django_pgbus.jobs import operations
 from tests.contract.project import celery_app, journal, tasks, work
 from tests.contract.project.apps import TenantMiddleware
-from tests.processes.harness import execute, until, value
+from tests.processes.support.harness import execute, until, value
 
 HELD = """
     SELECT 'key' FROM pgbus_uniqueness_keys WHERE message_id = %s

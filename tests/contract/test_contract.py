@@ -20,7 +20,7 @@ from tests.contract.project import journal
 from tests.contract.promises import broken_promises
 from tests.contract.table import ENDINGS, KINDS, POOLS, row_for, why_not
 from tests.processes.conftest import runworker  # noqa: F401
-from tests.processes.harness import until, value
+from tests.processes.support.harness import until, value
 from tests.settings import CELERY_APPS, WORKER_APPS
 
 PGBUS = {

@@ -26,7 +26,7 @@ from tests.jobs import option_tasks as tasks
 from tests.jobs import orders, ways
 from tests.jobs.option_tasks import OPTIONS, SECRET
 from tests.jobs.ways import REFUSED, assert_applies, left_behind, result_of
-from tests.processes.harness import TIMEOUT_SECONDS, started, value
+from tests.processes.support.harness import TIMEOUT_SECONDS, started, value
 from tests.support import constrained, queueing, waiting
 from tests.support.sessions import execute
 

@@ -25,7 +25,7 @@ from django.db import connection
 from django_pgbus import Stream
 from tests.compatibility import servers as postgres
 from tests.live.sse import EventSource, Response
-from tests.processes.harness import ROOT, TIMEOUT_SECONDS, subprocess_database_settings, until
+from tests.processes.support.harness import ROOT, TIMEOUT_SECONDS, subprocess_database_settings, until
 from tests.streams.logs import made
 from tests.support.pages import blocks_of
 from tests.support.sessions import sessions

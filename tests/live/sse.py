@@ -10,7 +10,7 @@ import threading
 from collections.abc import Iterator
 
 from tests.live.reading import Browser, Event
-from tests.processes.harness import TIMEOUT_SECONDS, until
+from tests.processes.support.harness import TIMEOUT_SECONDS, until
 
 RECONNECT_SECONDS = 0.1  # A browser waits as long as `retry:` says, which would only slow the tests down.
 

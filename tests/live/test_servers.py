@@ -13,8 +13,8 @@ from django_pgbus import live, report_progress, task
 from django_pgbus.streams import sweeps
 from tests.live.servers import Producer, WebServer, a_stream, path_of, visitor  # noqa: F401
 from tests.live.sse import numbers
-from tests.processes import harness
-from tests.processes.harness import TIMEOUT_SECONDS, until
+from tests.processes.support import harness
+from tests.processes.support.harness import TIMEOUT_SECONDS, until
 from tests.streams.logs import age, declared  # noqa: F401
 from tests.support.running import a_worker
 from tests.support.sessions import POOLED, sessions

@@ -13,7 +13,7 @@ import pytest
 
 from tests.compatibility.database import RELEASES, ROOT, connect, dump_of
 from tests.migrations.ours import OURS
-from tests.processes.harness import until
+from tests.processes.support.harness import until
 from tests.support.previous_release import database as database
 from tests.support.previous_release import released as released
 

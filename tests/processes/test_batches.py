@@ -10,8 +10,8 @@ import time
 import pytest
 
 from django_pgbus import Batch, enqueue_many
-from tests.processes import tasks
-from tests.processes.harness import execute, runs, signal_if_there, until, until_equal, value
+from tests.processes.support import tasks
+from tests.processes.support.harness import execute, runs, signal_if_there, until, until_equal, value
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

@@ -8,8 +8,8 @@ from http.client import HTTPConnection
 import pytest
 
 from django_pgbus.releases import own, task_modules
-from tests.processes import tasks
-from tests.processes.harness import count, runs, until
+from tests.processes.support import tasks
+from tests.processes.support.harness import count, runs, until
 from tests.settings import WORKER_APPS
 from tests.support import stored
 from tests.support.factories import MessageFactory
@@ -20,7 +20,7 @@ pytestmark = [
     pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
 ]
 
-AT_START, ON_FIRST_USE = "tests.processes.unimportable.tasks", "tests.processes.broken_module"
+AT_START, ON_FIRST_USE = "tests.processes.support.unimportable.tasks", "tests.processes.support.broken_module"
 
 
 @pytest.mark.parametrize("pool", ["thread", pytest.param("process", marks=pytest.mark.release)])
@@ -38,7 +38,7 @@ def test_a_worker_with_broken_task_modules_is_not_ready_and_runs_the_other_jobs(
     worker = runworker(
         *("--threads=1", f"--pool={pool}", f"--health-port=127.0.0.1:{port}"),
         pgbus={"BEAT_INTERVAL": 0.2},
-        settings={"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.unimportable"]},
+        settings={"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.unimportable"]},
     )
     worker.ready()
     MessageFactory(task=f"{ON_FIRST_USE}.run")

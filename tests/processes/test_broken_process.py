@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from django_pgbus import task
-from tests.processes.harness import archived, finished, until, value
+from tests.processes.support.harness import archived, finished, until, value
 
 pytestmark = [
     pytest.mark.processes,

@@ -11,7 +11,7 @@ from django_pgbus.brokers import stats
 from django_pgbus.brokers.remote import GROUP, STREAM
 from django_pgbus.brokers.transports import reset_transports
 from tests.brokers import inbox_tasks
-from tests.processes.harness import count, suspend, until
+from tests.processes.support.harness import count, suspend, until
 from tests.support.following import empty_registries
 from tools.brokers.cluster import NatsCluster, NatsServerMissing
 
@@ -53,7 +53,7 @@ def test_a_relay_outlasts_a_killed_leader_and_a_lost_quorum(cluster, runworker, 
         "ORIGIN": "shop",
         "BROKERS": {
             "default": cluster.broker_settings(
-                TIMEOUT=1, TRANSPORT="tests.processes.recording_transport.RecordingTransport"
+                TIMEOUT=1, TRANSPORT="tests.processes.support.recording_transport.RecordingTransport"
             )
         },
         "REMOTES": {"warehouse": {"DATABASES": ["east"]}},
@@ -101,7 +101,7 @@ def test_a_relay_outlasts_a_killed_leader_and_a_lost_quorum(cluster, runworker, 
 
 def test_no_job_is_lost_if_the_quorum_goes_while_it_is_sent(cluster, runworker, settings):
     """The leader stays up and takes the messages, but cannot replicate them. NATS 2.10 calls their retries duplicates."""
-    transport = "tests.processes.recording_transport.RecordingTransport"
+    transport = "tests.processes.support.recording_transport.RecordingTransport"
     settings.PGBUS = {
         "ORIGIN": "east",
         "BROKERS": {"default": cluster.broker_settings(TIMEOUT=1, TRANSPORT=transport)},

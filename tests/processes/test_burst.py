@@ -8,8 +8,8 @@ import pytest
 from django.db import transaction
 
 from django_pgbus import enqueue_many
-from tests.processes import tasks
-from tests.processes.harness import count, execute, row, runs, until
+from tests.processes.support import tasks
+from tests.processes.support.harness import count, execute, row, runs, until
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

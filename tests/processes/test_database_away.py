@@ -9,8 +9,8 @@ import time
 import pytest
 
 from django_pgbus import enqueue_many
-from tests.processes import tasks
-from tests.processes.harness import (
+from tests.processes.support import tasks
+from tests.processes.support.harness import (
     RunWorker,
     archived,
     count,
@@ -26,7 +26,7 @@ from tests.processes.harness import (
     value,
     when,
 )
-from tests.processes.workers import warm_up
+from tests.processes.support.workers import warm_up
 
 pytestmark = pytest.mark.processes
 COMMITTED = pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])
@@ -129,7 +129,8 @@ def test_a_lost_listening_session_is_replaced_and_missed_jobs_are_found(runworke
 
     def put_unheard(name: str) -> None:
         execute(
-            "INSERT INTO pgbus_messages (queue, task, payload) VALUES ('default', 'tests.processes.tasks.note', %s::json)",
+            "INSERT INTO pgbus_messages (queue, task, payload) "
+            "VALUES ('default', 'tests.processes.support.tasks.note', %s::json)",
             f'{{"args": ["{name}"], "kwargs": {{}}}}',
         )
 

@@ -7,8 +7,8 @@ import time
 import pytest
 
 from django_pgbus import enqueue_many
-from tests.processes import tasks
-from tests.processes.harness import alive, count, dead, execute, is_archived, is_dead, runs, until, value
+from tests.processes.support import tasks
+from tests.processes.support.harness import alive, count, dead, execute, is_archived, is_dead, runs, until, value
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

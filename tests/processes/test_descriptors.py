@@ -7,14 +7,14 @@ from http.client import HTTPConnection
 import pytest
 
 from django_pgbus import Stream
-from tests.processes.harness import archived, execute, finished, row, until
-from tests.processes.leaking.handlers import connects, hoards, leaks, peaks
-from tests.processes.stream_state import _nothing_is_remembered as _nothing_is_remembered
+from tests.processes.support.harness import archived, execute, finished, row, until
+from tests.processes.support.leaking.handlers import connects, hoards, leaks, peaks
+from tests.processes.support.stream_state import _nothing_is_remembered as _nothing_is_remembered
 from tests.settings import WORKER_APPS
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
-APPS = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.leaking", "tests.processes.failing_threads"]}
+APPS = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.leaking", "tests.processes.support.failing_threads"]}
 
 
 @pytest.fixture

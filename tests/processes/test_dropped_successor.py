@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.processes.harness import finished
-from tests.processes.polling_tasks import dropped_at_claim, dropped_at_enqueue
+from tests.processes.support.harness import finished
+from tests.processes.support.polling_tasks import dropped_at_claim, dropped_at_enqueue
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

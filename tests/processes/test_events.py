@@ -14,15 +14,15 @@ from django_pgbus import publish
 from django_pgbus.events import reconciling, subscriptions
 from django_pgbus.events.handlers import handlers
 from tests.events.examples import a_handler
-from tests.processes import tasks
-from tests.processes.harness import count, execute, finished, runs, suspend, until, value
+from tests.processes.support import tasks
+from tests.processes.support.harness import count, execute, finished, runs, suspend, until, value
 from tests.settings import WORKER_APPS
 from tests.support import stored
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
-MODULE = "tests.processes.subscribers.handlers"
-SUBSCRIBERS = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.subscribers"]}
+MODULE = "tests.processes.support.subscribers.handlers"
+SUBSCRIBERS = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.subscribers"]}
 LEASE = 2
 
 

@@ -7,14 +7,16 @@ from http.client import HTTPConnection
 import pytest
 
 from django_pgbus import Stream
-from tests.processes import pool_tasks, tasks
-from tests.processes.harness import archived, dead, execute, finished, is_dead, row, runs, until
-from tests.processes.stream_state import _nothing_is_remembered as _nothing_is_remembered
+from tests.processes.support import pool_tasks, tasks
+from tests.processes.support.harness import archived, dead, execute, finished, is_dead, row, runs, until
+from tests.processes.support.stream_state import _nothing_is_remembered as _nothing_is_remembered
 from tests.settings import WORKER_APPS
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
-APPS = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.followers", "tests.processes.failing_threads"]}
+APPS = {
+    "INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.followers", "tests.processes.support.failing_threads"]
+}
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from tests.processes.harness import archived, finished
+from tests.processes.support.harness import archived, finished
 from tests.settings import WORKER_APPS
 
 pytestmark = [
@@ -29,7 +29,7 @@ def port(tmp_path):
 @pytest.fixture
 def start(runworker, port):
     def start(*arguments, on_import, **pgbus):
-        apps = [*WORKER_APPS, "tests.processes.forked"]
+        apps = [*WORKER_APPS, "tests.processes.support.forked"]
         settings = {"INSTALLED_APPS": apps, "ON_IMPORT": on_import, "SERVER_PORT": port}
         return runworker(*arguments, settings=settings, pgbus=pgbus)
 
@@ -37,7 +37,7 @@ def start(runworker, port):
 
 
 def run(name, text="text"):
-    from tests.processes.forked import tasks
+    from tests.processes.support.forked import tasks
 
     return json.loads(archived(finished(getattr(tasks, name).enqueue(text)).id)["result"])
 

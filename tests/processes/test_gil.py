@@ -3,17 +3,17 @@
 import pytest
 
 from django_pgbus import Stream, publish
-from tests.processes.busy import tasks
-from tests.processes.harness import alive, archived, dead, execute, finished, is_dead, runs, until, value
-from tests.processes.stream_state import _nothing_is_remembered  # noqa: F401
-from tests.processes.tasks import record
+from tests.processes.support.busy import tasks
+from tests.processes.support.harness import alive, archived, dead, execute, finished, is_dead, runs, until, value
+from tests.processes.support.stream_state import _nothing_is_remembered  # noqa: F401
+from tests.processes.support.tasks import record
 from tests.settings import WORKER_APPS
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
-BUSY = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.busy"]}
+BUSY = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.busy"]}
 LEASE = 4
-MODULE = "tests.processes.busy.handlers"
+MODULE = "tests.processes.support.busy.handlers"
 # Whether each kind of lease lasts longer than the last renewal before the C call could have made it.
 RENEWED = """
     SELECT bool_and(ends > (SELECT min(at) + make_interval(secs => %s) FROM process_test_runs WHERE name = 'solver'))

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.processes import output_tasks
-from tests.processes.harness import (
+from tests.processes.support import output_tasks
+from tests.processes.support.harness import (
     archived,
     finished,
     is_archived,

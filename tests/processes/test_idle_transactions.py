@@ -7,7 +7,7 @@ import signal
 import pytest
 
 from django_pgbus import Stream, workflows
-from tests.processes.harness import (
+from tests.processes.support.harness import (
     archived,
     count,
     execute,
@@ -19,13 +19,13 @@ from tests.processes.harness import (
     until,
     value,
 )
-from tests.processes.stalling import tasks
-from tests.processes.stream_state import _nothing_is_remembered as _nothing_is_remembered
+from tests.processes.support.stalling import tasks
+from tests.processes.support.stream_state import _nothing_is_remembered as _nothing_is_remembered
 from tests.settings import WORKER_APPS
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
-APPS = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.stalling"]}
+APPS = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.stalling"]}
 PGBUS = {"VISIBILITY_TIMEOUT": tasks.LEASE, "POLL_INTERVAL": 0.2}
 POOL = ("--pool=process", "--threads=1")
 SERVER_BINDING = {"OPTIONS": {"server_side_binding": True}}

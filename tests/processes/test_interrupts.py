@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import concurrency
-from tests.processes import interrupted_tasks
-from tests.processes.harness import dead, is_drained, runs, until
+from tests.processes.support import interrupted_tasks
+from tests.processes.support.harness import dead, is_drained, runs, until
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

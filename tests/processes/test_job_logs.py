@@ -4,8 +4,8 @@ import pytest
 
 from django_pgbus import publish
 from django_pgbus.models import DeadLetter
-from tests.processes.harness import is_dead, until
-from tests.processes.talking import tasks
+from tests.processes.support.harness import is_dead, until
+from tests.processes.support.talking import tasks
 from tests.settings import WORKER_APPS
 from tests.support.job_logs import messages
 
@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, ava
 
 @pytest.mark.parametrize("pool", ["thread", "process"])
 def test_the_logs_of_handlers_and_workflows_are_masked(runworker, pool):
-    apps = [*WORKER_APPS, "tests.processes.talking"]
+    apps = [*WORKER_APPS, "tests.processes.support.talking"]
     runworker(f"--pool={pool}", "--threads=2", settings={"INSTALLED_APPS": apps}).ready()
     workflow = tasks.workflow.enqueue()
     until(lambda: publish("talk", {"token": "hunter2-hunter2"}))

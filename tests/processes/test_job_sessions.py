@@ -10,7 +10,7 @@ from asgiref.sync import sync_to_async
 from django.db import connection
 
 from django_pgbus import task
-from tests.processes.harness import archived, finished
+from tests.processes.support.harness import archived, finished
 
 pytestmark = [
     pytest.mark.processes,

@@ -11,8 +11,8 @@ from django.db import transaction
 
 from django_pgbus import enqueue_many
 from django_pgbus.tasks import lifecycle
-from tests.processes import tasks
-from tests.processes.harness import (
+from tests.processes.support import tasks
+from tests.processes.support.harness import (
     alive,
     archived,
     count,
@@ -26,7 +26,7 @@ from tests.processes.harness import (
     value,
     when,
 )
-from tests.processes.workers import reported, warm_up
+from tests.processes.support.workers import reported, warm_up
 
 pytestmark = [
     pytest.mark.processes,

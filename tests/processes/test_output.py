@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import __version__
-from tests.processes.harness import is_dead, until
+from tests.processes.support.harness import is_dead, until
 from tests.tasks import troubled
 
 pytestmark = [

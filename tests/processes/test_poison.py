@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from tests.processes import tasks
-from tests.processes.harness import count, database_time, dead, execute, is_dead, runs, until, when
+from tests.processes.support import tasks
+from tests.processes.support.harness import count, database_time, dead, execute, is_dead, runs, until, when
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
-NOTE = "tests.processes.tasks.note"
+NOTE = "tests.processes.support.tasks.note"
 GOOD = '{"args": [], "kwargs": {}}'
 # The jobs are more than a day old. Otherwise some would first wait for newer code.
 INSERT = """
@@ -31,12 +31,12 @@ POISON = [
     ("deeper than anybody can read", NOTE, "[" * 5000 + "]" * 5000, "default", ""),
     ("NUL", NOTE, '{"args": ["\\u0000"], "kwargs": {}}', "default", "NUL"),
     ("no such module", "nowhere.tasks.run", GOOD, "default", "nowhere"),
-    ("no such task", "tests.processes.tasks.deleted", GOOD, "default", "has no 'deleted'"),
+    ("no such task", "tests.processes.support.tasks.deleted", GOOD, "default", "has no 'deleted'"),
     ("not a task", "os.getcwd", GOOD, "default", "expected a task"),
-    ("a module", "tests.processes", GOOD, "default", "expected a task"),
+    ("a module", "tests.processes.support", GOOD, "default", "expected a task"),
     ("no path", "", GOOD, "default", "not the path of a task"),
-    ("a module that raises", "tests.processes.broken_module.run", GOOD, "default", "This module is broken."),
-    ("a module that exits", "tests.processes.exiting_module.run", GOOD, "default", "SystemExit"),
+    ("a module that raises", "tests.processes.support.broken_module.run", GOOD, "default", "This module is broken."),
+    ("a module that exits", "tests.processes.support.exiting_module.run", GOOD, "default", "SystemExit"),
     ("code", "__import__('os')._exit(1)", GOOD, "default", "not the path of a task"),
 ]
 

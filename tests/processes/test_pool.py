@@ -10,8 +10,8 @@ import pytest
 
 from django_pgbus import cancel, get_progress, workflows
 from django_pgbus.queues import stacks
-from tests.processes import pool_tasks, tasks
-from tests.processes.harness import (
+from tests.processes.support import pool_tasks, tasks
+from tests.processes.support.harness import (
     alive,
     archived,
     dead,

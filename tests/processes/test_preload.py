@@ -9,8 +9,8 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from tests.processes import tasks
-from tests.processes.harness import (
+from tests.processes.support import tasks
+from tests.processes.support.harness import (
     alive,
     archived,
     finished,
@@ -35,14 +35,14 @@ pytestmark = [
 @pytest.fixture
 def preloaded(runworker):
     def start(*arguments, **settings):
-        apps = [*WORKER_APPS, "tests.processes.preloaded"]
+        apps = [*WORKER_APPS, "tests.processes.support.preloaded"]
         return runworker("--preload", *arguments, settings={"INSTALLED_APPS": apps, **settings})
 
     return start
 
 
 def described(name="describes"):
-    from tests.processes.preloaded import tasks
+    from tests.processes.support.preloaded import tasks
 
     return json.loads(archived(finished(getattr(tasks, name).enqueue()).id)["result"])
 

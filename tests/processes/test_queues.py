@@ -12,8 +12,8 @@ from django.db import connection
 
 from django_pgbus import enqueue_many
 from django_pgbus.tasks import lifecycle
-from tests.processes import tasks
-from tests.processes.harness import (
+from tests.processes.support import tasks
+from tests.processes.support.harness import (
     count,
     database_time,
     execute,
@@ -37,7 +37,7 @@ def put_by_sql(queue: str, name: str, priority: int = 0) -> None:
     """Do as somebody with psql does: nobody is told."""
     execute(
         "INSERT INTO pgbus_messages (queue, priority, task, payload)"
-        " VALUES (%s, %s, 'tests.processes.tasks.note', %s::json)",
+        " VALUES (%s, %s, 'tests.processes.support.tasks.note', %s::json)",
         queue,
         priority,
         f'{{"args": ["{name}"], "kwargs": {{}}}}',

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import enqueue_many
-from tests.processes import pool_tasks, tasks
-from tests.processes.harness import (
+from tests.processes.support import pool_tasks, tasks
+from tests.processes.support.harness import (
     alive,
     archived,
     count,

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import Stream, publish
-from tests.processes.harness import alive, count, execute, runs, until
-from tests.processes.returning import tasks
-from tests.processes.stream_state import _nothing_is_remembered as _nothing_is_remembered
+from tests.processes.support.harness import alive, count, execute, runs, until
+from tests.processes.support.returning import tasks
+from tests.processes.support.stream_state import _nothing_is_remembered as _nothing_is_remembered
 from tests.settings import WORKER_APPS
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
-RETURNING = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.returning"]}
+RETURNING = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.returning"]}
 NAMES = ("coroutine", "decorated", "event", "entry")
 
 
@@ -24,7 +24,11 @@ def test_each_kind_of_work_with_a_key_succeeds_once(runworker, ending):
     stream.ensure()
     worker = runworker(*options, settings=RETURNING, hard_margin=margin)
     (first,) = worker.ready()
-    until(lambda: execute("SELECT 1 FROM pgbus_subscriptions WHERE handler LIKE %s", "tests.processes.returning.%"))
+    until(
+        lambda: execute(
+            "SELECT 1 FROM pgbus_subscriptions WHERE handler LIKE %s", "tests.processes.support.returning.%"
+        )
+    )
     stream.append({})
     publish("returning", {})
     tasks.coroutine.enqueue()

@@ -10,15 +10,15 @@ import pytest
 
 from django_pgbus import pause_schedule, schedule
 from django_pgbus.models import Schedule
-from tests.processes.harness import count, execute, sessions, until, value
-from tests.processes.slots import report_slot
+from tests.processes.support.harness import count, execute, sessions, until, value
+from tests.processes.support.slots import report_slot
 from tests.settings import WORKER_APPS
 from tests.support.sessions import POOLED
 from tests.support.sessions import sessions as other_sessions
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
-WITH_SCHEDULE = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.recurring"]}
+WITH_SCHEDULE = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.recurring"]}
 
 
 def slots(name):
@@ -72,7 +72,7 @@ def test_burst_fires_what_is_due_once_and_exits(runworker):
 
 
 def test_scheduler_connects_only_after_the_first_schedule_is_created(runworker):
-    apps = [*WORKER_APPS, "tests.processes.unimportable"]
+    apps = [*WORKER_APPS, "tests.processes.support.unimportable"]
     worker = runworker(settings={"INSTALLED_APPS": apps})
     worker.ready()
     if not POOLED:  # A pooler shares the server's sessions between its clients.
@@ -82,16 +82,18 @@ def test_scheduler_connects_only_after_the_first_schedule_is_created(runworker):
     if not POOLED:
         assert sessions("pgbus%scheduler%") == 1
     assert worker.stop() == 0
-    assert "tests.processes.unimportable.tasks" in worker.log
-    assert "tests.processes.unimportable.schedules" in worker.log
+    assert "tests.processes.support.unimportable.tasks" in worker.log
+    assert "tests.processes.support.unimportable.schedules" in worker.log
 
 
 @pytest.mark.full_start
 def test_an_import_error_does_not_mark_the_schedules_of_its_app_as_removed(runworker):
     for name in ("unimportable", "deleted"):
         schedule(name, report_slot, every=3600, args=[name])
-        Schedule.objects.filter(name=name).update(task=f"tests.processes.{name}.tasks.report", declared_by=["stopped"])
-    apps = [*WITH_SCHEDULE["INSTALLED_APPS"], "tests.processes.unimportable"]
+        Schedule.objects.filter(name=name).update(
+            task=f"tests.processes.support.{name}.tasks.report", declared_by=["stopped"]
+        )
+    apps = [*WITH_SCHEDULE["INSTALLED_APPS"], "tests.processes.support.unimportable"]
     runworker(settings={"INSTALLED_APPS": apps}, sweep_every=0.05).ready()
     removed = Schedule.objects.exclude(removed_at=None).values_list("name", flat=True)
     until(removed.exists)

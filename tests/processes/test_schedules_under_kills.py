@@ -11,8 +11,8 @@ import pytest
 from django.db import transaction
 
 from django_pgbus import pause_schedule, schedule
-from tests.processes import tasks
-from tests.processes.harness import execute, is_drained, until, value
+from tests.processes.support import tasks
+from tests.processes.support.harness import execute, is_drained, until, value
 from tools.chaos import slots
 
 pytestmark = [pytest.mark.processes, pytest.mark.release]

@@ -7,8 +7,8 @@ import signal
 
 import pytest
 
-from tests.processes import tasks
-from tests.processes.harness import count, execute, runs, suspend, until, until_equal, value
+from tests.processes.support import tasks
+from tests.processes.support.harness import count, execute, runs, suspend, until, until_equal, value
 
 pytestmark = [
     pytest.mark.processes,

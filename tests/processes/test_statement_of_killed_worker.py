@@ -9,7 +9,7 @@ import pytest
 from django.db import connection
 
 from django_pgbus import task
-from tests.processes.harness import execute, until
+from tests.processes.support.harness import execute, until
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

@@ -9,8 +9,8 @@ import pytest
 
 from django_pgbus import workflows
 from django_pgbus.testing import run_workflow
-from tests.processes.harness import execute, finished, row, runs, until
-from tests.processes.workflow_tasks import backfill, three_steps
+from tests.processes.support.harness import execute, finished, row, runs, until
+from tests.processes.support.workflow_tasks import backfill, three_steps
 from tests.support.factories import QueueStateFactory
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]

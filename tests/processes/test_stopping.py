@@ -8,8 +8,8 @@ import pytest
 from django.db import transaction
 
 from django_pgbus import enqueue_many
-from tests.processes import tasks
-from tests.processes.harness import (
+from tests.processes.support import tasks
+from tests.processes.support.harness import (
     archived,
     count,
     execute,
@@ -21,7 +21,7 @@ from tests.processes.harness import (
     value,
     when,
 )
-from tests.processes.workers import warm_up
+from tests.processes.support.workers import warm_up
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 

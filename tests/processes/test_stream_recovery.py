@@ -7,8 +7,8 @@ import shutil
 import pytest
 
 from django_pgbus import Stream
-from tests.processes.harness import count, execute, terminate, until, value
-from tests.processes.stream_state import _nothing_is_remembered as _nothing_is_remembered
+from tests.processes.support.harness import count, execute, terminate, until, value
+from tests.processes.support.stream_state import _nothing_is_remembered as _nothing_is_remembered
 from tests.settings import WORKER_APPS
 
 pytestmark = pytest.mark.processes
@@ -24,7 +24,7 @@ def start(runworker_there):
     orders.append_many(POSITIONS)
     return lambda: runworker_there(
         "--processes=1",
-        settings={"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.recovering"]},
+        settings={"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.recovering"]},
         pgbus={"VISIBILITY_TIMEOUT": 600, "POLL_INTERVAL": 0.2},
     )
 

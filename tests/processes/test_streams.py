@@ -10,14 +10,14 @@ import pytest
 
 from django_pgbus import Stream
 from django_pgbus.streams import groups
-from tests.processes.harness import alive, database_time, execute, runs, suspend, until, value, when
-from tests.processes.stream_state import _nothing_is_remembered as _nothing_is_remembered
+from tests.processes.support.harness import alive, database_time, execute, runs, suspend, until, value, when
+from tests.processes.support.stream_state import _nothing_is_remembered as _nothing_is_remembered
 from tests.settings import WORKER_APPS
 
 pytestmark = pytest.mark.processes
 COMMITTED = pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])
 
-FOLLOWERS = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.followers"]}
+FOLLOWERS = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.support.followers"]}
 LEASE = 2
 LAST_START = "SELECT pid, at FROM process_test_runs WHERE name = %s AND event = 'began' ORDER BY id DESC LIMIT 1"
 # A lease that was taken after the given start may belong to a live process, and is left alone.

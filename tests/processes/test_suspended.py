@@ -8,8 +8,8 @@ import signal
 import pytest
 
 from django_pgbus import enqueue_many
-from tests.processes import tasks
-from tests.processes.harness import (
+from tests.processes.support import tasks
+from tests.processes.support.harness import (
     archived,
     count,
     execute,

@@ -6,9 +6,9 @@ import re
 
 import pytest
 
-from tests.processes import tasks
-from tests.processes.harness import alive, archived, dead, finished, is_archived, is_dead, runs, until
-from tests.processes.workers import reported
+from tests.processes.support import tasks
+from tests.processes.support.harness import alive, archived, dead, finished, is_archived, is_dead, runs, until
+from tests.processes.support.workers import reported
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
@@ -50,7 +50,7 @@ def test_a_job_that_ignores_its_timeout_ends_its_process_and_the_others_are_requ
     until(lambda: is_archived(after.id))
     assert worker.stop() == 0
     assert not is_archived(neighbour.id)
-    from tests.processes.harness import row
+    from tests.processes.support.harness import row
 
     assert (row(neighbour.id)["attempts"], row(neighbour.id)["errors"]) == (0, None)
 

@@ -9,8 +9,8 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.trace import format_span_id, format_trace_id
 
 from django_pgbus.observability import opentelemetry
-from tests.processes import tasks
-from tests.processes.harness import finished
+from tests.processes.support import tasks
+from tests.processes.support.harness import finished
 from tests.settings import WORKER_APPS
 
 pytestmark = [
@@ -19,7 +19,7 @@ pytestmark = [
     pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"]),
 ]
 
-TRACED = "tests.processes.traced.TracedConfig"
+TRACED = "tests.processes.support.traced.TracedConfig"
 
 
 @pytest.fixture
@@ -42,7 +42,7 @@ def test_a_worker_continues_the_trace_and_exports_it_when_it_stops(runworker, pr
     assert "WARNING" not in worker.log
     spans = [json.loads(line) for file in tmp_path.glob("*.jsonl") for line in file.read_text().splitlines()]
     (ran,) = [span for span in spans if span["kind"] == "SpanKind.CONSUMER"]
-    assert ran["name"] == "process tests.processes.tasks.note"
+    assert ran["name"] == "process tests.processes.support.tasks.note"
     context = request.get_span_context()
     assert int(ran["trace_id"], 16) == int(format_trace_id(context.trace_id), 16)
     assert int(ran["parent_id"], 16) != context.span_id, "between them is the span that sent it"

@@ -7,8 +7,8 @@ from django.conf import settings
 from django.db import connections
 from django.test import override_settings
 
-from tests.processes import tasks
-from tests.processes.harness import subprocess_database_settings, until
+from tests.processes.support import tasks
+from tests.processes.support.harness import subprocess_database_settings, until
 
 ALIASES = ("default", "other")
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, databases=ALIASES)]
@@ -20,7 +20,7 @@ def test_each_worker_works_on_the_jobs_of_its_alias(runworker):
     # The example's transactional tasks need the alias of its models.
     apps = [app for app in settings.INSTALLED_APPS if app != "shop"]
     for alias in ALIASES:
-        routed = {"DATABASES": databases, "INSTALLED_APPS": [*apps, "tests.processes"]}
+        routed = {"DATABASES": databases, "INSTALLED_APPS": [*apps, "tests.processes.support"]}
         routed["DATABASE_ROUTERS"] = ["django_pgbus.routers.PgbusRouter"]
         runworker(pgbus={"DATABASE": alias}, settings=routed)
     results = {}

@@ -9,8 +9,8 @@ import sys
 
 import pytest
 
-from tests.processes.harness import ROOT
-from tests.processes.projects import Project
+from tests.processes.support.harness import ROOT
+from tests.processes.support.projects import Project
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True)]
 

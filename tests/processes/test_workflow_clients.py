@@ -9,8 +9,8 @@ import pytest
 
 from django_pgbus import workflows
 from django_pgbus.workflows.patience import UNFINISHED_STEP
-from tests.processes import client_tasks
-from tests.processes.harness import execute, finished, until
+from tests.processes.support import client_tasks
+from tests.processes.support.harness import execute, finished, until
 from tools.brokers.cluster import NatsCluster, NatsServerMissing
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]

@@ -15,7 +15,7 @@ import pytest
 
 from tests.compatibility.servers import POSTGRES_15, server
 from tests.developing.conftest import Project
-from tests.processes.harness import until
+from tests.processes.support.harness import until
 
 pytestmark = [pytest.mark.processes, pytest.mark.release, pytest.mark.timeout(300)]
 

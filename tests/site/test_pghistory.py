@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.developing.conftest import Project
-from tests.processes.harness import until
+from tests.processes.support.harness import until
 from tests.site.harness import connect, new_database
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db, pytest.mark.needs_session("it creates a database")]

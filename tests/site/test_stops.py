@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.processes.harness import signal_if_there
+from tests.processes.support.harness import signal_if_there
 from tests.site import harness
 from tests.site.collector import collecting
 from tests.support.waiting import until

@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from tests.processes.harness import JOBS
+from tests.processes.support.harness import JOBS
 from tests.tools.chaos_records import ONE, TWO, at, claims, ends, enters, fault, records, red, returns, run
 from tools.chaos.checks import CHECKS, check
 from tools.chaos.records import Ending, Run, Sent, pauses, under_its_delivery

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.processes.harness import signal_if_there
+from tests.processes.support.harness import signal_if_there
 from tests.tools.chaos_records import ONE, claims, ends, enters, fault, records, red, returns, run
 from tools.chaos import pools
 from tools.chaos.records import Ending, Sent

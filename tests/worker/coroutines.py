@@ -11,7 +11,7 @@ from asgiref.sync import SyncToAsync
 from django_pgbus.execution.executor import Executor
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.worker.pools.coroutines import CoroutinePool
-from tests.processes.harness import until
+from tests.processes.support.harness import until
 from tests.support.factories import DeliveryFactory
 
 

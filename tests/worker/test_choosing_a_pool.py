@@ -9,7 +9,7 @@ from django_pgbus.compat import InvalidTask
 from django_pgbus.testing import run_enqueued
 from django_pgbus.worker import config
 from django_pgbus.worker.cpus import usable_cpus
-from tests.processes import pool_tasks
+from tests.processes.support import pool_tasks
 
 
 def sync_function(): ...

@@ -15,7 +15,7 @@ from django_pgbus.execution.executor import Executor, Requeued, Success
 from django_pgbus.execution.timeouts import TimeoutWatch
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
 from django_pgbus.worker.pools.queue_group import QueueGroup
-from tests.processes.harness import until
+from tests.processes.support.harness import until
 from tests.support.running import a_plan
 from tests.worker.coroutines import CoroutineDeliveryFactory, put
 from tests.worker.coroutines import outcomes as outcomes

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from django_pgbus.worker.shutdown import ShutdownStage
-from tests.processes.harness import ROOT, alive
+from tests.processes.support.harness import ROOT, alive
 from tests.worker.supervising import Recorder, _light_children, running, until  # noqa: F401
 
 pytestmark = pytest.mark.processes

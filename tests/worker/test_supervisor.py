@@ -23,7 +23,7 @@ from django_pgbus.worker.supervisor import watchdog
 from django_pgbus.worker.supervisor.exit_codes import StartFailures
 from django_pgbus.worker.supervisor.reported_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.supervisor import Supervisor
-from tests.processes.harness import alive
+from tests.processes.support.harness import alive
 from tests.worker.plans import process_plan
 from tests.worker.supervising import Recorder, running, until
 from tests.worker.supervising import _light_children as _light_children

@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from django.db import connection, transaction
 
-from tests.processes.harness import RunWorker, execute
-from tests.processes.server import Server
+from tests.processes.support.harness import RunWorker, execute
+from tests.processes.support.server import Server
 from tools.chaos import bystanders, events, records, schedules, tables, usage
 from tools.chaos.causes import RESTARTS, Causes
 from tools.chaos.checks import check

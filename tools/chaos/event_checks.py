@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from itertools import zip_longest
 from typing import Any, Final, NamedTuple
 
-from tests.processes.harness import execute, value
+from tests.processes.support.harness import execute, value
 from tools.chaos import event_handlers
 
 PATHS: Final = {

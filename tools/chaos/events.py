@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
-from tests.processes.harness import execute
+from tests.processes.support.harness import execute
 from tools.chaos import event_checks, event_handlers
 from tools.chaos.causes import FREEZES, KILLS, STOPS, Causes
 

@@ -17,8 +17,8 @@ from typing import Any, Final
 from django.db import connection
 
 from django_pgbus.tasks import lifecycle
-from tests.processes.harness import JOBS, alive, execute, terminate, until
-from tests.processes.server import Server
+from tests.processes.support.harness import JOBS, alive, execute, terminate, until
+from tests.processes.support.server import Server
 from tools.chaos.bystanders import Silence
 from tools.chaos.causes import FOR_GOOD, RESTARTS, TERMINATIONS
 from tools.chaos.deck import NOTE, WAY, Deck, Lasting, now

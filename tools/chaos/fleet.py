@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from tests.processes.harness import RunWorker
-from tests.processes.server import Server
+from tests.processes.support.harness import RunWorker
+from tests.processes.support.server import Server
 from tests.settings import WORKER_APPS
 from tools.chaos import clocks
 from tools.chaos.pools import Pools

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from tests.processes.harness import alive
+from tests.processes.support.harness import alive
 
 MARGIN: Final = 5.0  # seconds that a template or child may take to follow its worker process
 

@@ -18,7 +18,7 @@ import psycopg
 from django.conf import settings
 from django.db import Error, connection
 
-from tests.processes.harness import execute
+from tests.processes.support.harness import execute
 from tools.chaos import WORKER_PID
 from tools.chaos.tables import CHILD
 

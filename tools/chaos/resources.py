@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from tests.processes.harness import JOBS
+from tests.processes.support.harness import JOBS
 from tools.chaos.samples import Samples
 
 WARM: Final = 20.0  # seconds until a process has all that it needs

@@ -100,7 +100,7 @@ def main(arguments: list[str] | None = None) -> int:
     options = parser.parse_args(arguments)
 
     os.environ["PGBUS_EMBEDDED"] = "0"  # the test settings start no server
-    os.environ["DJANGO_SETTINGS_MODULE"] = "tests.processes.settings"  # those of the workers
+    os.environ["DJANGO_SETTINGS_MODULE"] = "tests.processes.support.settings"  # those of the workers
     os.environ.pop("DATABASE_URL", None)
     import django
 
@@ -144,8 +144,8 @@ def main(arguments: list[str] | None = None) -> int:
 
 def run(scenario: type[Chaos], plan: Plan, logs: Path | None = None) -> Found:
     """Run a plan on a new PostgreSQL server."""
-    from tests.processes.harness import started
-    from tests.processes.server import SETTINGS, own_server
+    from tests.processes.support.harness import started
+    from tests.processes.support.server import SETTINGS, own_server
     from tools.brokers.cluster import free_ports
     from tools.chaos.proxy import HOST
 

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 import psycopg
 
-from tests.processes.harness import JOBS, memory
+from tests.processes.support.harness import JOBS, memory
 from tools.chaos.batches import UNBALANCED
 
 # The default IDLE_CONNECTION_TIMEOUT of 3 s, the worker's check once a second, and a margin for a busy machine.

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from django_pgbus import pause_schedule, schedule
-from tests.processes.harness import execute
+from tests.processes.support.harness import execute
 from tools.chaos import slots, tasks
 from tools.chaos.recording import patiently
 

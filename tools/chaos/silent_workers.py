@@ -8,7 +8,7 @@ from collections.abc import Callable
 from random import Random
 from typing import Final
 
-from tests.processes.harness import RunWorker, session_members, signal_if_there
+from tests.processes.support.harness import RunWorker, session_members, signal_if_there
 from tools.chaos.bystanders import OUR_BOUND, Silence, Transaction
 from tools.chaos.deck import now
 from tools.chaos.proxy import Proxy

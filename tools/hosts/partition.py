@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from tests.processes.harness import JOBS, RunWorker, execute, until, value
+from tests.processes.support.harness import JOBS, RunWorker, execute, until, value
 from tools.chaos import overlaps, run_tables
 from tools.hosts import tasks
 from tools.hosts.net import Host

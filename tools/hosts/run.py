@@ -33,7 +33,7 @@ def main() -> int:
 
     sys.path.insert(0, str(ROOT))
     os.environ["PGBUS_EMBEDDED"] = "0"  # the test settings start no server
-    os.environ["DJANGO_SETTINGS_MODULE"] = "tests.processes.settings"  # those of the workers
+    os.environ["DJANGO_SETTINGS_MODULE"] = "tests.processes.support.settings"  # those of the workers
     os.environ.pop("DATABASE_URL", None)
     import django
 

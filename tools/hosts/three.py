@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any, Final
 
-from tests.processes.harness import execute, started
-from tests.processes.server import SETTINGS, own_server
+from tests.processes.support.harness import execute, started
+from tests.processes.support.server import SETTINGS, own_server
 from tools.hosts.net import network
 from tools.hosts.partition import Found, Partition, Plan
 

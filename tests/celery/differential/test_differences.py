@@ -14,7 +14,7 @@ import celery
 import pytest
 from django.db import connection
 
-from tests.processes.harness import ROOT, subprocess_database_settings
+from tests.processes.support.harness import ROOT, subprocess_database_settings
 from tests.support.pages import text_of
 from tests.support.redis_server import redis_server
 

@@ -11,8 +11,8 @@ from django_pgbus.testing import consume_stream
 from tests.contract.project import journal
 from tests.contract.streams.handling import ALL_POSTPONED, RELEASED, events, split_at_target
 from tests.contract.streams.table import KEYS, STREAM, TARGET
-from tests.processes.apps import DRAINING
-from tests.processes.harness import alive, execute, signal_if_there, until, value
+from tests.processes.support.apps import DRAINING
+from tests.processes.support.harness import alive, execute, signal_if_there, until, value
 from tests.settings import WORKER_APPS
 
 # Nothing may depend on a heartbeat, and no lease may expire because the machine is busy.

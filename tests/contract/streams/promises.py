@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.contract.streams.driving import positions_in, set_aside, target_call
 from tests.contract.streams.handling import events, split_at_target
 from tests.contract.streams.table import KEYS, TARGET
-from tests.processes.harness import execute
+from tests.processes.support.harness import execute
 
 PROMISES = []
 

@@ -17,8 +17,8 @@ from tests.contract.streams.driving import InlineRun, WorkerRun
 from tests.contract.streams.promises import broken_promises
 from tests.contract.streams.table import ENDINGS, Shape, shapes_for
 from tests.processes.conftest import runworker  # noqa: F401
-from tests.processes.harness import execute
-from tests.processes.stream_state import _nothing_is_remembered  # noqa: F401
+from tests.processes.support.harness import execute
+from tests.processes.support.stream_state import _nothing_is_remembered  # noqa: F401
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.timeout(200)]
 

@@ -26,7 +26,7 @@ from django_pgbus.observability.mcp import asgi
 from django_pgbus.observability.mcp.tools import TOOLS
 from tests.admin.conftest import Places
 from tests.observability.mcp.questions import questions
-from tests.processes.harness import MANAGE, ROOT, TIMEOUT_SECONDS, subprocess_database_settings
+from tests.processes.support.harness import MANAGE, ROOT, TIMEOUT_SECONDS, subprocess_database_settings
 from tests.support import rows
 from tests.support.factories import MessageFactory
 from tests.support.queueing import COMMITTED
@@ -38,7 +38,7 @@ def environment(**pgbus: Any) -> dict[str, str]:
     said = {"database": subprocess_database_settings(connection.settings_dict, {}), "pgbus": pgbus}
     kept = {name: text for name, text in os.environ.items() if name != "DATABASE_URL"}
     return kept | {
-        "DJANGO_SETTINGS_MODULE": "tests.processes.settings",
+        "DJANGO_SETTINGS_MODULE": "tests.processes.support.settings",
         "PGBUS_TEST_WORKER": json.dumps(said),
         "PGBUS_EMBEDDED": "0",
         "PYTHONPATH": str(ROOT),

@@ -11,7 +11,7 @@ from django_pgbus.live import positions
 from django_pgbus.streams import claiming_sql, logs, stats
 from django_pgbus.streams.consuming import group_runner
 from django_pgbus.streams.consuming.fence import Fence
-from tests.processes.server import SETTINGS, own_server
+from tests.processes.support.server import SETTINGS, own_server
 from tests.streams.producing import append, append_in_vain, begin_to_append, cursor, followed, polls, take_id
 from tests.support.following import Claimer, a_group, a_stream, empty_registries
 from tests.support.mutations import fails_if, mutated_statement, without, without_code

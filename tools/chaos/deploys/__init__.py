@@ -42,7 +42,7 @@ def main(arguments: list[str] | None = None) -> int:
             parser.error(f"Expected a folder that contains django_pgbus, got {package}.")
 
     os.environ["PGBUS_EMBEDDED"] = "0"  # The scenario starts its own server.
-    os.environ["DJANGO_SETTINGS_MODULE"] = "tests.processes.settings"
+    os.environ["DJANGO_SETTINGS_MODULE"] = "tests.processes.support.settings"
     os.environ.pop("DATABASE_URL", None)
     import django
 
@@ -78,7 +78,7 @@ def run(
     patience: float = 90.0,
 ) -> None:
     """Run the deploy of each seed on a new PostgreSQL server, and add the results to `found`."""
-    from tests.processes.server import SETTINGS, Server
+    from tests.processes.support.server import SETTINGS, Server
     from tools.chaos.deploys.changes import NEW, OLD
     from tools.chaos.deploys.plan import FAULTS, draw
     from tools.chaos.deploys.scenario import Deploy

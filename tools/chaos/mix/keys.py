@@ -9,7 +9,7 @@ from typing import Any, Final
 from django.db import transaction
 
 from django_pgbus import set_concurrency_limit, set_rate_limit
-from tests.processes.harness import execute, until
+from tests.processes.support.harness import execute, until
 from tools.chaos.control_checks import PER, RATES
 from tools.chaos.mix.plans import HIGHEST_OVERRIDE, ORDERED, SERVICES, Plan, Variant
 from tools.chaos.mix.producer import KEYS, act_on_dead_letter

@@ -13,7 +13,7 @@ from django.core.management import CommandError, call_command
 from django.db import transaction
 
 from django_pgbus import Batch, ConcurrencyLimitExceeded, JobNotUnique, cancel, enqueue_many, workflows
-from tests.processes.harness import execute
+from tests.processes.support.harness import execute
 from tools.chaos import batches
 from tools.chaos.mix.plans import FAILING, VARIANTS, Plan, Variant
 from tools.chaos.mix.tasks import task_of

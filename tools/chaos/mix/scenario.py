@@ -6,7 +6,7 @@ import json
 from collections import Counter
 from typing import Any, Final
 
-from tests.processes.harness import execute
+from tests.processes.support.harness import execute
 from tools.chaos import batches, records
 from tools.chaos.chaos import OPEN, Chaos, Found
 from tools.chaos.mix import checks, key_checks, keys, plans

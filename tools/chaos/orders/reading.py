@@ -10,7 +10,7 @@ from typing import Any
 
 from django.db import connection
 
-from tests.processes.harness import execute
+from tests.processes.support.harness import execute
 from tools.chaos.orders import tables, tasks
 from tools.chaos.orders.checks import Entry, Job, Order, OrderRecords, Plan, Series
 from tools.chaos.records import Records

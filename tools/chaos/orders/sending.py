@@ -13,7 +13,7 @@ from django.core.management import CommandError, call_command
 from django.db import transaction
 
 from django_pgbus import cancel
-from tests.processes.harness import execute
+from tests.processes.support.harness import execute
 from tools.chaos.orders import tables, tasks
 from tools.chaos.orders.checks import Plan
 from tools.chaos.sender import Sender

@@ -15,7 +15,7 @@ from functools import partial
 from typing import Any, Final
 
 from django_pgbus import GiveUp, TryLater, ensures_uniqueness, is_cancelled, task, workflows
-from tests.processes.harness import execute
+from tests.processes.support.harness import execute
 from tools.chaos.orders import tables
 from tools.chaos.orders.checks import CHARGE_ATTEMPTS, WAITS, Plan
 from tools.chaos.recording import note

@@ -42,7 +42,7 @@ def main(arguments: list[str] | None = None) -> int:
         parser.error(str(error))
 
     os.environ["PGBUS_EMBEDDED"] = "0"  # The scenario starts its own server.
-    os.environ["DJANGO_SETTINGS_MODULE"] = "tests.processes.settings"
+    os.environ["DJANGO_SETTINGS_MODULE"] = "tests.processes.support.settings"
     os.environ.pop("DATABASE_URL", None)
     import django
 

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from django_pgbus import Stream
-from tests.processes.harness import execute
+from tests.processes.support.harness import execute
 from tools.chaos.streams.producer import Producer
 from tools.chaos.streams.rules import (
     Claimed,

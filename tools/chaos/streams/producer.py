@@ -17,7 +17,7 @@ import psycopg
 from django.db import connection, models, transaction
 
 from django_pgbus import Stream
-from tests.processes.server import Server
+from tests.processes.support.server import Server
 from tools.chaos.sender import Sender
 from tools.chaos.streams.tables import STREAM
 

@@ -11,8 +11,8 @@ from typing import Final
 from django_pgbus import Stream
 from django_pgbus.streams import appending
 from django_pgbus.streams.logs_sql import log_table
-from tests.processes.harness import execute
-from tests.processes.server import Server
+from tests.processes.support.harness import execute
+from tests.processes.support.server import Server
 from tools.chaos.causes import KILLS, LOSSES, SILENCES, STOPS, Causes
 from tools.chaos.recording import patiently
 from tools.chaos.streams import checks

@@ -9,7 +9,7 @@ from typing import Any
 
 from django.db import connection
 
-from tests.processes.harness import execute
+from tests.processes.support.harness import execute
 from tools.chaos.records import Records, Run, under_its_delivery
 from tools.chaos.workflows import tables, tasks
 from tools.chaos.workflows.checks import CHILD_FAILED, EndedJob, Plan, StepCall, WorkflowRecords

@@ -11,7 +11,7 @@ from typing import Any, Final
 from django.db import transaction
 
 from django_pgbus import workflows
-from tests.processes.harness import execute
+from tests.processes.support.harness import execute
 from tools.chaos.sender import Sender
 from tools.chaos.tables import SENT
 from tools.chaos.workflows import tables, tasks

@@ -1,1 +1,0 @@
-import tests.processes.ledger_urls  # noqa: F401

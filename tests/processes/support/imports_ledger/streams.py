@@ -1,0 +1,1 @@
+import tests.processes.support.ledger_urls  # noqa: F401
