@@ -1,4 +1,14 @@
-"""Claim new stream entries and due retries for a consumer group. A group with `route_to` has them enqueued as jobs."""
+"""
+Claim new stream entries and due retries for a consumer group. A group with `route_to` has them enqueued as jobs.
+
+The stream loop (`loop.py`) calls `StreamClaimer.claim()` for each group in each round. The group's `GroupRunner`, `runner`,
+says what there may be to claim, and queues the claimed entries for the handler's thread. It learns of new work from the
+*probe*, the read-only statement by which the loop reads the state of all groups.
+
+A group with a `key` function stores the keys of each range with its lease, so that later entries with those keys wait.
+
+The module ends with `StreamLoopState`, which the claimer shares with the loop and with `results.py`.
+"""
 
 from __future__ import annotations
 
@@ -27,171 +37,211 @@ class StreamClaimer:
 
     def claim(self, runner: GroupRunner) -> bool:
         """Claim as many stream entries as the consumer group's handler can accept, and return whether any were found."""
-        found = False
         if runner.consumer.route_to is not None:
             return self._route_claimed(runner) or self._route(runner)
+
+        # After calls have failed in this process, it gives the other processes a head start.
         has_work = runner.may_have_work or runner.has_expired_range or runner.due_at <= time.monotonic()
         if not runner.standby.has_turn(time.monotonic(), has_work=has_work):
             return False
         if has_work:
-            runner.start()
+            runner.start_threads()
+
+        # Alternate between retries and ranges, so that entries which keep failing cannot starve new ones.
+        has_claimed = False
         ranges_are_next = runner.claimed_retries_last and (runner.may_have_work or runner.has_expired_range)
         if runner.capacity and runner.due_at <= time.monotonic() and not ranges_are_next:
-            # Alternate between retries and new entries, so that entries which keep failing cannot starve new ones.
             runner.claimed_retries_last = self._claim_retries(runner)
-            found |= runner.claimed_retries_last
+            has_claimed |= runner.claimed_retries_last
+
+        # Ranges that have expired or were handed back come before new ones, which keeps the entries in order.
         if runner.capacity and runner.has_expired_range:
-            runner.has_expired_range = runner.claimed_retries_last = False
-            found |= self._reclaim(runner)
-        # Ranges that were handed back come before new ones.
+            runner.has_expired_range = False  # `_reclaim()` sets it again if it finds one.
+            runner.claimed_retries_last = False
+            has_claimed |= self._reclaim(runner)
         if runner.capacity and runner.may_have_work and not runner.has_expired_range:
             runner.claimed_retries_last = False
-            found |= self._claim_range(runner)
-        if runner.standby.claims_singly or not (found or runner.busy):
+            has_claimed |= self._claim_range(runner)
+
+        # If calls have failed here, the others get a new head start once this process runs out of work. While they are seen
+        # at work (`claims_singly`), they get one after every claim.
+        if runner.standby.claims_singly or not (has_claimed or runner.busy):
             runner.standby.step_back.end_turn()
-        return found
+        return has_claimed
 
     def _claim_range(self, runner: GroupRunner) -> bool:
         """
-        Claim the next range of consecutive entries and queue it for the handler. Return whether the group's position moved.
+        Claim the next range of consecutive entries and queue it for the handler. Return whether the group's cursor moved.
 
-        If the group has no `key` function, the same statement marks the previous range as handled. If it has one, the
-        claim's transaction also reserves the keys of the new entries.
+        If the group has no `key` function, the same statement commits a range that the handler has finished. If it has one,
+        the claim's transaction also stores the keys of the new entries.
         """
         assert runner.group is not None
-        done = runner.done[0] if runner.done and runner.consumer.key is None else None
-        in_doubt = done is not None and done.in_doubt
-        if done is not None:
-            done.in_doubt = True
+
+        # If the reply is lost, the finished range may or may not be committed. `in_doubt` tells that to the next attempt.
+        finished_range = runner.done[0] if runner.done and runner.consumer.key is None else None
+        was_in_doubt = finished_range is not None and finished_range.in_doubt
+        if finished_range is not None:
+            finished_range.in_doubt = True
+
         runner.prepare_claim()
-        runner.pending_token = token = uuid.uuid4()
-        sent = time.monotonic()
-        known: dict[int, str | None] = {}
+        token = uuid.uuid4()
+        runner.pending_token = token  # It stays set after an error, so that `find_lost_claim()` can look for the lease.
+        sent_at = time.monotonic()
+        key_by_position: dict[int, str | None] = {}
         if runner.consumer.key is None:
-            claim = self._send_claim(runner, token, done)
+            claim = self._send_claim(runner, token, finished_range)
         else:
+            # The keys are stored while the cursor is still locked, so the next claim sees them.
             with transaction.atomic(using=database()):
-                claim = self._send_claim(runner, token, None, is_first=True)
+                claim = self._send_claim(runner, token, finished_range=None, is_first=True)
                 if claim.range is not None:
-                    known = keys.keys_of_range(runner.consumer, claim.range)
-                    keys.hold(runner.group, claim.range.lease, (key for key in known.values() if key is not None))
+                    key_by_position = keys.keys_of_range(runner.consumer, claim.range)
+                    range_keys = (key for key in key_by_position.values() if key is not None)
+                    keys.hold(runner.group, claim.range.lease, range_keys)
+
                     # No heartbeat can see the lease before the commit, and a slow key function may have used it up.
-                    if (now := time.monotonic()) > sent + self._shared.plan.beat:
+                    now = time.monotonic()
+                    if now > sent_at + self._shared.plan.beat:
                         leases.renew(claim.range.holds, self._shared.plan.lease)
-                        sent = now
+                        sent_at = now
         runner.pending_token = None
-        if claim.freed:
-            self._shared.release(runner, runner.done.popleft(), ended=True)
-        elif done is not None:  # `ResultWriter.commit_done()` finds out what has become of it.
-            done.in_doubt = in_doubt
-        if claim.elsewhere:
-            runner.may_have_work, self._shared.next_probe = False, 0.0
+
+        if claim.freed:  # The statement has committed the finished range.
+            self._shared.forget_lease(runner, runner.done.popleft(), was_lost=False)
+        elif finished_range is not None:
+            # The statement has not committed it. `ResultWriter.commit_done()` finds out what has become of it.
+            finished_range.in_doubt = was_in_doubt
+
+        if claim.elsewhere:  # The cursor was not as expected, for example after a pause or a rewind.
+            runner.may_have_work = False
+            self._shared.request_probe()
             return False
-        moved = runner.advance(claim)
-        if not claim.has_moved:
-            self._shared.next_probe = 0.0
+
+        cursor_has_moved = runner.advance(claim)  # Another process may have moved it.
+        if not claim.has_moved:  # This claim has found nothing, or a gap. A probe shows which.
+            self._shared.request_probe()
         if claim.range is not None:
-            self._shared.start_lease(claim.range, sent)
-            runner.put(WorkItem(claim.range, known))
+            self._shared.start_lease(claim.range, sent_at)
+            runner.put(WorkItem(claim.range, key_by_position))
             self._shared.idle = False
-        return moved
+        return cursor_has_moved
 
     def _send_claim(
-        self, runner: GroupRunner, token: uuid.UUID, done: Range | None, *, is_first: bool = False
+        self, runner: GroupRunner, token: uuid.UUID, finished_range: Range | None, *, is_first: bool = False
     ) -> leases.RangeClaim:
+        """Claim a range and commit `finished_range`. `is_first` says that the caller has just opened a transaction."""
         assert runner.group is not None
         return leases.claim(
             runner.group,
             runner.fence,
             runner.claimed,
             system=self._shared.system,
+            # While calls fail here and another process is at work, put only one entry at risk.
             limit=1 if runner.standby.claims_singly else runner.consumer.limit,
             worker=self._shared.worker,
             lease=self._shared.plan.lease,
             token=token,
-            done=None if done is None else done.token,
+            done=None if finished_range is None else finished_range.token,
             is_first=is_first,
         )
 
     def find_lost_claim(self, runner: GroupRunner) -> None:
         """After the database's reply to a claim was lost, check whether the claim committed. If so, handle its entries."""
+        # A token is pending only while its claim has no reply.
         if runner.pending_token is None or runner.group is None:
             return
-        found = leases.find(runner.group, runner.pending_token)
-        if found is not None:
-            self._shared.resume(runner, found, time.monotonic() - self._shared.plan.lease / 2)
+
+        claimed_range = leases.find(runner.group, runner.pending_token)
+        if claimed_range is not None:
+            # The time of the claim was not kept, so assume that half of the lease is used up.
+            confirmed_at = time.monotonic() - self._shared.plan.lease / 2
+            self._shared.take_over(runner, claimed_range, confirmed_at)
         runner.pending_token = None
 
     def _reclaim(self, runner: GroupRunner) -> bool:
         """Take over a range of stream entries whose lease has expired. Return whether there was one."""
         assert runner.group is not None
-        runner.pending_token = token = uuid.uuid4()
-        sent = time.monotonic()
-        found = leases.reclaim(runner.group, worker=self._shared.worker, lease=self._shared.plan.lease, token=token)
+        token = uuid.uuid4()
+        runner.pending_token = token  # It stays set after an error, so that `find_lost_claim()` can look for the lease.
+        sent_at = time.monotonic()
+        expired_range = leases.reclaim(
+            runner.group, worker=self._shared.worker, lease=self._shared.plan.lease, token=token
+        )
         runner.pending_token = None
-        if found is None:
+        if expired_range is None:
             return False
-        if found.reclaims > 0:
+
+        # A range that was only handed back, as at a shutdown, counts no reclaim and needs no signal.
+        if expired_range.reclaims > 0:
             signals.range_reclaimed.send_robust(
                 sender=self._shared.sender,
-                **self._shared.signal_args(runner, found),
-                reclaims=found.reclaims,
+                **self._shared.signal_args(runner, expired_range),
+                reclaims=expired_range.reclaims,
             )
         runner.has_expired_range = True  # More leases may have expired, so look again.
-        self._shared.resume(runner, found, sent)
+        self._shared.take_over(runner, expired_range, sent_at)
         return True
 
     def _claim_retries(self, runner: GroupRunner) -> bool:
-        """Claim the stream entries that are due for a retry, and queue them for the handler."""
-        sent = time.monotonic()
-        found = runner.claim_retries(sent, lease_seconds=self._shared.plan.lease, poll_seconds=self._shared.plan.poll)
-        for entry in found:
-            self._shared.start_lease(entry, sent)
-            runner.put(WorkItem(entry))
-        if found:
+        """Claim the retry entries that are due, and queue them for the handler. Return whether there were any."""
+        sent_at = time.monotonic()
+        retries = runner.claim_retries(
+            sent_at, lease_seconds=self._shared.plan.lease, poll_seconds=self._shared.plan.poll
+        )
+        for retry in retries:
+            self._shared.start_lease(retry, sent_at)
+            runner.put(WorkItem(retry))
+
+        if retries:
             self._shared.idle = False
-            self._shared.next_probe = 0.0
-        return bool(found)
+            self._shared.request_probe()  # It shows when the next retry is due.
+        return bool(retries)
 
     def _route_claimed(self, runner: GroupRunner) -> bool:
         """
         Enqueue unfinished entries as jobs, after a consumer group was switched from running a handler to `route_to`.
 
-        These are the entries that were claimed, or were waiting for a retry, before the switch.
+        These are the entries that were claimed, or were waiting for a retry, before the switch. Return whether there were
+        any.
         """
         now = time.monotonic()
-        is_due = runner.due_at <= now
-        if not (runner.has_expired_range or is_due):
+        retries_are_due = runner.due_at <= now
+        if not (runner.has_expired_range or retries_are_due):
             return False
+
         assert runner.group is not None
         runner.has_expired_range = False
-        found = routing.route_claimed(
+        has_routed = routing.route_claimed(
             runner.consumer, runner.group, worker=self._shared.worker, lease=self._shared.plan.lease
         )
-        if is_due:
-            runner.on_retries_routed(found=found, next_at=now + self._shared.plan.poll)
-        if found:
-            self._shared.next_probe = 0.0
+        if retries_are_due:
+            runner.on_retries_routed(found=has_routed, next_at=now + self._shared.plan.poll)
+        if has_routed:
+            self._shared.request_probe()  # It shows whether more such entries are left.
             self._shared.schedule_progress_write(now)
             self._shared.on_progress()
-        return found
+        return has_routed
 
     def _route(self, runner: GroupRunner) -> bool:
         """Enqueue new stream entries as jobs, as the group's `route_to` option asks. Return whether there may be more."""
         if not runner.may_have_work:
             return False
+
         assert runner.group is not None
-        moved = routing.route(runner.consumer, runner.group, runner.fence, runner.claimed, system=self._shared.system)
-        runner.may_have_work = False
-        if moved is None:
-            self._shared.next_probe = 0.0
+        step = routing.route(runner.consumer, runner.group, runner.fence, runner.claimed, system=self._shared.system)
+        runner.may_have_work = False  # Each routing transaction needs a probe before it.
+        if step is None:  # The cursor was not as expected, for example after a pause.
+            self._shared.request_probe()
             return False
-        runner.claimed = moved.claimed
-        runner.standby.see_cursor(moved.claimed, is_own_move=moved.has_advanced)
+
+        runner.claimed = step.claimed
+        runner.standby.see_cursor(step.claimed, is_own_move=step.has_advanced)
+        # If this process still stands by for another one, the step has found nothing to route. Wait before the next try.
         if runner.standby.is_active:
             runner.standby.wait_again(time.monotonic())
         self._shared.on_progress()
-        return moved.has_more
+        return step.has_more
 
 
 # ------------------------------------------------------------------------------------------------------------
@@ -209,56 +259,74 @@ class StreamLoopState:
     worker: uuid.UUID
     sender: type  # the sender of the stream signals
     on_progress: Callable[[], None]  # called after a handler's result was written or entries were enqueued as jobs
-    server_silence: Callable[[], float]
-    idle: bool
+    server_silence: Callable[[], float]  # returns for how many seconds the loop's running statement has had no reply
+    idle: bool  # The last probe found no work, and nothing has been claimed since.
     system: str = ""  # the identifier of the PostgreSQL cluster
-    server: str | None = None  # `sql.SERVER`
-    # Monotonic time of the next probe (the status query for all groups). 0 requests one in the next round.
-    next_probe: float = 0.0
+    server: str | None = None  # the server's identity (`sql.SERVER`), which a restart or failover changes
+    next_probe: float = 0.0  # the monotonic time of the next probe
+    # When to store the groups' progress, or infinity if there is none to store.
     next_progress_write: float = float("inf")
     failed: int = 0  # number of failed entries
+
+    def request_probe(self) -> None:
+        """Make the loop read the state of all groups at its next opportunity."""
+        self.next_probe = 0.0
+
+    def probe_by(self, deadline: float) -> None:
+        """Make the loop read the state of all groups no later than at the monotonic time `deadline`."""
+        self.next_probe = min(self.next_probe, deadline)
 
     def schedule_progress_write(self, now: float) -> None:
         """Make sure that each consumer group's position in its stream is stored within `PROGRESS_WRITE_SECONDS`."""
         self.next_progress_write = min(self.next_progress_write, now + PROGRESS_WRITE_SECONDS)
 
-    def start_lease(self, lease: StreamLease, sent: float) -> None:
-        """Record that a lease began at `sent`, the monotonic time at which the claim was sent."""
-        lease.confirmed_at, lease.lasts = sent, self.plan.lease
+    def start_lease(self, lease: StreamLease, sent_at: float) -> None:
+        """Record that a lease began at `sent_at`, the monotonic time at which the claim was sent, and on which server."""
+        lease.confirmed_at = sent_at
+        lease.lasts = self.plan.lease
         lease.server = self.server
         lease.server_silence = self.server_silence
 
-    def resume(self, runner: GroupRunner, found: Range, confirmed_at: float) -> None:
-        """Pass previously claimed stream entries to the handler. If they keep crashing workers, retry them one by one."""
-        self.start_lease(found, confirmed_at)
+    def take_over(self, runner: GroupRunner, held: Range, confirmed_at: float) -> None:
+        """Pass a range that was claimed before to the handler. If it keeps crashing workers, retry its entries singly."""
+        self.start_lease(held, confirmed_at)
         try:
-            with runner.renewing(found):
-                known = keys.keys_of_range(runner.consumer, found) if runner.consumer.key is not None else {}
-        except Exception:  # The key function, or the record of its failure, has met a lock.
-            leases.requeue(found.token, found.low)
+            with runner.renewing(held):
+                key_by_position = keys.keys_of_range(runner.consumer, held) if runner.consumer.key is not None else {}
+        except Exception:
+            # The key function, or the record of its failure, has met a lock. Hand the range back, because nothing would
+            # renew its lease, and an expiry counts like a crash.
+            leases.requeue(held.token, held.low)
             raise
-        if found.reclaims >= SPLIT_AFTER_CLAIMS:
-            held = {position: key for position, key in known.items() if key is not None}
-            count = leases.split(found, held, "")
+
+        if held.reclaims >= SPLIT_AFTER_CLAIMS:
+            # Turn each entry into a retry entry, so that only the one which crashes the worker uses up its attempts.
+            keys_to_store = {position: key for position, key in key_by_position.items() if key is not None}
+            count = leases.split(held, keys_to_store, reason="")
             signals.range_taken_apart.send_robust(
                 sender=self.sender,
-                **self.signal_args(runner, found),
+                **self.signal_args(runner, held),
                 count=count,
             )
             runner.on_range_split()
         else:
-            runner.put(WorkItem(found, known))
+            runner.put(WorkItem(held, key_by_position))
         self.idle = False
 
-    def release(self, runner: GroupRunner, lease: Range | RetryEntry, *, ended: bool) -> None:
-        """Stop tracking a lease on stream entries. Send `range_lost` if it was lost before they were marked as done."""
-        if not ended:
+    def forget_lease(self, runner: GroupRunner, lease: Range | RetryEntry, *, was_lost: bool) -> None:
+        """Stop tracking a lease that has ended. `was_lost` says that its outcome could not be stored."""
+        if was_lost:
             handling.release_lost(lease)
         runner.drop(lease)
+
+        # Entries are handed back if the group had to wait (`recalled`), or if the byte limit kept them from being loaded.
+        # A probe finds them again, and also what is left of a lost lease.
         _, high = lease.span
-        if lease.recalled or not ended or lease.loaded_upto < high:
-            self.next_probe = 0.0
-        if not ended:
+        may_have_left_entries = lease.recalled or was_lost or lease.loaded_upto < high
+        if may_have_left_entries:
+            self.request_probe()
+
+        if was_lost:
             signals.range_lost.send_robust(sender=self.sender, **self.signal_args(runner, lease))
         self.schedule_progress_write(time.monotonic())
 

@@ -1,4 +1,13 @@
-"""Declare a worker's consumer groups from the stream thread, which must not wait long for any one of them."""
+"""
+Declare a worker's consumer groups, that is, store them and their streams in the database.
+
+The stream loop (`loop.py`) does this in the thread that claims entries for all groups, so it must not wait long for any one
+of them. If another transaction has locked a group's row, the group is left for a later round.
+
+`groups.confirm()` deals with all unchanged groups at once, and returns two lists of those that remain. The *changed* ones
+are new or have other options, and each needs its own transaction. The *postponed* ones can already run, but their rows were
+locked, so they must be confirmed again.
+"""
 
 from __future__ import annotations
 
@@ -10,8 +19,8 @@ from django_pgbus.postgres import is_conflict
 from django_pgbus.streams import groups
 from django_pgbus.streams.consumers import Consumer
 
-LOCK_TIMEOUT: Final = "50ms"
-RETRY_SECONDS: Final = 0.25
+LOCK_TIMEOUT: Final = "50ms"  # how long the declaration of one group waits for a lock
+RETRY_SECONDS: Final = 0.25  # the wait for the next round while groups remain
 
 
 class GroupDeclarer:
@@ -19,37 +28,50 @@ class GroupDeclarer:
 
     def __init__(self, on_error: Callable[[Exception], None]) -> None:
         self._on_error = on_error
-        self._left = groups.Unconfirmed(changed=[], postponed=[])
-        self.due_at = float("inf")  # the monotonic time of the next round
+        self._remaining = groups.Unconfirmed(changed=[], postponed=[])
+        self.due_at = float("inf")  # the monotonic time of the next round, or infinity if no group remains
 
     @property
     def is_waiting(self) -> bool:
         """Return whether a new or changed group has yet to be stored."""
-        return bool(self._left.changed)
+        return bool(self._remaining.changed)
 
     def start(self, consumers: Iterable[Consumer]) -> None:
         """Make a round due for all of these consumers."""
-        self._left = groups.Unconfirmed(changed=list(consumers), postponed=[])
+        self._remaining = groups.Unconfirmed(changed=list(consumers), postponed=[])
         self.due_at = 0.0
 
     def run_round(self) -> None:
         """Declare the remaining groups. One that fails for another reason than a lock is reported and dropped."""
-        if self._attempt(self._confirm):
-            changed = self._left.changed
-            while changed and self._attempt(lambda: groups.declare_one(changed[0], lock_timeout=LOCK_TIMEOUT)):
-                del changed[0]
-            if changed:
-                changed.append(changed.pop(0))
-        is_done = not self._left.changed and not self._left.postponed
+        if self._attempt(self._confirm_unchanged):
+            self._declare_changed()
+
+        is_done = not self._remaining.changed and not self._remaining.postponed
         self.due_at = float("inf") if is_done else time.monotonic() + RETRY_SECONDS
 
-    def _confirm(self) -> None:
-        remaining = self._left.changed + self._left.postponed
-        self._left = groups.Unconfirmed(changed=remaining, postponed=[])  # After an error, each is tried separately.
-        self._left = groups.confirm(remaining)
+    def _confirm_unchanged(self) -> None:
+        """Confirm the groups that are already stored as they are declared, and keep the others in `_remaining`."""
+        consumers = self._remaining.changed + self._remaining.postponed
+
+        # This first value stays if `confirm()` raises. All groups then count as changed, so each is tried separately.
+        self._remaining = groups.Unconfirmed(changed=consumers, postponed=[])
+        self._remaining = groups.confirm(consumers)
+
+    def _declare_changed(self) -> None:
+        """Store the new and changed groups one by one, until one of them meets a lock."""
+        changed = self._remaining.changed
+        while changed:
+            if not self._attempt(lambda: groups.declare_one(changed[0], lock_timeout=LOCK_TIMEOUT)):
+                changed.append(changed.pop(0))  # The next round tries this group last, so that it holds up no other.
+                return
+            del changed[0]
 
     def _attempt(self, step: Callable[[], None]) -> bool:
-        """Run `step`, and return False if it conflicted with another transaction and must be repeated."""
+        """
+        Run `step`, and return False if it conflicted with another transaction and must be repeated.
+
+        Any other error is reported, and the result is True, so that the round goes on.
+        """
         try:
             step()
         except Exception as error:
