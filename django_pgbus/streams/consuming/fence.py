@@ -9,6 +9,9 @@ statement, and usually suffices. docs/architecture/streams.md has the proof.
 
 Observations are kept until they are proven. If each poll replaced the previous observation, none would ever become old
 enough while transactions overlap.
+
+In the code, `settled` is the position up to which all positions are known to be final. A *probe* is the read-only statement
+by which a worker reads the state of its groups.
 """
 
 from __future__ import annotations
@@ -84,22 +87,28 @@ class Fence:
 
     def is_waiting(self, row: Any) -> bool:
         """Return whether the probed group's next position is not proven final, and another observation would not help."""
-        is_stored = row.pending_xid is not None and row.pending_head > row.claimed
-        return bool(self.settled <= row.claimed < self.head and (is_stored or not self.wants_more))
+        next_is_unproven = self.settled <= row.claimed < self.head  # `claimed` is the group's cursor.
+        # Some worker has saved an observation in the cursor that covers the next position.
+        has_stored_observation = row.pending_xid is not None and row.pending_head > row.claimed
+        return bool(next_is_unproven and (has_stored_observation or not self.wants_more))
 
     def check_appenders(self, stream: int, *stored: tuple[int, int | None]) -> int | None:
         """
         Advance `settled` as far as the transactions that are appending to the stream allow. `stored` is as in `prove()`.
 
-        If some are left, return an id above theirs, with which a reader that takes no id can observe `head`.
+        If some are left, return an id above theirs, with which a reader that takes no id can observe `head`. Otherwise
+        return None.
         """
         found = claiming_sql.APPENDERS.of(stream).row()
+        # After a failover, the new server's locks prove nothing about `head`.
         if self.server not in {None, found.server}:
             return None
-        if found.oldest is None:
+
+        if found.oldest is None:  # Nobody is appending, so every position that was issued earlier is final.
             self.settled = max(self.settled, self.head)
             self.observations.clear()
             return None
+
         self.prove(found.oldest, *stored)
         return int(found.newest) + 1
 

@@ -1,4 +1,14 @@
-"""Keep entries with the same key in order: record the keys of each leased range, and find the keys that must wait."""
+"""
+Keep entries with the same key in order: record the keys of each leased range, and find the keys that must wait.
+
+When the stream loop (`loop.py`) claims a range, it calls the group's `key` function for each entry, and stores the keys
+with the lease (`hold()`). Before the handler's thread runs the entries, it asks which of these keys still have an earlier,
+unfinished entry (`blocked()`).
+
+If the function fails for an entry, that entry gets the *shared key*, `SHARED_KEY`. All such entries thus stay in order
+among themselves. The failure is recorded in the group's cursor, where `pgbus status` reports it. A *review*
+(`FailureReview`) checks whether the function works again, gives those entries their own keys, and clears the record.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +31,8 @@ from django_pgbus.streams.consumers import SHARED_KEY, Consumer
 from django_pgbus.streams.consuming.calling import describe_failure, entry_of
 from django_pgbus.streams.consuming.leases import GroupId, Range, Row, loaded
 
-REVIEW_SECONDS: Final = 60.0
+REVIEW_SECONDS: Final = 60.0  # the time between two reviews of one group
+# Once a key function has not failed for this long, a review tries the last claimed entry instead of the one that failed.
 QUIET_PERIOD: Final = timedelta(minutes=15)
 # For how many entries one step of a review calls the key function. Other groups wait for the step.
 REVIEW_ENTRIES: Final = 100
@@ -54,13 +65,13 @@ def keys_of_range(consumer: Consumer, held: Range) -> dict[int, str | None]:
 
     Locks: stream_cursors (only after a failure).
     """
-    found = keys_of(consumer, held.rows)
-    if found.last_failure is not None:
-        position, exception = found.last_failure
+    entry_keys = keys_of(consumer, held.rows)
+    if entry_keys.last_failure is not None:
+        position, exception = entry_keys.last_failure
         key_sql.RECORD_KEY_FAILURE.count(
             group=held.group.id, token=held.token, key=SHARED_KEY, position=position, exception=exception
         )
-    return found
+    return entry_keys
 
 
 def keys_of(consumer: Consumer, rows: Sequence[Row]) -> EntryKeys:
@@ -69,30 +80,36 @@ def keys_of(consumer: Consumer, rows: Sequence[Row]) -> EntryKeys:
 
     If the function raises or returns an invalid key, the `key_broken` signal is sent and the entry gets `SHARED_KEY`.
     """
-    found = EntryKeys()
-    broken: list[tuple[int, BaseException]] = []
+    entry_keys = EntryKeys()
+    errors: list[tuple[int, BaseException]] = []
+
+    # The function may run in the claim's transaction, which a failed query of its own must not abort.
     with savepoint_per_query(database()):
         for row in rows:
             position, _, _ = row
+            # The time that the transaction may stay idle starts again for each entry.
             idle_transactions.note_progress()
-            found[position], error = _try_key_function(consumer, row)
+            entry_keys[position], error = _try_key_function(consumer, row)
             if error is not None:
                 failure = describe_failure(consumer, row, error)
-                found.last_failure = (position, failure.path)
-                broken.append((position, failure.exc_info))
-    for position, reason in broken:
-        signals.key_broken.send_robust(sender=None, handler=consumer.path, position=position, exception=reason)
-    return found
+                entry_keys.last_failure = (position, failure.path)
+                errors.append((position, failure.exc_info))
+
+    for position, masked_error in errors:
+        signals.key_broken.send_robust(sender=None, handler=consumer.path, position=position, exception=masked_error)
+    return entry_keys
 
 
 def _try_key_function(consumer: Consumer, row: Row) -> tuple[str | None, BaseException | None]:
-    """Return an entry's key, and the error if the function has failed."""
+    """Return (the entry's key, None), or (`SHARED_KEY`, the error) if the function fails. The key None means no order."""
     assert consumer.key is not None
     try:
         value = consumer.key(entry_of(consumer.stream, row))
         return (None if value is None else _checked_key(str(value))), None
     except BaseException as error:  # Includes SystemExit.
-        if is_lock_timeout(error):  # The stream loop has set that limit, and tries again.
+        # A query of the function has hit the stream loop's short `lock_timeout`. The function is not at fault, and the
+        # loop tries again.
+        if is_lock_timeout(error):
             raise
         return SHARED_KEY, error
 
@@ -109,76 +126,101 @@ class FailureReview:
     """
 
     def __init__(self) -> None:
-        self._due_at: dict[str, float] = {}
-        self._after: dict[str, int] = {}  # the position after which the next step continues
-        self._unfinished: set[str] = set()
+        # These three are keyed by the name of the consumer group.
+        self._due_at: dict[str, float] = {}  # the monotonic time of the next review
+        self._continue_after: dict[str, int] = {}  # the position after which the next step looks for the shared key
+        self._unfinished: set[str] = set()  # the groups whose review has begun and has another step to do
 
     def is_unfinished(self, consumer: Consumer) -> bool:
-        """Return whether `run()` has another step to do. Entries that are claimed before it could overtake others."""
+        """
+        Return whether `run()` has another step to do. The caller must claim nothing for the group until then.
+
+        A new entry of key A would otherwise overtake an earlier one of A that is still stored under the shared key.
+        """
         return consumer.name in self._unfinished
 
     def run(self, consumer: Consumer, group: GroupId, failed_at: datetime | None) -> None:
-        """Review the failure that the group's probe has shown, if any. Locks: stream_exceptions, stream_cursors."""
+        """
+        Do one step of the group's review, if one is due. Locks: stream_exceptions, stream_cursors.
+
+        `failed_at` is the time of the failure that the group's cursor records, or None if it records none.
+        """
         if time.monotonic() < self._due_at.get(consumer.name, 0.0):
             return
-        if failed_at is not None:
-            self._unfinished.add(consumer.name)
+
+        if failed_at is None:
+            self._continue_after.pop(consumer.name, None)  # After a later failure, begin with the first entry.
+        else:
+            self._unfinished.add(consumer.name)  # This comes first, so that it also holds if a statement below fails.
+            # A group whose `key` option was removed has no function to try, and only needs the record cleared.
             if consumer.key is None or _works_again(consumer, group):
                 if consumer.key is not None and self._replace_shared_key(consumer, group):
-                    return
+                    return  # More entries may have the shared key, so the review stays unfinished and due.
+                # This keeps the record if an entry of the shared key is still unfinished.
                 key_sql.CLEAR_KEY_FAILURE.count(group=group.id, failed_at=failed_at, key=SHARED_KEY)
-        else:
-            self._after.pop(consumer.name, None)
+
         self._unfinished.discard(consumer.name)
         self._due_at[consumer.name] = time.monotonic() + REVIEW_SECONDS
 
     def _replace_shared_key(self, consumer: Consumer, group: GroupId) -> bool:
-        """Give the next entries of the shared key their own keys. Return whether the function has worked for any."""
-        after = self._after.get(consumer.name, 0)
-        ids = dict(
+        """Give the next retry entries of the shared key their own keys. Return whether the function has worked for any."""
+        after = self._continue_after.get(consumer.name, 0)
+        id_by_position = dict(
             key_sql.FIND_SHARED_ENTRIES.tuples(group=group.id, key=SHARED_KEY, after=after, limit=REVIEW_ENTRIES)
         )
-        if not ids:
-            self._after.pop(consumer.name, None)
+        if not id_by_position:  # This was the end, so the next review begins with the first entry.
+            self._continue_after.pop(consumer.name, None)
             return False
-        rows, unloaded = loaded(key_sql.READ_POSITIONS.of(group.stream).tuples(positions=list(ids)))
-        own_keys = {}
+
+        rows, beyond_byte_limit = loaded(key_sql.READ_POSITIONS.of(group.stream).tuples(positions=list(id_by_position)))
+        key_by_id = {}
         with savepoint_per_query(database()):
             for row in rows:
                 position, _, _ = row
                 key, error = _try_key_function(consumer, row)
-                if error is None:
-                    own_keys[ids[position]] = key
-        if own_keys:
-            key_sql.REPLACE_SHARED_KEY.count(ids=list(own_keys), keys=list(own_keys.values()), key=SHARED_KEY)
-        self._after[consumer.name] = unloaded[0] - 1 if unloaded else max(ids)
-        return bool(own_keys)
+                if error is None:  # Otherwise the entry keeps the shared key.
+                    key_by_id[id_by_position[position]] = key
+        if key_by_id:
+            key_sql.REPLACE_SHARED_KEY.count(ids=list(key_by_id), keys=list(key_by_id.values()), key=SHARED_KEY)
+
+        # The next step begins with the first entry that this one has not read.
+        self._continue_after[consumer.name] = beyond_byte_limit[0] - 1 if beyond_byte_limit else max(id_by_position)
+        return bool(key_by_id)
 
 
 def _works_again(consumer: Consumer, group: GroupId) -> bool:
+    """
+    Return whether the key function works for the entry for which it last failed.
+
+    If that failure is older than `QUIET_PERIOD`, the producer may have been corrected, so try the last claimed entry.
+    """
     entry = key_sql.ENTRY_TO_TRY.of(group.stream).row(group=group.id, quiet=QUIET_PERIOD)
     if entry is None:  # The group has been deleted.
         return False
-    if entry.payload is None:  # Retention has removed it, so nothing is left to try.
+    if entry.payload is None:  # Retention has removed the entry, so all that counts is whether the failure is old.
         return bool(entry.is_old)
+
     with savepoint_per_query(database()):
         _, error = _try_key_function(consumer, (entry.position, entry.appended_at, entry.payload))
     return error is None
 
 
 def _checked_key(key: str) -> str:
+    """Return `key` as it is stored, which is a hash if it is long. Raises InvalidKey if it cannot be a key."""
     if problem := key_problem(key):
         raise InvalidKey(f"The key of an entry {problem}.")
+
     # Replace characters in the key that the database encoding cannot store. Keys are stored when entries are claimed, so
     # such a character would make every claim of these entries fail.
-    return stored(key if first_missing(key) is None else storable(key))
+    is_encodable = first_missing(key) is None
+    return stored(key if is_encodable else storable(key))
 
 
 def hold(group: GroupId, lease: int, keys: Iterable[str]) -> None:
     """
     Record the ordering keys in a leased range of entries, so that later entries with those keys wait.
 
-    Call this in the transaction that claimed the range.
+    `lease` is the id of the range's lease. Call this in the transaction that claimed the range.
     """
     key_sql.HOLD_KEYS.count(group=group.id, lease=lease, keys=sorted(set(keys)))
 
@@ -191,8 +233,14 @@ def blocked(group: GroupId, low: int, keys: Iterable[str], *, first: int) -> Blo
     because dead letters can lie between those two positions. That happens after a rewind, which keeps a dead letter if
     retention has already removed its entry from the stream.
     """
-    found = BlockedKeys()
-    if wanted := sorted(set(keys)):
-        for key, by_retry_entry in key_sql.BLOCKED_KEYS.tuples(group=group.id, low=low, first=first, keys=wanted):
-            (found.by_retry_entry if by_retry_entry else found.by_range).add(key)
-    return found
+    blocked_keys = BlockedKeys()
+    distinct_keys = sorted(set(keys))
+    if not distinct_keys:
+        return blocked_keys
+
+    for key, awaits_retry in key_sql.BLOCKED_KEYS.tuples(group=group.id, low=low, first=first, keys=distinct_keys):
+        if awaits_retry:
+            blocked_keys.by_retry_entry.add(key)
+        else:
+            blocked_keys.by_range.add(key)
+    return blocked_keys

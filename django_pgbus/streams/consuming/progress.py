@@ -4,6 +4,11 @@ Track which of the entries under one lease are settled, and which of those are n
 An entry is *settled* once the worker will not call the handler with it again under this lease: its call succeeded or
 failed, or the entry was postponed. The handler's thread records that here. The stream loop reads it, so it can store the
 finished calls even while a later call hangs.
+
+A *checkpoint* is one write of the entries that were settled since the previous one. The writer takes it from `Progress`,
+sends it, and calls `confirm()` once it is stored. Until then, the next checkpoint contains the same entries again. The
+stream loop writes *interim* checkpoints while the handler is still at work. A transactional handler's thread instead writes
+one in each call's transaction.
 """
 
 from __future__ import annotations
@@ -29,7 +34,7 @@ class Checkpoint:
 
     @property
     def ahead(self) -> list[int]:
-        """Return the positions of the entries that have overtaken an unsettled one."""
+        """Return the positions of the entries that have overtaken an unsettled one, which waits for its key."""
         return [position for position in self.positions if position > self.upto]
 
 
@@ -37,19 +42,27 @@ class Progress:
     """The progress under one lease. One thread settles entries, and one, which may be another, stores checkpoints."""
 
     def __init__(self, positions: Sequence[int], high: int, *, loaded_upto: int | None = None) -> None:
+        """
+        Begin with no entry settled. `positions` are those of the entries to handle, in ascending order.
+
+        `high` is the lease's last position. `loaded_upto` is lower if the byte limit has kept later entries from being read.
+        """
         self.settled: set[int] = set()
-        self.failures: list[EntryFailure] = []
-        self.sent: set[int] = set()  # the positions that were part of a checkpoint
+        self.failures: list[EntryFailure] = []  # the settled entries that failed or were postponed
+        self.sent: set[int] = set()  # the positions that were part of a checkpoint, confirmed or not
         self.is_open = True  # False once the handler's thread has finished with the lease.
         self.is_stored = False  # True once a checkpoint has stored the last entry and ended the lease.
+
+        # What the confirmed checkpoints have stored.
         self.stored_successes = 0
         self.stored_failures: list[EntryFailure] = []
+
         self._positions = positions
         self._high = high
         self._loaded_upto = high if loaded_upto is None else loaded_upto
         self._first_unsettled = 0  # an index into `_positions`, which may lag behind
-        self._unstored: list[int] = []
-        self._announced: set[int] = set()
+        self._unstored: list[int] = []  # the settled positions that no confirmed checkpoint had, oldest first
+        self._signalled: set[int] = set()  # the positions of the failures that `take_unsignalled()` has returned
         self._lock = threading.Lock()
 
     def succeed(self, positions: Sequence[int]) -> None:
@@ -74,52 +87,61 @@ class Progress:
     def interim_checkpoint(self) -> Checkpoint | None:
         """Return what is not stored yet, or None if there is nothing or if the end of the lease is about to store it."""
         with self._lock:
-            if self.is_open and self._unstored and not self._is_complete():
-                return self._checkpoint(())
-            return None
+            lease_is_ending = not self.is_open or len(self.settled) == len(self._positions)
+            if lease_is_ending or not self._unstored:
+                return None
+            return self._checkpoint(succeeding=())
 
     def confirm(self, checkpoint: Checkpoint) -> None:
         """Record that the latest checkpoint is stored."""
         with self._lock:
+            # The handler's thread may have settled further entries since the checkpoint was taken. They must stay.
             del self._unstored[: len(checkpoint.positions)]
             self.stored_successes += len(checkpoint.positions) - len(checkpoint.failures)
             self.stored_failures += checkpoint.failures
-            self.is_stored = checkpoint.upto == self._high
+            self.is_stored = checkpoint.upto == self._high  # Such a checkpoint also ends the lease.
 
     def close(self) -> int:
         """Allow no further interim checkpoint, and return the position up to which every entry is settled."""
         with self._lock:
             self.is_open = False
-            return self._upto(())
+            return self._settled_upto(succeeding=())
 
-    def unannounced(self, failures: Sequence[EntryFailure]) -> list[EntryFailure]:
-        """Return those of `failures` that no earlier call has returned, so that each gets one signal."""
-        found = [failure for failure in failures if failure.position not in self._announced]
-        self._announced.update(failure.position for failure in found)
-        return found
-
-    def _is_complete(self) -> bool:
-        return len(self.settled) == len(self._positions)
+    def take_unsignalled(self, failures: Sequence[EntryFailure]) -> list[EntryFailure]:
+        """Return those of `failures` that this method has not returned before, so that each gets one signal."""
+        unsignalled = [failure for failure in failures if failure.position not in self._signalled]
+        self._signalled.update(failure.position for failure in unsignalled)
+        return unsignalled
 
     def _checkpoint(self, succeeding: Sequence[int]) -> Checkpoint:
+        """Build a checkpoint of the unstored entries and of `succeeding`. The caller holds the lock."""
         positions = [*self._unstored, *succeeding]
+
+        # An entry that was sent before may be stored already, if only the reply was lost. That cannot be true of the running
+        # call's entries: if an earlier transaction has sent them, it was rolled back.
         unsent = set(self._unstored) - self.sent
-        unsent.update(succeeding)  # If an earlier transaction has sent them, it was rolled back.
+        unsent.update(succeeding)
         self.sent.update(unsent)
+
+        # Failures are stored in the order in which they were recorded, so the unstored ones are at the end of the list.
+        unstored_failures = self.failures[len(self.stored_failures) :]
         return Checkpoint(
-            upto=self._upto(succeeding),
-            positions=positions,
-            failures=self.failures[len(self.stored_failures) :],
-            unsent=unsent,
+            upto=self._settled_upto(succeeding), positions=positions, failures=unstored_failures, unsent=unsent
         )
 
-    def _upto(self, succeeding: Sequence[int]) -> int:
+    def _settled_upto(self, succeeding: Sequence[int]) -> int:
+        """Return the position up to which every entry is settled or in `succeeding`. The caller holds the lock."""
+        # If no entry is left, also pass the positions after the last one, which are gaps or need no handling.
         if len(self.settled) + len(succeeding) == len(self._positions):
             return self._loaded_upto
+
+        # Remember how far the settled entries reach, so that the next search need not begin at the first entry.
         while self._positions[self._first_unsettled] in self.settled:
             self._first_unsettled += 1
-        passing = set(succeeding)
+
+        # Go on over `succeeding` without remembering it, because that call's transaction may yet be rolled back.
+        succeeding_positions = set(succeeding)
         index = self._first_unsettled
-        while self._positions[index] in passing or self._positions[index] in self.settled:
+        while self._positions[index] in succeeding_positions or self._positions[index] in self.settled:
             index += 1
-        return self._positions[index] - 1
+        return self._positions[index] - 1  # the position just before the first entry that is left
