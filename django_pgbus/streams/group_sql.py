@@ -1,8 +1,21 @@
-"""The statements that declare, pause and rewind consumer groups, restart halted ones, and record their progress."""
+"""
+The statements that declare, pause and rewind consumer groups, restart halted ones, and record their progress.
+
+A group's cursor has two positions. Workers have taken all entries up to `claimed`, and finished all up to `committed`.
+
+Both `migrate` and workers declare groups. A group is *awaited* while only `migrate` has declared it, which its row records
+as `awaited_at = declared_at`. A worker of any release changes `declared_at`, and so ends that state. If a failed deploy
+leaves a group awaited for days, retention stops keeping entries for it.
+
+In a `LogStatement`, `pgbus_stream_0` stands for the stream's table. `= ANY (ARRAY[...])` and `OFFSET 0` only steer the
+planner.
+"""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
+from django_pgbus.streams.sql import SERVER_IDENTITY
 
+# Looks up groups by name. `streams` and `names` are parallel arrays, with one element for each group.
 GROUPS = Statement(
     sql="""
     SELECT groups.id, streams.id AS stream_id, streams.name AS stream, groups.name, streams.partition_size
@@ -14,6 +27,12 @@ GROUPS = Statement(
     )
     """
 )
+
+# Creates a group, or updates its options. `keyed` and `routes` say whether it has a `key` and a `route_to`.
+#
+# `migrates` is true in `migrate`, and false in a worker. `migrate` makes a new group awaited, and keeps an awaited one
+# so. In every other case `awaited_at` becomes NULL. `is_new` means that the group has no cursor yet, so the caller must
+# add one.
 DECLARE_GROUP = Statement(
     sql="""
     INSERT INTO pgbus_stream_groups AS groups (stream_id, name, handler, keyed, routes, declared_at, awaited_at)
@@ -30,8 +49,13 @@ DECLARE_GROUP = Statement(
     """,
     locks=("stream_groups",),
 )
-# List the groups that are stored with these options, and set their times as DECLARE_GROUP does. A locked row keeps its
-# times. That matters only for a group that no worker has run yet, which is returned with `is_postponed`.
+
+# Declares, in one statement and without waiting, those of `groups` that need no change, and returns them.
+# - `unchanged`: the groups that are stored with these options and have a cursor.
+# - `confirmed`: sets their times as DECLARE_GROUP does. It skips a row that another transaction has locked.
+#
+# A skipped row keeps its old times. That matters only for an awaited group, which would still look as if no worker had
+# run it. Such a group is returned with `is_postponed`, and the caller declares it again.
 CONFIRM_GROUPS = Statement(
     sql="""
     WITH unchanged AS MATERIALIZED (
@@ -60,7 +84,9 @@ CONFIRM_GROUPS = Statement(
     """,
     locks=("stream_groups",),
 )
-# Give existing groups the options of the release in force.
+
+# Gives existing groups the options of the release in force. A sweep runs it, and passes those options in `groups`, with
+# names of the form STREAM/GROUP. A locked group is skipped, and left for the next sweep.
 SET_GROUP_OPTIONS = Statement(
     sql="""
     UPDATE pgbus_stream_groups AS groups
@@ -80,7 +106,8 @@ SET_GROUP_OPTIONS = Statement(
     """,
     locks=("stream_groups",),
 )
-# List the groups that no worker has run, and that `migrate` last declared at least `age` ago.
+
+# Lists the groups that no worker has run, and that `migrate` last declared at least `age` ago.
 AWAITED_GROUPS = Statement(
     sql="""
     SELECT groups.id, streams.name || '/' || groups.name AS name
@@ -90,6 +117,12 @@ AWAITED_GROUPS = Statement(
       AND groups.awaited_at <= statement_timestamp() - %(age)s::interval
     """
 )
+
+# Gives a new group its cursor, so that it begins after the position `start`.
+#
+# The cursor also records what its positions are valid for, and the group halts if either value ever differs. `fence` is
+# the version of the rule that decides which gaps can be passed. `epoch` is the cluster's identifier and the file of the
+# stream's sequence, which a restore or a restart of the sequence replaces.
 ADD_CURSOR = Statement(
     sql="""
     INSERT INTO pgbus_stream_cursors (group_id, claimed, committed, fence, epoch)
@@ -99,7 +132,9 @@ ADD_CURSOR = Statement(
     ON CONFLICT (group_id) DO NOTHING
     """
 )
-# Count up to `limit` entries after a position. `first` is the position of the first one.
+
+# Counts up to `limit` entries after a position, for the message about a new group. `first` is the position of the first
+# one.
 BACKLOG = LogStatement(
     sql="""
     SELECT count(*) AS entries, min(position) AS first
@@ -108,20 +143,29 @@ BACKLOG = LogStatement(
     ) AS waiting
     """
 )
+
+_MAX_BIGINT = 2**63 - 1
 # Finds the start for a group with `start=<datetime>`: the last visible position before the first entry appended at or
-# after `since`. Starting there includes any missing positions between those two entries, which a running transaction may
-# still commit. The scan is not bounded, but it runs only when a group is created or rewound to a time.
+# after `since`. Starting there includes any gaps between those two entries, which a running transaction may still fill.
+#
+# If all entries are older than `since`, the result is the last of them. If none precedes it, the result is NULL. The scan
+# is not bounded, but it runs only when a group is created or rewound to a time.
 LAST_BEFORE = LogStatement(
-    sql="""
+    sql=f"""
     SELECT max(position)
     FROM pgbus_stream_0
     WHERE position < coalesce(
         (SELECT min(position) FROM pgbus_stream_0 WHERE appended_at >= %(since)s::timestamptz),
-        9223372036854775807
+        {_MAX_BIGINT}
     )
     """
 )
-# Whether the group is a relay, and the first entry that it has claimed after `position` is older than `age`.
+
+# Returns whether a rewind to `position` would make a relay resend an entry that is older than `age` seconds. It checks
+# the first entry that would be resent.
+#
+# `handler` is a pattern that matches the path of a relay's handler. There is no row if the group is not a relay, or has
+# claimed no entry after `position`.
 RESENDS_OLD_ENTRY = LogStatement(
     sql="""
     SELECT entry.appended_at < statement_timestamp() - make_interval(secs => %(age)s::float8)
@@ -133,6 +177,8 @@ RESENDS_OLD_ENTRY = LogStatement(
     LIMIT 1
     """
 )
+
+# Locks a group's cursor for a rewind, so that no worker claims entries until the transaction ends.
 LOCK_CURSOR = Statement(
     sql="""
     SELECT cursors.claimed, cursors.committed, cursors.rewinds
@@ -143,10 +189,14 @@ LOCK_CURSOR = Statement(
     """,
     locks=("stream_cursors",),
 )
-# Rewinding a consumer group to `position` runs DROP_LEASES, DROP_KEYS and DROP_RETRY_ENTRIES in this order, which is the
-# order in which their tables must be locked. This statement deletes the leases above `position`. Leases below it are
-# unfinished work and continue. A lease that spans `position` is shortened to end there. It also expires and gets a new
-# token, so that any worker can take over its remaining entries.
+
+# For a rewind, takes the entries above `position` away from the workers that have leased them. A rewind runs DROP_LEASES,
+# DROP_KEYS and DROP_RETRY_ENTRIES in this order, which is the order in which their tables must be locked.
+# - `above`: the leases that reach above `position`. Leases wholly below it are unfinished work, and continue.
+# - `cut`: shortens a lease that spans `position` to end there. It also expires and gets a new token, so that any worker
+#   can take over its remaining entries. That takeover will add 1 to `reclaims`, which counts crashes, so 1 is subtracted
+#   here.
+# - The DELETE removes the leases that are wholly above `position`.
 DROP_LEASES = Statement(
     sql="""
     WITH above AS MATERIALIZED (
@@ -173,6 +223,8 @@ DROP_LEASES = Statement(
     """,
     locks=("stream_leases",),
 )
+
+# For a rewind, frees the ordering keys of the ranges whose leases DROP_LEASES has just deleted.
 DROP_KEYS = Statement(
     sql="""
     DELETE FROM pgbus_stream_keys AS held
@@ -181,9 +233,11 @@ DROP_KEYS = Statement(
     """,
     locks=("stream_keys",),
 )
-# For a rewind, deletes the failed and postponed entries above `position`. A dead letter is kept if retention has
-# removed its entry from the stream, because the dead letter then holds the only copy. That also applies to a dead
-# letter that was made ready to run again.
+
+# For a rewind, deletes the retry entries and dead letters above `position`, because the stream will deliver them again.
+#
+# A row has a `payload` only if it is a dead letter, or was one and has been made ready to run again. Such a row is kept
+# if retention has removed its entry from the stream, because it then holds the only copy.
 DROP_RETRY_ENTRIES = LogStatement(
     sql="""
     WITH above AS MATERIALIZED (
@@ -203,6 +257,9 @@ DROP_RETRY_ENTRIES = LogStatement(
     """,
     locks=("stream_exceptions",),
 )
+
+# Moves the cursor back to `position`. The change of `rewinds` makes RAISE_COMMITTED reject a value that was computed
+# before the rewind. `advanced_at` keeps the group from counting as stalled because of its new backlog.
 REWIND = Statement(
     sql="""
     UPDATE pgbus_stream_cursors
@@ -214,6 +271,9 @@ REWIND = Statement(
     """,
     locks=("stream_cursors",),
 )
+
+# Pauses or resumes a group. It changes no row if the group is already in that state, or does not exist. `resumed_at`
+# keeps the pause from counting as time in which the group was stalled.
 SET_PAUSED = Statement(
     sql="""
     UPDATE pgbus_stream_groups AS groups
@@ -227,14 +287,17 @@ SET_PAUSED = Statement(
     """,
     locks=("stream_groups",),
 )
-# Computes each group's new `committed`, the position up to which all entries are finished. RAISE_COMMITTED writes the
-# result. These must be two statements: a single one could wait for a claim's lock on the cursor, and then see the new
-# `claimed` but not the claim's new lease. It would move `committed` past that lease.
+
+# Computes each group's new `committed`: the highest claimed position below every leased range and every unfinished retry
+# entry. A retried dead letter does not count, because its row has its own copy of the payload. Only the groups that can
+# advance are returned. If `groups` is NULL, all groups are checked.
+#
+# RAISE_COMMITTED writes the result. These must be two statements: a single one could wait for a claim's lock on the
+# cursor, and then see the new `claimed` but not the claim's new lease. It would move `committed` past that lease.
 COMPUTE_COMMITTED = Statement(
-    sql="""
-    SELECT cursors.group_id, cursors.rewinds, cursors.committed, rolled.committed AS may_be,
-           extract(epoch FROM pg_postmaster_start_time()) || '/'
-               || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0) AS server
+    sql=f"""
+    SELECT cursors.group_id, cursors.rewinds, cursors.committed, finished.committed AS new_committed,
+           {SERVER_IDENTITY} AS server
     FROM pgbus_stream_cursors AS cursors
     JOIN pgbus_stream_groups AS groups ON groups.id = cursors.group_id
     CROSS JOIN LATERAL (
@@ -249,26 +312,29 @@ COMPUTE_COMMITTED = Statement(
                   AND exception.payload IS NULL
             )
         ) AS committed
-    ) AS rolled
-    WHERE rolled.committed > cursors.committed
+    ) AS finished
+    WHERE finished.committed > cursors.committed
       AND (%(groups)s::bigint[] IS NULL OR cursors.group_id = ANY (%(groups)s::bigint[]))
     ORDER BY cursors.group_id
     LIMIT %(limit)s::int
     """
 )
-# Writes the result of COMPUTE_COMMITTED, unless the group was rewound or the server changed in between. It also deletes
-# the rows of pgbus_stream_routed that `committed` has passed. Such rows are left over when `route_to` is removed from a
-# group.
+
+# Writes the result of COMPUTE_COMMITTED. It never lowers `committed`, because another worker may have written a newer
+# result.
+# - `known`: the cursors whose result is still valid, because the group was not rewound and the server has not changed in
+#   between. A locked cursor is left for the next time.
+# - `passed`: deletes the rows of pgbus_stream_routed that `committed` has passed. Such rows are left over when `route_to`
+#   is removed from a group.
 RAISE_COMMITTED = Statement(
-    sql="""
+    sql=f"""
     WITH known AS MATERIALIZED (
         SELECT cursors.group_id, computed.committed
         FROM pgbus_stream_cursors AS cursors
         JOIN unnest(%(groups)s::bigint[], %(rewinds)s::int[], %(committed)s::bigint[])
              AS computed (group_id, rewinds, committed)
             ON computed.group_id = cursors.group_id AND computed.rewinds = cursors.rewinds
-        WHERE %(server)s::text = extract(epoch FROM pg_postmaster_start_time()) || '/'
-            || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0)
+        WHERE %(server)s::text = {SERVER_IDENTITY}
         ORDER BY cursors.group_id
         FOR NO KEY UPDATE OF cursors SKIP LOCKED
     ), passed AS (
@@ -284,9 +350,12 @@ RAISE_COMMITTED = Statement(
     """,
     locks=("stream_cursors", "stream_routed"),
 )
-# Restarts a halted consumer group by storing the current cluster and stream sequence in its cursor row. It discards what
-# the cursor recorded about ended transactions, since that refers to the old cluster or sequence. `claimed` and `committed`
-# do not change.
+
+# Restarts a halted consumer group, by making its cursor valid for the current cluster and stream sequence (`epoch`) and
+# the current version of the rule for gaps (`fence`). `claimed` and `committed` do not change.
+#
+# `settled_head`, `pending_head` and `pending_xid` record which gaps can no longer be filled. They are reset, because they
+# refer to the transactions of the old cluster or sequence.
 REPAIR = Statement(
     sql="""
     UPDATE pgbus_stream_cursors AS cursors

@@ -1,20 +1,29 @@
-"""The statements that route entries into queues, for consumer groups with `route_to`."""
+"""
+The statements that route entries into queues, for consumer groups with `route_to`.
+
+Such a group leases nothing. One transaction runs LOCK_TO_ROUTE, reads entries with UNROUTED, makes a job of each with ROUTE,
+and ends with ADVANCE_CURSOR and PURGE_ROUTED. An entry beyond a gap is routed at once, but the cursor must wait before the
+gap. RECORD_ROUTED therefore lists such entries in pgbus_stream_routed, so that none gets a second job.
+
+In a `LogStatement`, `pgbus_stream_0` stands for the stream's table. `OFFSET 0` only steers the planner.
+"""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
 from django_pgbus.streams.size_sql import MAX_BYTES, last_to_load
-from django_pgbus.streams.sql import IS_SAME_GROUP, IS_SAME_SERVER
+from django_pgbus.streams.sql import IS_CURSOR_USABLE
 
+# Locks a group's cursor, so that only one worker routes at a time. It returns no row, and the worker routes nothing, if
+# the group is paused or its cursor is not usable, for example after a restore.
+#
+# `pending_head` and `pending_xid` may have been stored by any worker. They say that all gaps up to that position are
+# final once the appending transactions with lower ids have ended.
 LOCK_TO_ROUTE = LogStatement(
     sql=f"""
     SELECT cursors.claimed, cursors.pending_head, cursors.pending_xid::text::bigint AS pending_xid
     FROM pgbus_stream_cursors AS cursors
     WHERE cursors.group_id = %(group)s::bigint
-      AND {IS_SAME_GROUP}
-      AND cursors.fence = %(fence)s::smallint
-      AND cursors.epoch = %(system)s::text || '/' || pg_relation_filenode('pgbus_stream_0_position')
-      AND {IS_SAME_SERVER}
-      AND (cursors.epoch <> %(epoch)s::text) IS NOT TRUE
+      AND {IS_CURSOR_USABLE}
       AND NOT EXISTS (
           SELECT FROM pgbus_stream_groups AS groups
           WHERE groups.id = %(group)s::bigint AND groups.paused_at IS NOT NULL
@@ -24,10 +33,16 @@ LOCK_TO_ROUTE = LogStatement(
     """,
     locks=("stream_cursors",),
 )
-# Reads the visible entries after a consumer group's cursor (its saved position), and whether each already has a job. An
-# earlier statement of this transaction has locked the cursor, so this one sees everything that previous lock holders
-# routed. The row with position 0 is not an entry: it carries the last issued position, the snapshot's xmin and this
-# transaction's id. The payload is NULL for an entry that has a job, or is beyond the byte limit.
+
+# Reads the visible entries after a group's cursor (`low`), and whether each already has a job. An earlier statement of
+# this transaction has locked the cursor, so this one sees everything that other workers have routed.
+# - `visible`: the next `limit` entries. `upper` confines the scan to a few partitions.
+# - `marked`: the same entries with `is_routed`. Those that have a job lose their payload, so they do not count towards
+#   the byte limit.
+#
+# The payload is also NULL for an entry beyond the byte limit. The row with position 0 is not an entry. It carries what
+# the worker needs to tell when a gap is final: the last issued position, the oldest running transaction id, and this
+# transaction's id.
 UNROUTED = LogStatement(
     sql=f"""
     WITH visible AS (
@@ -63,6 +78,9 @@ UNROUTED = LogStatement(
     FROM marked
     """
 )
+
+# Enqueues one job for each entry, in the order of the arrays. `task` is the handler's path, and `topic` is STREAM/GROUP.
+# The returned queue positions are for the notification that wakes the workers.
 ROUTE = Statement(
     sql="""
     INSERT INTO pgbus_messages (queue, task, payload, topic)
@@ -72,6 +90,8 @@ ROUTE = Statement(
     RETURNING queue, priority, position
     """
 )
+
+# Records that these entries have jobs, although the cursor cannot pass them yet because of an earlier gap.
 RECORD_ROUTED = Statement(
     sql="""
     INSERT INTO pgbus_stream_routed (group_id, position)
@@ -79,25 +99,30 @@ RECORD_ROUTED = Statement(
     FROM unnest(%(positions)s::bigint[]) AS routed (position)
     """
 )
-# Advances the saved position of a consumer group that turns its entries into jobs. The group may still have leased or
-# failed entries from before `route_to` was added. In that case `committed` stays where it is until they have been routed
-# too.
+
+# True if the group still has leased ranges or retry entries from before `route_to` was added.
+_HAS_UNFINISHED_ENTRIES = """
+        EXISTS (SELECT FROM pgbus_stream_leases AS lease WHERE lease.group_id = %(group)s::bigint)
+        OR EXISTS (
+            SELECT FROM pgbus_stream_exceptions AS exception
+            WHERE exception.group_id = %(group)s::bigint AND exception.status IN ('ready', 'running')
+        )"""
+
+# Moves the cursor of a routing group to `mark`.
+# - `committed`, the position up to which all entries are finished, moves too, because an entry is finished once it has a
+#   job. It stays while entries from before `route_to` was added have yet to be routed.
+# - `anchor` rises to the last entry that this transaction has routed, if there is one. By it, the group can tell after
+#   a restore whether its stream is intact.
+# - `settled_head`, `pending_head` and `pending_xid` tell other workers which gaps are final, and what the next ones wait
+#   for.
 ADVANCE_CURSOR = Statement(
-    sql="""
+    sql=f"""
     UPDATE pgbus_stream_cursors
     SET claimed = %(mark)s::bigint,
         anchor = greatest(anchor, %(anchor)s::bigint),
         anchored_at = (SELECT clock_timestamp()),
         advanced_at = statement_timestamp(),
-        committed = CASE
-                        WHEN EXISTS (SELECT FROM pgbus_stream_leases AS lease WHERE lease.group_id = %(group)s::bigint)
-                            OR EXISTS (
-                                SELECT FROM pgbus_stream_exceptions AS exception
-                                WHERE exception.group_id = %(group)s::bigint AND exception.status IN ('ready', 'running')
-                            )
-                            THEN committed
-                        ELSE %(mark)s::bigint
-                    END,
+        committed = CASE WHEN {_HAS_UNFINISHED_ENTRIES} THEN committed ELSE %(mark)s::bigint END,
         settled_head = greatest(settled_head, %(settled)s::bigint),
         pending_head = %(pending_head)s::bigint,
         pending_xid = %(pending_xid)s::text::xid8
@@ -105,8 +130,10 @@ ADVANCE_CURSOR = Statement(
     """,
     locks=("stream_cursors",),
 )
-# Deletes the records of which entries already have jobs, once the group's cursor has passed those entries. During a
-# deployment, a worker without `route_to` may still hold a lease on a range of entries below the cursor. The records for
+
+# Deletes the records of which entries already have jobs, once the group's cursor (`mark`) has passed those entries.
+#
+# During a deployment, a worker without `route_to` may still hold a lease on a range below the cursor. The records for
 # that range are kept, so that the worker skips those entries.
 PURGE_ROUTED = Statement(
     sql="""
@@ -119,6 +146,8 @@ PURGE_ROUTED = Statement(
     """,
     locks=("stream_routed",),
 )
+
+# For a rewind, forgets that the entries after `position` have jobs, so that they are delivered again.
 DROP_ROUTED = Statement(
     sql="""
     DELETE FROM pgbus_stream_routed

@@ -1,5 +1,5 @@
 """
-The statements that check a consumer's session and server.
+The statements that check a worker's session and server, and the conditions that other statements of streams share.
 
 The other statements of streams are grouped by subject:
 
@@ -20,15 +20,19 @@ Claims and rewinds of one group wait for each other on the group's cursor row. A
 or for two if the group has a key. Ending a range waits only for a rewind, or for a worker that is reclaiming the same
 expired range. Appends never wait for the statements of consumer groups.
 
-`= ANY (ARRAY[one])` and `OFFSET 0` only steer the planner. See `Statement` for the reason.
+`id = ANY (ARRAY[other.id])` and `OFFSET 0` do not change a result. They keep the planner from scanning a whole table that
+was empty at its last vacuum.
 """
 
 from django_pgbus.postgres import Statement
 from django_pgbus.releases.sql import IS_DEPLOYING
 
-# Checks whether this connection may consume streams. It must be to the primary, because only the primary can tell
-# whether a missing position may still be committed. Also returns the cluster's system identifier, which a cursor stores
-# in `epoch` to detect that it was moved to another cluster.
+# Checks whether this connection may consume streams.
+# - `standby` must be false, because only the primary can tell whether a missing position may still be committed.
+# - `wrote` must be false, because a claim needs a new transaction id, and a transaction that has written has an older
+#   one.
+# - `system` is the cluster's system identifier. A cursor stores it in `epoch` to detect that it was moved to another
+#   cluster.
 SESSION = Statement(
     sql="""
     SELECT pg_is_in_recovery() AS standby,
@@ -36,22 +40,26 @@ SESSION = Statement(
            (SELECT system_identifier::text FROM pg_control_system()) AS system
     """
 )
-# Identifies one uninterrupted run of one server. After a failover or a crash, positions and transaction ids may be
-# issued again, and a pooler hides the change by keeping its clients connected. Another server has another start time.
-# Crash recovery keeps the start time but resets the statistics. Every role may call both functions. Statements that
-# rely on a worker's cached state repeat this expression to check that the server is still the same.
+
+# A text that identifies one uninterrupted run of one server. After a failover or a crash, positions and transaction ids
+# may be issued again, and a pooler hides the change by keeping its clients connected. Another server has another start
+# time. Crash recovery keeps the start time but resets the statistics. Every role may call both functions.
+SERVER_IDENTITY = """extract(epoch FROM pg_postmaster_start_time()) || '/'
+               || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0)"""
+
+# Reads the server's identity. A worker passes it as `server` to the statements that rely on what it has cached.
 SERVER = Statement(
-    sql="""
-    SELECT extract(epoch FROM pg_postmaster_start_time()) || '/'
-               || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0) AS server
+    sql=f"""
+    SELECT {SERVER_IDENTITY} AS server
     """
 )
-# True if `server` is NULL or identifies this server. Statements that mark entries as handled check it, because a new server
-# may have a worker's lease but lack what its handler wrote.
-IS_SAME_SERVER = """(
-              %(server)s::text <> extract(epoch FROM pg_postmaster_start_time()) || '/'
-                  || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0)
+
+# True if the parameter `server` identifies this server, or is NULL, which turns the check off. Statements that mark
+# entries as handled check it, because a new server may have a worker's lease but lack what its handler wrote.
+IS_SAME_SERVER = f"""(
+              %(server)s::text <> {SERVER_IDENTITY}
           ) IS NOT TRUE"""
+
 # True if a worker's ids for a group and its stream still belong to their names. A database that is restored or created
 # again may give them to others, so every statement that claims by `group` checks this. `GroupId.params` has the values.
 IS_SAME_GROUP = """EXISTS (
@@ -63,7 +71,29 @@ IS_SAME_GROUP = """EXISTS (
                 AND own_stream.name = %(stream_name)s::text
           )"""
 
+# True if a worker may move the row `cursors` on the strength of what it knows about the stream. For use in a
+# `LogStatement`, which replaces `pgbus_stream_0` with the stream's table. The conditions are, in order:
+# - The worker's ids still belong to its group and stream.
+# - The cursor was written with the worker's version (`fence`) of the rule that decides which gaps can be passed.
+# - The cursor's `epoch` names this cluster and the current file of the stream's sequence. A restore, for example, changes
+#   it.
+# - The server has not changed since the worker read the stream.
+# - The epoch is the one that the worker last read, if it has read one. Otherwise the worker has missed a restore and a
+#   repair, and what it knows about gaps belongs to the old stream.
+IS_CURSOR_USABLE = f"""{IS_SAME_GROUP}
+          AND cursors.fence = %(fence)s::smallint
+          AND cursors.epoch = %(system)s::text || '/' || pg_relation_filenode('pgbus_stream_0_position')
+          AND {IS_SAME_SERVER}
+          AND (cursors.epoch <> %(epoch)s::text) IS NOT TRUE"""
 
-# The conditions under which the sweeps have work. The worker checks those of all features in one statement.
+# True unless the group's handler has raised TryLater and the wait has not passed. Claims check this themselves, because
+# their worker may not have seen the backoff yet.
+IS_NOT_BACKING_OFF = """NOT EXISTS (
+              SELECT FROM pgbus_stream_groups WHERE id = %(group)s::bigint AND backoff_until > statement_timestamp()
+          )"""
+
 _HAS_STREAMS = "EXISTS (SELECT FROM pgbus_streams)"
+
+# The conditions under which the sweeps of streams have work, by the name that a sweep refers to. The dispatcher checks
+# those of all features in one statement, and skips a sweep while its condition is false.
 IN_USE = {"streams": _HAS_STREAMS, "streams_in_deploy": f"{_HAS_STREAMS} AND {IS_DEPLOYING}"}
