@@ -1,4 +1,10 @@
-"""Run the job of a stream entry that was routed into a queue, by calling the handler of the entry's group."""
+"""
+Run the job of a stream entry that was routed into a queue, by calling the handler of the entry's group.
+
+A group with `route_to` makes one job of each entry. The job's task is the handler's path, its topic is the group's name
+(STREAM/GROUP), and its payload contains the entry. The engine loads the handler through `LOADERS`, and then runs the job
+like any other. In this module, a `Consumer` is one `@consume` declaration: a group, its handler and its options.
+"""
 
 from __future__ import annotations
 
@@ -26,12 +32,16 @@ class RunnableEntry(Runnable):
 
     def __init__(self, path: str, topic: str | None = None) -> None:
         self.func = imported(path, "handler of a stream")
-        found = [consumer for consumer in consumers.values() if consumer.path == path]
-        if not found or not callable(self.func):
+        declared = [consumer for consumer in consumers.values() if consumer.path == path]
+        if not declared or not callable(self.func):
             raise ImportError(f"{path} is not a stream handler. Was its @consume(...) decorator removed?")
-        consumer = next((one for one in found if one.name == topic), None) or _fallback_consumer(found)
-        if definitions.is_redefined(path):  # The function at the path may be that of another group.
+
+        consumer = _consumer_for(topic, declared)
+        if definitions.is_redefined(path):
+            # Say a module gives the handlers of two groups the same name. The path then leads to the later one, so
+            # take the function that this group was declared with.
             self.func = consumer.decorated().func
+
         self.is_async = inspect.iscoroutinefunction(self.func)
         self.policy = Policy(
             max_attempts=consumer.attempts,
@@ -40,50 +50,73 @@ class RunnableEntry(Runnable):
             sensitive=consumer.sensitive,
             transactional=consumer.transactional,
         )
-        # Whether the handler expects a list. `route_to` excludes `batch_size` and `transactional`, but the group's
-        # declaration may have changed since the job was enqueued.
+        # `route_to` excludes `batch_size` and `transactional`, but the group's declaration may have changed since the
+        # job was enqueued.
         self._takes_list = consumer.batch_size is not None
-        self._group = consumer.name
-        self._by_topic = {one.name: RunnableEntry(path, one.name) for one in found} if topic is None else {}
+        self._group_name = consumer.name
+
+        # The engine loads a handler without a topic, and then asks `for_topic()` for the variant that fits each job.
+        self._by_topic: dict[str, RunnableEntry] = {}
+        if topic is None:
+            self._by_topic = {group.name: RunnableEntry(path, group.name) for group in declared}
 
     def for_topic(self, topic: str) -> Runnable:
-        """Return the handler with the `@consume` options of the group that routed the job (`topic` is STREAM/GROUP)."""
+        """
+        Return the handler with the `@consume` options of the group that routed the job (`topic` is STREAM/GROUP).
+
+        If that group was renamed or removed, return this object, which has the options of another group of the handler.
+        """
         return self._by_topic.get(topic, self)
 
     def open(self, call: Call, worker: str) -> None:
         """Decode the stream entry stored in the job, and make it the handler's argument."""
         call.result_or_event = entry_in(call.delivery)
-        call.args = ([call.result_or_event] if self._takes_list else call.result_or_event,)
+        if self._takes_list:  # The group has been given a `batch_size` since it routed this entry.
+            call.args = ([call.result_or_event],)
+        else:
+            call.args = (call.result_or_event,)
 
     def missing_code(self, call: Call, error: BaseException | None) -> Need | None:
         """Return the job's group if this code lacks it, because another release may have the options that apply."""
         topic = call.delivery.topic
-        return Need("group", topic, only_if_declared=True) if topic and topic != self._group else None
+        if not topic or topic == self._group_name:
+            return None
+
+        # Say a newer release has added a group to this handler, and has routed this job. The job should wait for a
+        # worker of that release. But if no release declares the group, it runs here, with another group's options.
+        return Need("group", topic, only_if_declared=True)
 
     def scrubbed(self, text: str, call: Call) -> str:
         """Return `text` with the entry's sensitive values masked."""
-        if call.result_or_event is None or not self.policy.sensitive:
+        is_decoded = call.result_or_event is not None  # `open()` has stored the entry there, unless it failed.
+        if not is_decoded or not self.policy.sensitive:
             return text
+
         stored = entry_in(call.delivery).payload  # Decode again: the handler may have modified the payload.
         return without(text, secrets_in(stored, self.policy.sensitive))
 
 
-def _fallback_consumer(found: list[Consumer]) -> Consumer:
-    """
-    Return the `@consume` options to use for jobs whose consumer group was renamed or removed.
+def _consumer_for(topic: str | None, declared: list[Consumer]) -> Consumer:
+    """Return the `@consume` options for the jobs of the group `topic`, given all declarations of their handler."""
+    for consumer in declared:
+        if consumer.name == topic:
+            return consumer
 
-    The result treats a payload key as sensitive if any consumer in `found` does.
-    """
-    consumer = min(found, key=lambda one: one.route_to is None)
-    return replace(consumer, sensitive=tuple(dict.fromkeys(key for one in found for key in one.sensitive)))
+    # The group is not given, or was renamed or removed. Borrow the options of another group, preferably one that also
+    # routes its entries. Any of the groups may be the renamed one, so mask each payload key that one of them masks.
+    routing = [consumer for consumer in declared if consumer.route_to is not None]
+    fallback = routing[0] if routing else declared[0]
+    sensitive_keys = dict.fromkeys(key for consumer in declared for key in consumer.sensitive)
+    return replace(fallback, sensitive=tuple(sensitive_keys))
 
 
 def entry_in(delivery: Delivery) -> Entry:
     """Return the stream entry stored in a routed job, or raise InvalidPayload."""
     assert delivery.topic is not None
     match payload.decode_value(delivery.payload):
-        case {"position": int(position), "at": int(at), "payload": body}:
-            return Entry(delivery.topic.partition("/")[0], position, body, at, delivery.attempts)
+        case {"position": int(position), "at": int(appended_at), "payload": body}:
+            stream, _, _ = delivery.topic.partition("/")  # The topic is STREAM/GROUP.
+            return Entry(stream, position, body, appended_at, delivery.attempts)
     raise InvalidPayload(
         'The job of a routed entry must have a payload of the form {"position": ..., "at": ..., "payload": ...}.'
     )
@@ -92,8 +125,9 @@ def entry_in(delivery: Delivery) -> Entry:
 def _load(name: str) -> RunnableEntry:
     """Load a handler by its path, or by its group ("STREAM/GROUP") if the function has been renamed."""
     stream, _, group = name.partition("/")
-    consumer = consumers.get((stream, group))
+    consumer = consumers.get((stream, group))  # This is None if `name` is a path.
     return RunnableEntry(consumer.path if consumer else name)
 
 
+# The engine looks here for the function that loads the code of a job of the kind "entry".
 LOADERS = {"entry": _load}
