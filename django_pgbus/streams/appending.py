@@ -3,7 +3,9 @@ Append entries to a stream with one statement in the caller's transaction.
 
 Appends normally do not wait for each other or for consumers. If the partition for its position is missing, an append
 creates the partition and tries again. Inside the caller's transaction the insert uses a savepoint, so that this failure
-does not abort the transaction.
+does not abort the transaction. It skips the savepoint if the stream's `headroom` shows that the partition exists.
+
+After the commit, the append notifies the workers that consume the stream.
 """
 
 from __future__ import annotations
@@ -24,9 +26,12 @@ from django_pgbus.streams import logs, logs_sql, partitions
 from django_pgbus.streams.logs import StreamTable
 from django_pgbus.streams.logs_sql import log_table
 
+# How often one append tries to insert, if its partition or table keeps turning out to be missing.
 MAX_ATTEMPTS: Final = 5
 # The most entries that one append writes with INSERT. Larger appends use COPY.
 MAX_INSERT_ENTRIES: Final = 1000
+
+# The SQLSTATEs with which an insert reports a missing table and a missing partition.
 NO_TABLE: Final = "42P01"
 CHECK_VIOLATION: Final = "23514"
 
@@ -52,18 +57,30 @@ def append_many(stream: str, payloads: Sequence[str]) -> int:
         return len(rows)
 
     def copy(log: StreamTable) -> int:
+        # COPY returns no positions, so there is none to record.
         _copy(log, payloads)
         return len(payloads)
 
-    return _insert_with_retries(stream, len(payloads), insert if len(payloads) <= MAX_INSERT_ENTRIES else copy)
+    write = insert if len(payloads) <= MAX_INSERT_ENTRIES else copy
+    return _insert_with_retries(stream, len(payloads), write)
 
 
 def _insert_with_retries(stream: str, entries: int, insert: Callable[[StreamTable], int]) -> int:
-    """Call `insert`. If a partition is missing or the stream's cached id is stale, fix that and try again."""
+    """
+    Call `insert`, which writes `entries` entries, and return its result.
+
+    If a partition is missing or the stream's cached id is stale, fix that and try again.
+    """
     for attempt in range(1, MAX_ATTEMPTS + 1):
         log = logs.find(stream)
+
+        # So large an append may run past the spare partitions. Create them in advance, because a failed insert uses up
+        # the positions that it has taken.
         if entries > log.partition_size:
             partitions.create_for_append(log.id, log.partition_size, entries)
+
+        # A savepoint only protects the caller's transaction from a missing partition. It is needless if there is no such
+        # transaction, or if the partitions are known to reach far enough.
         autocommit = partitions.in_autocommit()
         skip_savepoint = autocommit or log.headroom.is_enough(log.id, log.partition_size, entries)
         try:
@@ -74,7 +91,9 @@ def _insert_with_retries(stream: str, entries: int, insert: Callable[[StreamTabl
                     result = insert(log)
         except DatabaseError as error:
             # Without a savepoint, the error has aborted the caller's transaction.
-            can_retry = (autocommit or not skip_savepoint) and attempt < MAX_ATTEMPTS
+            is_aborted = skip_savepoint and not autocommit
+            can_retry = not is_aborted and attempt < MAX_ATTEMPTS
+
             if sqlstate(error) == NO_TABLE:
                 logs.forget(stream)  # The table was dropped, and may have been recreated under another id.
                 if not can_retry:
@@ -86,6 +105,8 @@ def _insert_with_retries(stream: str, entries: int, insert: Callable[[StreamTabl
         else:
             after_commit(log.id, log.headroom.position)
             return result
+
+    # The last attempt returns or raises.
     raise AssertionError("unreachable")
 
 
@@ -106,9 +127,12 @@ def _copy(log: StreamTable, payloads: Sequence[str]) -> None:
     Encoded JSON contains no tabs or newlines, so only backslashes need escaping.
     """
     connection = connections[database()]
+    # Django makes this check before each execute(), but not before copy().
     connection.validate_no_broken_transaction()
-    text = f"COPY {log_table(log.id)} (payload) FROM STDIN"
-    with connection.wrap_database_errors, connection.cursor() as cursor, cursor.copy(text) as copy:
+
+    statement = f"COPY {log_table(log.id)} (payload) FROM STDIN"
+    with connection.wrap_database_errors, connection.cursor() as cursor, cursor.copy(statement) as copy:
+        # Send the entries in pieces, so that they are never all copied into one string.
         for start in range(0, len(payloads), MAX_INSERT_ENTRIES):
             lines = "\n".join(payloads[start : start + MAX_INSERT_ENTRIES])
             copy.write(lines.replace("\\", "\\\\") + "\n")
@@ -123,12 +147,14 @@ class _StreamWakeHook(CommitHook):
     """An on_commit() hook that collects the streams to which one transaction has appended."""
 
     def __init__(self) -> None:
-        self.began = time.monotonic()
+        self.began = time.monotonic()  # the time of the first append
         self.streams: dict[int, int] = {}  # {stream id: the last position that this process appended}
 
     def run(self) -> None:
         """Send the notifications."""
-        _wake(self.streams, coalesced=time.monotonic() - self.began < wake.COALESCE_SECONDS)
+        # Only a short transaction may skip its notification. As for jobs, a long one always sends it.
+        is_short = time.monotonic() - self.began < wake.COALESCE_SECONDS
+        _wake(self.streams, coalesced=is_short)
 
 
 def after_commit(stream: int, position: int) -> None:
@@ -141,26 +167,43 @@ def after_commit(stream: int, position: int) -> None:
     """
     connection = connections[database()]
     if connection.in_atomic_block:
-        shared_hook(connection, _StreamWakeHook).streams[stream] = position
+        # All appends of one transaction share a hook, which notifies each stream once.
+        hook = shared_hook(connection, _StreamWakeHook)
+        hook.streams[stream] = position
     elif connection.get_autocommit():
-        try:  # Like a robust on_commit() hook, a failed notification must not fail the caller.
+        # The entry is committed already, so a failed notification must not fail the caller.
+        try:
             _wake({stream: position}, coalesced=True)
         except Exception as error:
             signals.wake_failed.send_robust(sender=None, exception=error)
 
 
 def wake_for_retries(streams: Iterable[int]) -> None:
-    """Make the workers of these streams read their groups' state after the commit, so that they see what is due."""
+    """
+    Notify the workers of these streams after the commit that retry entries are due, as when dead letters are retried.
+
+    Unlike the notification of an append, this one is never skipped.
+    """
     notifications: list[list[Any]] = [["stream", stream] for stream in sorted(streams)]
 
     def notify() -> None:
         wake.notify(notifications)
 
+    # With autocommit off and outside atomic(), Django refuses on_commit(). Workers then find the entries by polling.
     connection = connections[database()]
     if notifications and (connection.in_atomic_block or connection.get_autocommit()):
         connection.on_commit(notify, robust=True)
 
 
 def _wake(streams: dict[int, int], *, coalesced: bool) -> None:
-    added = [(("stream", stream), position, ["stream", stream]) for stream, position in sorted(streams.items())]
+    """
+    Notify the workers of these streams, given as {stream id: the last position that this process appended}.
+
+    With `coalesced`, a stream is skipped if a recent notification has made its workers poll anyway.
+    """
+    added = []
+    for stream, position in sorted(streams.items()):
+        coalescing_key = ("stream", stream)
+        notification = ["stream", stream]
+        added.append((coalescing_key, position, notification))
     wake.notify_of_commit(added, coalesced=coalesced)

@@ -4,6 +4,10 @@ Create, find, check and drop logs. A log is the table that stores the entries of
 The table is named `pgbus_stream_<id>`, after the id of the stream's row in pgbus_streams. It is partitioned by position
 and has its own sequence. The row, the table and the sequence are created in one transaction. `faults()` checks the
 properties of the table that the proof in docs/architecture/streams.md depends on.
+
+Every append calls `find()`, which caches the table's id, and asks the table's `Headroom` whether it needs a savepoint.
+A table is *orphaned* if it has no row in pgbus_streams. Django's `flush` leaves such tables behind, because it only
+empties the tables of models. A parameter `stream` is a stream's id, and `size` its partition size.
 """
 
 from __future__ import annotations
@@ -26,7 +30,7 @@ from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import logs_sql, partitions
 from django_pgbus.streams.logs_sql import log_table
-from django_pgbus.streams.partitions import run
+from django_pgbus.streams.partitions import run_ddl
 
 # --- Decide whether an append can skip its savepoint, which only guards against a missing partition ---------
 
@@ -45,45 +49,55 @@ CATALOG_INTERVAL_SECONDS: Final = 1.0
 class Headroom:
     """Tracks the last position that this process appended, and how far committed partitions reach beyond it."""
 
-    __slots__ = ("_end", "_queried_at", "_seen_at", "position")
+    __slots__ = ("_partitions_end", "_partitions_read_at", "_position_seen_at", "position")
 
     def __init__(self) -> None:
-        self.position = self._end = 0
-        self._seen_at = self._queried_at = float("-inf")
+        self.position = 0  # the last position that this process appended
+        self._partitions_end = 0  # the first position from there on that has no committed partition
+
+        # When each of the two was last updated, by time.monotonic(). Minus infinity means never.
+        self._position_seen_at = float("-inf")
+        self._partitions_read_at = float("-inf")
 
     def record_position(self, position: int) -> None:
         """Remember the stream position that an append in this process has just received."""
         self.position = position
-        self._seen_at = time.monotonic()
+        self._position_seen_at = time.monotonic()
 
     def is_enough(self, stream: int, size: int, entries: int) -> bool:
         """
-        Return whether partitions certainly exist for `entries` more entries.
+        Return whether partitions certainly exist for `entries` more entries, so that the append needs no savepoint.
 
         Queries the catalog at most once a second.
         """
+        # Other processes append too, so an old position says nothing about where the stream ends.
         now = time.monotonic()
-        if now - self._seen_at > POSITION_TTL_SECONDS:
+        if now - self._position_seen_at > POSITION_TTL_SECONDS:
             return False
-        if (
-            self._end - self.position < MIN_HEADROOM_POSITIONS + entries
-            and now - self._queried_at > CATALOG_INTERVAL_SECONDS
-        ):
-            self._queried_at = now
-            self._end = self._find_end(stream, size)
-        return self._end - self.position >= MIN_HEADROOM_POSITIONS + entries
 
-    def _find_end(self, stream: int, size: int) -> int:
+        # Demand a wide margin for what they have appended meanwhile.
+        needed = MIN_HEADROOM_POSITIONS + entries
+
+        # If the known partitions fall short of it, see whether more have been created.
+        is_short = self._partitions_end - self.position < needed
+        if is_short and now - self._partitions_read_at > CATALOG_INTERVAL_SECONDS:
+            self._partitions_read_at = now
+            self._partitions_end = self._read_partitions_end(stream, size)
+
+        return self._partitions_end - self.position >= needed
+
+    def _read_partitions_end(self, stream: int, size: int) -> int:
+        """Return where the unbroken run of committed partitions ends that begins with the last appended position."""
         # Ignore partitions created by a running transaction, including our own: it may still roll back.
-        committed = {found.number for found in partitions.attached(stream) if found.is_settled}
+        committed_numbers = {row.number for row in partitions.attached(stream) if row.is_committed}
+
         number = self.position // size
-        while number in committed:
+        while number in committed_numbers:
             number += 1
         return number * size
 
 
 # --- Create, find, check and drop logs ----------------------------------------------------------------------
-# A log is the table that stores the entries of one stream.
 
 PARTITION_SIZE: Final = 10_000_000  # The default number of stream positions in each partition.
 # How long find() caches its result.
@@ -106,7 +120,8 @@ class StreamTable:
 # Maps (database alias, stream name) to the stream's `StreamTable` and the time at which the cached value expires. Values
 # expire because a stream's row can be deleted while its table remains. An id is never reused for another stream.
 _known: dict[tuple[str, str], tuple[StreamTable, float]] = {}
-_test_blocks: dict[tuple[str, str], object] = {}  # in tests, the `TestCase` that last looked up each stream
+# In tests, this maps the same keys to the atomic block of the `TestCase` that last looked the stream up.
+_test_blocks: dict[tuple[str, str], object] = {}
 
 
 def find(name: str) -> StreamTable:
@@ -118,16 +133,22 @@ def find(name: str) -> StreamTable:
     key = (database(), name)
     if is_test_run():
         _forget_earlier_test(key)
-    log, until = _known.get(key, (None, 0.0))
-    if log is not None and time.monotonic() < until:
+
+    log, cached_until = _known.get(key, (None, 0.0))
+    if log is not None and time.monotonic() < cached_until:
         return log
+
     row = logs_sql.FIND.row(name=name)
     if row is None or not row.has_log:
         _known.pop(key, None)
         raise does_not_exist(name)
+
+    # Keep the expired object if it is still the same stream, so that its `headroom` is not lost.
     if log is None or log.id != row.id:
         log = StreamTable(id=row.id, name=name, partition_size=row.partition_size)
-    if row.is_settled:
+
+    # A stream that the current transaction has created may still be rolled back.
+    if row.is_committed:
         _known[key] = (log, time.monotonic() + CACHE_SECONDS)
     return log
 
@@ -136,9 +157,14 @@ def _forget_earlier_test(key: tuple[str, str]) -> None:
     """Drop what another test has cached, because its table or partitions may be gone."""
     from django_pgbus.isolation import between_tests
 
+    # A `TransactionTestCase` may have flushed the database without a signal. A cached stream is returned without a query,
+    # so run the check for such a flush explicitly.
     between_tests.catch_up()
-    if (block := between_tests.current_test_block()) is not _test_blocks.get(key):
-        _test_blocks[key] = block
+
+    # Each test of a `TestCase` has its own atomic block, so another block means that the earlier one was rolled back.
+    test_block = between_tests.current_test_block()
+    if test_block is not _test_blocks.get(key):
+        _test_blocks[key] = test_block
         _known.pop(key, None)
 
 
@@ -159,8 +185,10 @@ def does_not_exist(name: str) -> StreamDoesNotExist:
 
 
 def _variable_name(name: str) -> str:
-    plain = "".join(character if character.isalnum() else "_" for character in name).strip("_").lower()
-    return plain if plain.isidentifier() else "log"
+    """Suggest a Python variable for a stream: `shop_orders` for "shop.orders", or `log` for a name such as "2024"."""
+    with_underscores = "".join(character if character.isalnum() else "_" for character in name)
+    variable = with_underscores.strip("_").lower()
+    return variable if variable.isidentifier() else "log"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -179,30 +207,47 @@ def ensure(name: str, *, retention: timedelta | None = None, partition_size: int
     If two processes call this at once, one waits for the other and returns False. Runs in the caller's transaction if
     there is one, so a rollback undoes it. Locks: streams, if the row exists but the table does not.
     """
-    found = logs_sql.FIND.row(name=name)
-    if found is not None and found.has_log:
+    existing = logs_sql.FIND.row(name=name)
+    if existing is not None and existing.has_log:
         return False
 
     def transition() -> bool:
         with transaction.atomic(using=database()), bounded():
+            # The id names the table, so the new stream must not get the id of a table that `flush` has left behind.
             _skip_ids(logs_sql.ORPHANED_TABLES.rows())
-            made = logs_sql.INSERT_STREAM.row(name=name, retention=retention, partition_size=partition_size)
-            if made is None:
-                found = logs_sql.FIND.row(name=name)
-                if found is None or found.has_log:
+
+            row = logs_sql.INSERT_STREAM.row(name=name, retention=retention, partition_size=partition_size)
+            if row is None:  # The name has a row already.
+                row = _lock_if_table_missing(name)
+                if row is None:
                     return False
-                logs_sql.LOCK_STREAM.row(stream=found.id)
-                made = logs_sql.FIND.row(name=name)
-                if made is None or made.has_log:
-                    return False
-            _create(made.id, name, made.partition_size)
+
+            _create(row.id, name, row.partition_size)
             return True
 
-    new = retrying(transition)
-    if new:
+    was_created = retrying(transition)
+    if was_created:
         forget(name)
         signals.stream_created.send_robust(sender=None, stream=name)
-    return new
+    return was_created
+
+
+def _lock_if_table_missing(name: str) -> Any:
+    """
+    Lock and return the row of a stream that has no table, as after `loaddata`.
+
+    Return None if the stream has its table, or if its row has been deleted meanwhile.
+    """
+    row = logs_sql.FIND.row(name=name)
+    if row is None or row.has_log:
+        return None
+
+    # Look again under the lock. Another process may have created the table while this one waited.
+    logs_sql.LOCK_STREAM.row(stream=row.id)
+    row = logs_sql.FIND.row(name=name)
+    if row is None or row.has_log:
+        return None
+    return row
 
 
 def set_retention(name: str, retention: timedelta | None) -> bool:
@@ -212,9 +257,15 @@ def set_retention(name: str, retention: timedelta | None) -> bool:
     Locks: streams.
     """
     changed = bool(retrying(lambda: logs_sql.SET_RETENTION.count(name=name, retention=retention)))
-    if changed and (found := logs_sql.FIND.row(name=name)) is not None:
-        partitions.keep_entries(found.id)
-    return changed
+    if not changed:
+        return False
+
+    # A sweep may be deleting entries by the previous, shorter retention. Wait for it, so that none are deleted by that
+    # value once the caller goes on.
+    row = logs_sql.FIND.row(name=name)
+    if row is not None:
+        partitions.keep_entries(row.id)
+    return True
 
 
 def drop(stream: int) -> None:
@@ -223,8 +274,10 @@ def drop(stream: int) -> None:
 
     `stream` is the id of the stream's `StreamLog` row. Delete that row in the same transaction.
     """
-    detached = [row.number for row in logs_sql.DETACHED.rows(log=log_table(stream))]
-    _drop([log_table(stream), *(partitions.partition(stream, number) for number in detached)])
+    # Attached partitions are dropped with their parent, but detached ones must be named.
+    detached_rows = logs_sql.DETACHED.rows(log=log_table(stream))
+    detached_tables = [partitions.partition(stream, row.number) for row in detached_rows]
+    _drop([log_table(stream), *detached_tables])
 
 
 def drop_orphaned_tables(wanted: Iterable[StreamSpec] = ()) -> int:
@@ -234,25 +287,37 @@ def drop_orphaned_tables(wanted: Iterable[StreamSpec] = ()) -> int:
     If a table was never used, and its stream name and partition size match an item of `wanted`, it is reused for that
     stream instead of dropped. This speeds up tests, which flush the database often, because creating tables is slow.
     """
-    rows = logs_sql.ORPHANED_TABLES.rows()
-    if not rows:
+    orphans = logs_sql.ORPHANED_TABLES.rows()
+    if not orphans:
         return 0
-    by_comment = {_comment(stream.name, stream.partition_size): stream for stream in wanted}
+
+    # A table's comment records the name and partition size of the stream for which it was created.
+    wanted_by_comment = {_comment(spec.name, spec.partition_size): spec for spec in wanted}
+
     with transaction.atomic(using=database()), bounded():
-        tables = [row.table_name for row in rows if not _reuse_table(row, by_comment.pop(row.comment, None))]
-        if tables:
-            _drop(tables)
+        tables_to_drop = []
+        for orphan in orphans:
+            spec = wanted_by_comment.pop(orphan.comment, None)
+            was_reused = spec is not None and _reuse_table(orphan.stream, spec)
+            if not was_reused:
+                tables_to_drop.append(orphan.table_name)
+        if tables_to_drop:
+            _drop(tables_to_drop)
+
         # Django's `flush` restarts the sequence of stream ids. Advance it past the old ids: another process may have
         # cached one, and would then use the table of a different stream.
-        _skip_ids(rows)
+        _skip_ids(orphans)
+
     forget()
-    return len(tables)
+    return len(tables_to_drop)
 
 
 def _skip_ids(orphaned_tables: list[Any]) -> None:
     """Keep new streams from getting the ids of these tables. Ids restart when pgbus_streams is flushed or recreated."""
     if orphaned_tables:
-        advance(logs_sql.ID_SEQUENCE.row().name, max(row.stream for row in orphaned_tables))
+        id_sequence = logs_sql.ID_SEQUENCE.row().name
+        highest_id = max(row.stream for row in orphaned_tables)
+        advance(id_sequence, highest_id)
 
 
 def faults(*streams: int) -> dict[str, list[str]]:
@@ -262,8 +327,13 @@ def faults(*streams: int) -> dict[str, list[str]]:
     Return a list of problem descriptions for each stream name. Healthy streams are omitted. Each problem can make
     groups skip entries or make appends fail.
     """
-    rows = logs_sql.FAULTS.rows(streams=list(streams) or None)
-    return {row.name: found for row in rows if (found := list(_faults(row)))}
+    stream_ids = list(streams) if streams else None  # None selects all streams.
+
+    problems_by_name = {}
+    for row in logs_sql.FAULTS.rows(streams=stream_ids):
+        if problems := list(_faults(row)):
+            problems_by_name[row.name] = problems
+    return problems_by_name
 
 
 def _faults(row: Any) -> Iterable[str]:
@@ -272,6 +342,8 @@ def _faults(row: Any) -> Iterable[str]:
     if row.is_missing:
         yield f"The table {table} of the stream {row.name} is missing."
         return
+
+    # `cache`, `increment` and `cycle` are the options of the sequence. All are None if it is missing.
     if row.cache is None:
         yield f"The sequence {table}_position is missing."
     elif row.cache != 1:
@@ -283,7 +355,8 @@ def _faults(row: Any) -> Iterable[str]:
         yield f"The sequence {table}_position has INCREMENT {row.increment}, but must have INCREMENT 1."
     if row.cycle:
         yield f"The sequence {table}_position has CYCLE, so it could issue positions twice. Set NO CYCLE."
-    for name in row.unwatched:
+
+    for name in row.tables_without_trigger:
         yield (
             f"The table {name} lacks the trigger {partitions.TRIGGER} (BEFORE INSERT, FOR EACH STATEMENT, ENABLE "
             "ALWAYS). Without it, a writer could get a position before its transaction id, and groups could skip its "
@@ -292,10 +365,13 @@ def _faults(row: Any) -> Iterable[str]:
 
 
 def _create(stream: int, name: str, size: int) -> None:
+    """Create a stream's table, its sequence, partition 0 and the spare partitions after it."""
+    # If another role owns the tables of pgbus, it must own this one too, so its SECURITY DEFINER function creates it.
     if partitions.needs_functions("pgbus_streams"):
         logs_sql.CREATE_LOG.tuples(stream=stream)
     else:
         _create_table(stream, name, size)
+
     for number in range(partitions.SPARE_PARTITIONS + 1):
         partitions.attach(stream, size, number)
 
@@ -303,10 +379,14 @@ def _create(stream: int, name: str, size: int) -> None:
 def _create_table(stream: int, name: str, size: int) -> None:
     """Create a stream's table, as the role that owns it. Keep this in sync with the SQL function pgbus_create_log."""
     table = log_table(stream)
+
     # An existing table with this id belongs to no stream: Django's `flush` restarts the ids but does not drop the tables.
     drop(stream)
+
+    # The sequence needs CACHE 1, so that all sessions get their positions in one ascending order. The CHECK keeps
+    # `appended_at` within the range of Python's datetime, and the comment lets drop_orphaned_tables() reuse the table.
     comment = sql.SQL("COMMENT ON TABLE {} IS {}").format(sql.Identifier(table), sql.Literal(_comment(name, size)))
-    run(
+    run_ddl(
         (
             f"CREATE SEQUENCE {table}_position AS bigint CACHE 1",
             f"""
@@ -329,21 +409,30 @@ def _create_table(stream: int, name: str, size: int) -> None:
 
 
 def index_statements(table: str) -> tuple[str, str]:
-    """Return the SQL for the unique index that stands in for a stream's primary key. layout.py gives the reason."""
+    """
+    Return the SQL for the unique index that a stream's table has instead of a primary key.
+
+    `pg_restore --clean` cannot drop a primary key that partitions inherit (see `layout.py`).
+    """
     return (
         f"CREATE UNIQUE INDEX {table}_pkey ON {table} (position)",
         f"ALTER TABLE {table} REPLICA IDENTITY USING INDEX {table}_pkey",
     )
 
 
-def _reuse_table(row: Any, wanted: StreamSpec | None) -> bool:
-    """Give a table that belongs to no stream to the `wanted` stream, if the table was never used. Return whether it was."""
-    if wanted is None or not logs_sql.IS_UNUSED.of(row.stream).row().is_unused:
+def _reuse_table(stream: int, spec: StreamSpec) -> bool:
+    """
+    Give the orphaned table with this id to the stream that `spec` describes, and return whether that succeeded.
+
+    It fails if the table was ever used, or if the stream's name or id has a row already.
+    """
+    if not logs_sql.IS_UNUSED.of(stream).row().is_unused:
         return False
-    return bool(logs_sql.INSERT_STREAM_WITH_ID.count(id=row.stream, **asdict(wanted)))
+    return bool(logs_sql.INSERT_STREAM_WITH_ID.count(id=stream, **asdict(spec)))
 
 
 def _comment(name: str, size: int) -> str:
+    """Return the comment on a stream's table, by which drop_orphaned_tables() recognises the table."""
     return f"Stream {name}, partitions of {size}"
 
 
@@ -353,10 +442,11 @@ def _drop(tables: Iterable[str]) -> None:
 
     They must be dropped in one statement, because a detached partition's column default uses its parent's sequence.
     """
-    run([f"DROP TABLE IF EXISTS {', '.join(tables)}"])
+    run_ddl([f"DROP TABLE IF EXISTS {', '.join(tables)}"])
 
 
 def _forget_all(*, setting: str, **kwargs: object) -> None:
+    """Clear the cache of find() when a test overrides a setting that selects the database."""
     if setting in {"PGBUS", "DATABASE_ROUTERS", "DATABASES"}:
         forget()
 

@@ -3,6 +3,11 @@ The SQL statements for streams and their tables. `sql.py` lists the modules for 
 
 Appends and reads take no row locks. A transaction that creates or drops partitions locks the stream's row in
 pgbus_streams. Sweeps skip a stream whose row is locked. An append that finds no partition waits for that lock.
+
+A *log* is the table of one stream, `pgbus_stream_<id>`. Its sequence is `<log>_position`, and its partitions are
+`<log>_p<number>`. The parameter `log` is that table's name, `stream` is the id, and the alias `log` is the stream's row in
+pgbus_streams. In a `LogStatement`, `pgbus_stream_0` is a placeholder for the table's name. A stream's *head* is the last
+position that its sequence has issued.
 """
 
 from __future__ import annotations
@@ -44,16 +49,17 @@ def log_table(stream: int) -> str:
 
 @cache
 def _statement(template: LogStatement, stream: int) -> Statement:
+    """Put the name of the stream's table in place of `pgbus_stream_0`. The cache spares each append that work."""
     return Statement(sql=template.sql.replace(ANY_LOG, log_table(stream)), locks=template.locks)
 
 
 # --- streams --------------------------------------------------------------------------------------------
 
-# Finds a stream by name. `is_settled` is false if the current transaction created the row. It may still roll back, so
-# the id must not be cached.
+# Finds a stream by name. `is_committed` is false if the row is newer than the current transaction, which may then have
+# created it. It may still roll back, so the id must not be cached. `has_log` says whether the stream's table exists.
 FIND = Statement(
     sql="""
-    SELECT log.id, log.partition_size, log.created_at < transaction_timestamp() AS is_settled,
+    SELECT log.id, log.partition_size, log.created_at < transaction_timestamp() AS is_committed,
            to_regclass('pgbus_stream_' || log.id) IS NOT NULL AS has_log
     FROM pgbus_streams AS log
     WHERE log.name = %(name)s::text
@@ -69,6 +75,7 @@ INSERT_STREAM = Statement(
     RETURNING id, partition_size
     """
 )
+# Reads the stored retention of the named streams.
 RETENTIONS = Statement(
     sql="SELECT name, retention FROM pgbus_streams WHERE name = ANY (%(names)s::text[]) ORDER BY name"
 )
@@ -81,6 +88,7 @@ CREATED = Statement(
       AND to_regclass('pgbus_stream_' || id) IS NOT NULL
     """
 )
+# Stores a stream's retention. It changes no row if the value is the same, so the row count says whether it changed.
 SET_RETENTION = Statement(
     sql="""
     UPDATE pgbus_streams
@@ -102,17 +110,7 @@ LOCK_STREAM = Statement(
     """,
     locks=("streams",),
 )
-# Sets lock_timeout for the session and returns the previous value. Use this for statements that run outside a
-# transaction.
-SET_LOCK_TIMEOUT = Statement(
-    sql="""
-    WITH before AS MATERIALIZED (
-        SELECT current_setting('lock_timeout') AS lock_timeout
-    )
-    SELECT before.lock_timeout, set_config('lock_timeout', %(lock_timeout)s::text, false)
-    FROM before
-    """
-)
+# Like LOCK_STREAM, but returns no row instead of waiting if another transaction has the lock.
 TRY_LOCK_STREAM = Statement(
     sql="""
     SELECT log.id, log.name
@@ -123,17 +121,33 @@ TRY_LOCK_STREAM = Statement(
     """,
     locks=("streams",),
 )
+# Sets lock_timeout for the session and returns the previous value. Use this for statements that run outside a
+# transaction. MATERIALIZED makes sure that the previous value is read before it is replaced.
+SET_LOCK_TIMEOUT = Statement(
+    sql="""
+    WITH before AS MATERIALIZED (
+        SELECT current_setting('lock_timeout') AS lock_timeout
+    )
+    SELECT before.lock_timeout, set_config('lock_timeout', %(lock_timeout)s::text, false)
+    FROM before
+    """
+)
 
 # --- stream tables and partitions ---------------------------------------------------------------------------
 
-# Lists the partitions of a stream. `is_settled` is true if the partition's catalog row is older than the oldest running
-# transaction, which means that its creation cannot be rolled back.
-# The row's xmin has 32 bits, so the snapshot's xid8 is cast to xid, which drops the epoch. After 2^31 transactions the
-# age of a row wraps to a large negative number. Only a small negative age indicates one of our own subtransactions.
+# Lists the attached partitions of a stream, each with the number at the end of its name.
+#
+# - `is_pending`: a DETACH PARTITION CONCURRENTLY has begun, and is still running or was interrupted.
+# - `is_committed`: the partition's catalog row is older than the oldest running transaction, so its creation cannot be
+#   rolled back. `age()` counts the transactions since an id, and is negative for an id newer than ours, such as that of
+#   one of our own subtransactions. After 2^31 transactions the age of an old row also wraps to a large negative number.
+#   So only an age from -100,000,000 up to that of the oldest running transaction counts as uncommitted.
+#
+# The row's xmin has 32 bits, so the snapshot's xid8 is cast to xid, which drops the count of wraparounds.
 PARTITIONS = Statement(
     sql="""
     SELECT substring(child.relname FROM '[0-9]+$')::bigint AS number, inherited.inhdetachpending AS is_pending,
-           age(child.xmin) NOT BETWEEN -100000000 AND age(pg_snapshot_xmin(pg_current_snapshot())::xid) AS is_settled
+           age(child.xmin) NOT BETWEEN -100000000 AND age(pg_snapshot_xmin(pg_current_snapshot())::xid) AS is_committed
     FROM pg_inherits AS inherited
     JOIN pg_class AS child ON child.oid = inherited.inhrelid
     WHERE inherited.inhparent = to_regclass(%(log)s::text)
@@ -162,6 +176,7 @@ NEEDS_FUNCTIONS = Statement(
     ) AS needs_functions
     """
 )
+# These four call the SECURITY DEFINER functions, for a role that does not own the stream's table.
 CREATE_LOG = Statement(sql="SELECT pgbus_create_log(%(stream)s::bigint)")
 ATTACH_PARTITION = Statement(sql="SELECT pgbus_attach_partition(%(stream)s::bigint, %(number)s::bigint)")
 DETACH_PARTITION = Statement(sql="SELECT pgbus_detach_partition(%(stream)s::bigint, %(number)s::bigint)")
@@ -178,9 +193,10 @@ DETACHED = Statement(
     ORDER BY number
     """
 )
-# Stream tables without a row in pgbus_streams. `flush` leaves these behind, because it only knows the tables of models.
+# Lists the stream tables without a row in pgbus_streams. `flush` leaves these behind, because it only knows of models.
 # A stream that is being created cannot match: its row and table are committed together and read here in one snapshot.
-# Attached partitions are not listed, because they are dropped with their parent.
+# Attached partitions are not listed, because they are dropped with their parent. That leaves parents (relkind 'p') and
+# detached partitions ('r'). `stream` is the id in the table's name.
 ORPHANED_TABLES = Statement(
     sql="""
     SELECT left_behind.relname AS table_name, substring(left_behind.relname FROM '^pgbus_stream_([0-9]+)')::bigint AS stream,
@@ -197,12 +213,14 @@ ORPHANED_TABLES = Statement(
     ORDER BY table_name
     """
 )
+# Whether a stream has never been appended to: its sequence has issued no position, and its table has no entry.
 IS_UNUSED = LogStatement(
     sql="""
     SELECT pg_sequence_last_value('pgbus_stream_0_position') IS NULL
            AND NOT EXISTS (SELECT FROM pgbus_stream_0) AS is_unused
     """
 )
+# Inserts a stream under the id of an existing table, so that it uses that table. Does nothing if the id or name is taken.
 INSERT_STREAM_WITH_ID = Statement(
     sql="""
     INSERT INTO pgbus_streams (id, name, partition_size, retention)
@@ -210,9 +228,16 @@ INSERT_STREAM_WITH_ID = Statement(
     ON CONFLICT DO NOTHING
     """
 )
+# Finds the name of the sequence that issues the ids of streams.
 ID_SEQUENCE = Statement(sql="SELECT pg_get_serial_sequence('pgbus_streams', 'id')::regclass::text AS name")
 # Reads the sequence options and triggers that consumers rely on to never skip an entry (see docs/architecture/streams.md).
-# Trigger type 6 means BEFORE INSERT, FOR EACH STATEMENT.
+# It returns one row for each of `streams`, or for every stream if that is NULL.
+#
+# - `is_missing`: the stream has no table.
+# - `cache`, `increment`, `cycle`: the options of its sequence, or NULL if it has none.
+# - `tables_without_trigger`: the parent table and the partitions that lack a working trigger to take the transaction id.
+#   The trigger must be ENABLE ALWAYS ('A') and have no WHEN condition (`tgqual`). The lowest three bits of `tgtype` must be
+#   6, which means BEFORE INSERT, FOR EACH STATEMENT.
 FAULTS = Statement(
     sql="""
     SELECT log.id, log.name, log.parent IS NULL AS is_missing,
@@ -231,7 +256,7 @@ FAULTS = Statement(
                        AND trigger.tgqual IS NULL
                  )
                ORDER BY relation.relname
-           ) AS unwatched
+           ) AS tables_without_trigger
     FROM (
         SELECT id, name, to_regclass('pgbus_stream_' || id) AS parent,
                to_regclass('pgbus_stream_' || id || '_position') AS sequence
@@ -243,8 +268,12 @@ FAULTS = Statement(
     """
 )
 
-# Lists the streams with a primary key, or with a partition whose default depends on the sequence (see layout.py).
-# `is_referenced` is true if a foreign key or view of the project depends on the primary key.
+# Lists the streams whose tables an old release has created, and that `layout.py` must convert. Such a stream has a primary
+# key (`key`), or a partition whose column default depends on the sequence (the EXISTS in the WHERE clause).
+#
+# - `is_owner`: the current role may alter the table.
+# - `is_referenced`: a view or foreign key of the project depends on the primary key or its index, so that the key cannot be
+#   dropped. The type 'n' selects normal dependencies, as opposed to the key's own parts.
 OUTDATED = Statement(
     sql="""
     SELECT log.id, log.name, pg_has_role(parent.relowner, 'USAGE') AS is_owner,
@@ -268,6 +297,7 @@ OUTDATED = Statement(
     ORDER BY log.id
     """
 )
+# Whether a stream's table still has the primary key that old releases created.
 HAS_PRIMARY_KEY = Statement(
     sql="""
     SELECT EXISTS (
@@ -275,6 +305,8 @@ HAS_PRIMARY_KEY = Statement(
     ) AS has_key
     """
 )
+# Lists the partitions of a stream with their size. `is_indexed` is true if a partition has a valid unique index of its own,
+# apart from any primary key. The size is NULL, and counts as 0, if the partition has just been dropped.
 PARTITION_INDEXES = Statement(
     sql="""
     SELECT substring(child.relname FROM '[0-9]+$')::bigint AS number, coalesce(pg_relation_size(child.oid), 0) AS bytes,
@@ -289,7 +321,8 @@ PARTITION_INDEXES = Statement(
     """
 )
 # Lists the publications that will include the future partitions of streams. The view pg_publication_tables cannot tell
-# them from a publication that names single partitions.
+# them from a publication that names single partitions. Such a publication covers all tables, the stream's parent table, or
+# that table's schema. `is_via_root` is true if it publishes changes under the parent's name instead of the partition's.
 PUBLICATIONS = Statement(
     sql="""
     SELECT quote_ident(publication.pubname) AS name, publication.pubviaroot AS is_via_root,
@@ -304,7 +337,7 @@ PUBLICATIONS = Statement(
     ORDER BY publication.pubname
     """
 )
-# Whether a partition has its unique index, and nobody has chosen its replica identity.
+# Whether a partition has its unique index, and nobody has chosen its replica identity ('d' is the default).
 LACKS_IDENTITY = Statement(
     sql="""
     SELECT relreplident = 'd' AND to_regclass(%(index)s::text) IS NOT NULL AS lacks_identity
@@ -315,6 +348,7 @@ LACKS_IDENTITY = Statement(
 
 # --- entries -----------------------------------------------------------------------------------------------
 
+# Appends one entry. The column's default takes the position from the stream's sequence.
 APPEND = LogStatement(
     sql="""
     INSERT INTO pgbus_stream_0 (payload)
@@ -323,6 +357,7 @@ APPEND = LogStatement(
     """
 )
 # Appends several entries. Rows are inserted in the order of the payloads, so their positions follow the same order.
+# `payloads` is one text, in which chr(30) separates the JSON documents. That needs less escaping than an array.
 APPEND_MANY = LogStatement(
     sql="""
     INSERT INTO pgbus_stream_0 (payload)
@@ -332,6 +367,7 @@ APPEND_MANY = LogStatement(
     RETURNING position
     """
 )
+# Reads the visible entries after a position. The third column is `appended_at` in microseconds since 1970.
 READ = LogStatement(
     sql="""
     SELECT position, payload::text, (extract(epoch FROM appended_at) * 1000000)::bigint
@@ -348,6 +384,14 @@ HEAD = LogStatement(
     SELECT coalesce(pg_sequence_last_value('pgbus_stream_0_position'), 0) AS head
     """
 )
+# The position up to which a group has finished all entries. It returns no row if there is no such group.
+#
+# The cursor's stored `committed` can lag behind, so the statement also computes the current value. That is the lowest of:
+#
+# - the last position that the group has claimed,
+# - the position before its first leased range,
+# - the position before its first unfinished retry entry. One with a `payload` is a dead letter that is being retried. It has
+#   its own copy of the entry, and does not hold the group back.
 COMMITTED = Statement(
     sql="""
     SELECT greatest(
@@ -370,6 +414,7 @@ COMMITTED = Statement(
       AND groups.name = %(group)s::text
     """
 )
+# How many seconds ago the first entry after a position was appended. It returns no row if there is none.
 OLDEST_AGE = LogStatement(
     sql="""
     SELECT extract(epoch FROM statement_timestamp() - appended_at)::float8 AS seconds
@@ -384,6 +429,7 @@ OLDEST_AGE = LogStatement(
 
 # Lists the streams for the sweep that creates partitions in advance. Like RETAINED, it skips streams whose sequence the
 # current role may not read, so that a missing grant on one stream does not stop the sweeps for the others.
+# `numbers` has the numbers of the stream's attached partitions.
 PARTITION_HEADROOM = Statement(
     sql="""
     SELECT log.id, log.partition_size,
@@ -400,9 +446,14 @@ PARTITION_HEADROOM = Statement(
     ORDER BY log.id
     """
 )
-# Lists the streams that have a retention period. `handled` is the position up to which all of the stream's consumer groups
-# have finished (their lowest `committed`). A group that has not started counts as 0. `handled` is NULL if the stream has no
-# groups, or if retention may drop unhandled entries. An `abandoned` group does not count, unless a worker has just run it.
+# Lists the streams that have a retention period, or only `stream` if that is not NULL.
+#
+# `handled` is the position up to which all of the stream's consumer groups have finished (their lowest `committed`). A group
+# that has not started counts as 0. `handled` is NULL if the stream has no groups, or if retention may drop unhandled
+# entries.
+#
+# `abandoned` has the ids of the groups that a failed deploy left behind, and that no worker has ever run. They do not count.
+# If a worker has started one since the caller made that list, its `awaited_at` differs from `declared_at`, and it counts.
 RETAINED = Statement(
     sql="""
     SELECT log.id, log.partition_size, log.retention,
@@ -422,14 +473,17 @@ RETAINED = Statement(
     ORDER BY log.id
     """
 )
-# Takes the advisory lock that keeps retention from removing a stream's entries until this transaction ends. See
-# partitions.py.
+# The next four statements use a stream's retention lock, an advisory lock that `partitions.py` describes.
+#
+# Takes the lock in shared mode, which keeps retention from removing the stream's entries until this transaction ends.
 KEEP_ENTRIES = Statement(
     sql="SELECT pg_advisory_xact_lock_shared(hashtextextended('pgbus retention', %(stream)s::bigint))"
 )
+# Takes the lock exclusively until the transaction ends, in order to remove entries. It does not wait.
 TRY_RETENTION_LOCK = Statement(
     sql="SELECT pg_try_advisory_xact_lock(hashtextextended('pgbus retention', %(stream)s::bigint)) AS is_locked"
 )
+# The same for a concurrent detach, which spans transactions. The session keeps the lock until it releases it.
 TRY_RETENTION_SESSION_LOCK = Statement(
     sql="SELECT pg_try_advisory_lock(hashtextextended('pgbus retention', %(stream)s::bigint)) AS is_locked"
 )
@@ -438,7 +492,8 @@ RELEASE_RETENTION_SESSION_LOCK = Statement(
 )
 # Whether the newest entry of a partition is older than the stream's retention period. If the partition is empty, the first
 # entry after the partition is tested instead. If there is no such entry, the result is NULL, because an uncommitted
-# transaction may have entries in the partition.
+# transaction may have entries in the partition. The partition has the positions from `low` up to, but not
+# including, `upper`.
 IS_PAST_RETENTION = LogStatement(
     sql="""
     SELECT coalesce(
@@ -459,8 +514,11 @@ IS_PAST_RETENTION = LogStatement(
     ) < statement_timestamp() - %(retention)s::interval AS is_past
     """
 )
-# Deletes expired entries. Only the first `limit` entries are tested for their age. Otherwise a stream without expired
-# entries would be scanned to its end.
+# Deletes expired entries with positions from `low` to `high`. Only the first `limit` entries are tested for their age.
+# Otherwise a stream without expired entries would be scanned to its end.
+#
+# `after` is the position that the previous batch returned in `reached`, or minus infinity at first, which is why both are
+# floats (see `purging.next_batch()`). The DELETE repeats the bounds, so that PostgreSQL can leave out other partitions.
 TRIM = LogStatement(
     sql="""
     DELETE FROM pgbus_stream_0

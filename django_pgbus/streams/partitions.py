@@ -9,6 +9,10 @@ Dropping an attached partition would block every append, so a partition is detac
 process crashes between the two steps, the next sweep drops the detached table.
 
 A role that does not own the table does all this through SECURITY DEFINER functions, which a migration creates.
+
+The callers are the sweeps (`sweeps.py`), and appends that find no partition. Throughout, `stream` is a stream's id, `size`
+its partition size, and `number` the k of a partition. The *head* is the last position that the stream has issued. The
+*retention lock* is an advisory lock that a sweep holds while it decides which entries have expired and removes them.
 """
 
 from __future__ import annotations
@@ -35,15 +39,24 @@ from django_pgbus.streams.logs_sql import log_table
 SPARE_PARTITIONS: Final = 2
 # The most partitions that one call of drop_before() drops.
 MAX_DROPS_PER_CALL: Final = 20
+# How long a sweep waits for a lock on a stream's table.
 LOCK_TIMEOUT: Final = "2s"
 # The lock timeout for statements that block appends while they wait. DETACH PARTITION CONCURRENTLY blocks nothing while it
 # waits for other transactions. DETACH ... FINALIZE does block: it waits for old snapshots while holding a lock, and an
 # append needs that lock to create a partition.
 SHORT_LOCK_TIMEOUT: Final = "100ms"
 # SQLSTATEs that mean another session has locked the table, is detaching one of its partitions, or has just done so.
-BUSY_SQLSTATES: Final = frozenset({"55P03", "55000", "40P01", "42P01"})
+BUSY_SQLSTATES: Final = frozenset(
+    {
+        "55P03",  # lock_not_available
+        "55000",  # object_not_in_prerequisite_state
+        "40P01",  # deadlock_detected
+        "42P01",  # undefined_table
+    }
+)
 
-TRIGGER: Final = "pgbus_take_transaction_id"  # A migration creates the trigger's function.
+# The name of the trigger on each stream table and partition, and of its function, which a migration creates.
+TRIGGER: Final = "pgbus_take_transaction_id"
 
 
 def partition(stream: int, number: int) -> str:
@@ -59,10 +72,12 @@ def index(stream: int, number: int) -> str:
 def layout_statements(stream: int, number: int) -> Iterator[str]:
     """Yield the SQL for what a partition does not get from its parent. Keep this in sync with pgbus_attach_partition."""
     name = partition(stream, number)
-    # Given as text, the sequence is no dependency. `pg_restore --clean` could otherwise not drop it while a partition exists
-    # that is newer than the backup.
+
+    # Name the sequence as text, so that PostgreSQL records no dependency on it. Otherwise a partition that is newer than a
+    # backup would keep `pg_restore --clean` from dropping the sequence.
     yield f"ALTER TABLE {name} ALTER position SET DEFAULT nextval('{log_table(stream)}_position'::text)"
-    # Logical replication needs an identity to publish the deletions of retention.
+
+    # Logical replication can only publish the deletion of expired entries if a replica identity identifies the rows.
     if logs_sql.LACKS_IDENTITY.row(table=name, index=index(stream, number)).lacks_identity:
         yield f"ALTER TABLE {name} REPLICA IDENTITY USING INDEX {index(stream, number)}"
 
@@ -80,7 +95,7 @@ def trigger_statements(table: str) -> tuple[str, str]:
     )
 
 
-def run(statements: Iterable[str]) -> None:
+def run_ddl(statements: Iterable[str]) -> None:
     """Execute DDL statements one after another."""
     connection = connections[database()]
     with outside_tenant(connection), connection.cursor() as cursor:
@@ -103,9 +118,14 @@ def in_autocommit() -> bool:
 
 
 def missing_spares(log: Any) -> list[int]:
-    """Return the numbers of the upcoming partitions that a stream lacks, given its row from `PARTITION_HEADROOM`."""
-    needed = range((log.head + 1) // log.partition_size, log.head // log.partition_size + SPARE_PARTITIONS + 1)
-    return sorted(set(needed) - set(log.numbers))
+    """
+    Return the numbers of the upcoming partitions that a stream lacks, given its row from `PARTITION_HEADROOM`.
+
+    A stream should have the partition for its next position, and `SPARE_PARTITIONS` beyond the one that holds its head.
+    """
+    first_needed = (log.head + 1) // log.partition_size
+    last_needed = log.head // log.partition_size + SPARE_PARTITIONS
+    return sorted(set(range(first_needed, last_needed + 1)) - set(log.numbers))
 
 
 def create_spare(stream: int, size: int) -> int:
@@ -116,11 +136,13 @@ def create_spare(stream: int, size: int) -> int:
     """
 
     def transition() -> int:
-        autocommit = in_autocommit()
+        is_own_transaction = in_autocommit()
         with transaction.atomic(using=database()), bounded():
-            if autocommit:
+            # The timeout lasts until the transaction ends, so do not impose it on a caller's transaction.
+            if is_own_transaction:
                 set_lock_timeout(LOCK_TIMEOUT)
-            return _create_missing(logs_sql.TRY_LOCK_STREAM.row(stream=stream), size, 0)
+            locked_row = logs_sql.TRY_LOCK_STREAM.row(stream=stream)
+            return _create_missing(locked_row, size, entries=0)
 
     return retrying(transition)
 
@@ -132,13 +154,15 @@ def create_for_append(stream: int, size: int, entries: int = 1) -> int:
     Runs in the caller's transaction if there is one. The stream's row then stays locked until that transaction ends.
     Other appends that find no partition wait for that lock, since they need the same partitions. Locks: streams.
     """
-    existing = {found.number for found in attached(stream)}
-    if existing.issuperset(_needed_numbers(stream, size, entries)):
+    # Look first, to avoid the lock if nothing is missing.
+    attached_numbers = {row.number for row in attached(stream)}
+    if attached_numbers.issuperset(_needed_numbers(stream, size, entries)):
         return 0
 
     def transition() -> int:
         with transaction.atomic(using=database()), bounded():
-            return _create_missing(logs_sql.LOCK_STREAM.row(stream=stream), size, entries)
+            locked_row = logs_sql.LOCK_STREAM.row(stream=stream)
+            return _create_missing(locked_row, size, entries)
 
     return retrying(transition)
 
@@ -146,21 +170,29 @@ def create_for_append(stream: int, size: int, entries: int = 1) -> int:
 def _needed_numbers(stream: int, size: int, entries: int) -> range:
     """Return the numbers of the partitions needed for `entries` more entries, plus the spare ones after them."""
     head = logs_sql.HEAD.of(stream).row().head
-    return range((head + 1) // size, (head + entries) // size + SPARE_PARTITIONS + 1)
+    first_needed = (head + 1) // size
+    last_needed = (head + entries) // size + SPARE_PARTITIONS
+    return range(first_needed, last_needed + 1)
 
 
 def _create_missing(locked_row: Any, size: int, entries: int) -> int:
     """
     Create the missing partitions for `entries` more entries, plus the spare ones, and return how many.
 
-    `held` is the stream's locked row. If it is None, the lock was not acquired and nothing is created.
+    `locked_row` is the stream's row in pgbus_streams, which the caller has locked. It is None if another transaction has
+    the lock or the stream is gone. Nothing is created then.
     """
     if locked_row is None:
         return 0
-    made = sum([attach(locked_row.id, size, number) for number in _needed_numbers(locked_row.id, size, entries)])
-    if made:
-        signals.partitions_made.send_robust(sender=None, stream=locked_row.name, count=made)
-    return made
+
+    created = 0
+    for number in _needed_numbers(locked_row.id, size, entries):
+        if attach(locked_row.id, size, number):
+            created += 1
+
+    if created:
+        signals.partitions_made.send_robust(sender=None, stream=locked_row.name, count=created)
+    return created
 
 
 def attach(stream: int, size: int, number: int) -> bool:
@@ -170,18 +202,26 @@ def attach(stream: int, size: int, number: int) -> bool:
     If a detached table of that name exists, it is attached again with its entries. A new table is empty, so it needs no
     CHECK constraint to avoid the validation scan of ATTACH PARTITION.
     """
-    name, parent = partition(stream, number), log_table(stream)
+    name = partition(stream, number)
+    parent = log_table(stream)
     if logs_sql.IS_ATTACHED.row(table=name).is_attached:
         return False
+
+    # Another role owns the table. Its SQL function takes the same steps as the code below.
     if needs_functions(parent):
         logs_sql.ATTACH_PARTITION.tuples(stream=stream, number=number)
         return True
-    run([f"CREATE TABLE IF NOT EXISTS {name} (LIKE {parent} INCLUDING ALL)"])
-    run(
+
+    # Create the table first, because layout_statements() looks it up in the catalog.
+    run_ddl([f"CREATE TABLE IF NOT EXISTS {name} (LIKE {parent} INCLUDING ALL)"])
+
+    low = number * size
+    upper = (number + 1) * size
+    run_ddl(
         (
             *layout_statements(stream, number),
             *trigger_statements(name),
-            f"ALTER TABLE {parent} ATTACH PARTITION {name} FOR VALUES FROM ({number * size:d}) TO ({(number + 1) * size:d})",
+            f"ALTER TABLE {parent} ATTACH PARTITION {name} FOR VALUES FROM ({low:d}) TO ({upper:d})",
         )
     )
     return True
@@ -194,8 +234,8 @@ def attached(stream: int) -> list[Any]:
     """
     Return the attached partitions of a stream, ordered by number.
 
-    `is_pending` is true for a partition that is being detached. `is_settled` is true once its creation cannot be rolled
-    back.
+    Each row has the partition's `number`. `is_pending` is true while a concurrent detach of it is unfinished.
+    `is_committed` is true once its creation can certainly not be rolled back.
     """
     return logs_sql.PARTITIONS.rows(log=log_table(stream))
 
@@ -204,8 +244,8 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
     """
     Drop up to twenty partitions whose positions are all below `kept_from()`, and return how many were dropped.
 
-    `kept_from` is called under the retention lock, right before partitions are detached. How they are detached depends
-    on the connection:
+    `kept_from` returns the lowest position that must stay. It is called under the retention lock, right before partitions
+    are detached. It is called again before they are dropped. How they are detached depends on the connection:
 
     - Normally with DETACH CONCURRENTLY, which does not block appends. It waits up to two seconds for running
       transactions that have used the table. After a timeout, the next call finishes the detach.
@@ -215,92 +255,132 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
 
     Two processes may call this at the same time. Locks: streams (skipping).
     """
-    by_function = needs_functions(log_table(stream))
+    uses_functions = needs_functions(log_table(stream))
 
-    def expired(found: Iterable[Any]) -> list[Any]:
-        below = kept_from() // size
-        return [row for row in found if row.number < below][:MAX_DROPS_PER_CALL]
+    def find_expired() -> list[Any]:
+        return _expired(attached(stream), size, kept_from)
 
-    def detach(how: str = "") -> None:
-        for found in expired(attached(stream)):
-            if by_function:
-                logs_sql.DETACH_PARTITION.tuples(stream=stream, number=found.number)
-            elif how:
-                with _session_lock_timeout(SHORT_LOCK_TIMEOUT if found.is_pending else LOCK_TIMEOUT):
-                    _detach(stream, found, how)
-            else:
-                _detach(stream, found)
-
-    try:
-        if in_autocommit():
-            # DETACH PARTITION CONCURRENTLY cannot run inside an SQL function. It also needs session settings and locks,
-            # which a connection pooler does not keep between transactions.
-            needs_plain_detach = by_function or is_pooled(connections[database()])
-            (_detach_with_short_lock if needs_plain_detach else _detach_concurrently)(stream, detach)
-    except DatabaseError as error:
-        if sqlstate(error) not in BUSY_SQLSTATES:
-            raise
+    # Detach first. Inside the caller's transaction, `transition()` does that instead.
+    if in_autocommit():
+        _detach_unless_busy(stream, find_expired, uses_functions=uses_functions)
 
     def transition() -> int:
-        autocommit = in_autocommit()
+        """Drop the expired partitions that are detached, including any that a crash has left behind."""
+        is_own_transaction = in_autocommit()
         with transaction.atomic(using=database()), bounded():
-            if autocommit:
+            # The timeout lasts until the transaction ends, so do not impose it on a caller's transaction.
+            if is_own_transaction:
                 set_lock_timeout(LOCK_TIMEOUT)
+
             locked_row = logs_sql.TRY_LOCK_STREAM.row(stream=stream)
-            if locked_row is None:
+            if locked_row is None:  # Another transaction is changing the partitions.
                 return 0
-            if not autocommit and try_retention_lock(stream):
-                detach()
-            numbers = [found.number for found in expired(logs_sql.DETACHED.rows(log=log_table(stream)))]
-            for number in numbers:
-                if by_function:
-                    logs_sql.DROP_PARTITION.tuples(stream=stream, number=number)
-                else:
-                    run([f"DROP TABLE IF EXISTS {partition(stream, number)}"])
-            if numbers:
-                signals.partitions_dropped.send_robust(sender=None, stream=locked_row.name, count=len(numbers))
-            return len(numbers)
+
+            # Inside the caller's transaction, nothing has been detached yet.
+            if not is_own_transaction and try_retention_lock(stream):
+                _detach_plainly(stream, find_expired(), uses_functions=uses_functions)
+
+            detached = logs_sql.DETACHED.rows(log=log_table(stream))
+            expired = _expired(detached, size, kept_from)
+            for row in expired:
+                _drop_detached(stream, row.number, uses_functions=uses_functions)
+
+            if expired:
+                signals.partitions_dropped.send_robust(sender=None, stream=locked_row.name, count=len(expired))
+            return len(expired)
 
     return retrying(transition)
 
 
-def _detach_concurrently(stream: int, detach: Callable[..., None]) -> None:
-    with _session_retention_lock(stream) as is_locked:
-        if is_locked:
-            detach("CONCURRENTLY")
+def _expired(partition_rows: Iterable[Any], size: int, kept_from: Callable[[], int]) -> list[Any]:
+    """Return the partitions whose positions are all below `kept_from()`, but no more than one call may drop."""
+    first_kept_number = kept_from() // size
+    expired = [row for row in partition_rows if row.number < first_kept_number]
+    return expired[:MAX_DROPS_PER_CALL]
 
 
-def _detach_with_short_lock(stream: int, detach: Callable[..., None]) -> None:
-    """Detach partitions in one transaction with a short lock timeout, because appends are blocked while it waits."""
+def _detach_unless_busy(stream: int, find_expired: Callable[[], list[Any]], *, uses_functions: bool) -> None:
+    """
+    Detach the partitions that `find_expired()` returns. Call this outside a transaction.
+
+    `uses_functions` says that another role owns the table, so that only its SQL functions can alter it.
+    """
+    try:
+        # DETACH PARTITION CONCURRENTLY cannot run inside an SQL function. It also needs session settings and locks,
+        # which a connection pooler does not keep between transactions.
+        if uses_functions or is_pooled(connections[database()]):
+            _detach_with_short_lock(stream, find_expired, uses_functions=uses_functions)
+        else:
+            _detach_concurrently(stream, find_expired)
+    except DatabaseError as error:
+        # If another session is in the way, the next sweep tries again.
+        if sqlstate(error) not in BUSY_SQLSTATES:
+            raise
+
+
+def _detach_concurrently(stream: int, find_expired: Callable[[], list[Any]]) -> None:
+    """Detach the expired partitions without blocking appends. Do nothing if another session has the retention lock."""
+    with _session_retention_lock(stream) as has_lock:
+        if not has_lock:
+            return
+        for row in find_expired():
+            # An earlier detach of a pending partition was interrupted. Finishing it can block appends while it waits.
+            timeout = SHORT_LOCK_TIMEOUT if row.is_pending else LOCK_TIMEOUT
+            with _session_lock_timeout(timeout):
+                _detach_as_owner(stream, row, option="CONCURRENTLY")
+
+
+def _detach_with_short_lock(stream: int, find_expired: Callable[[], list[Any]], *, uses_functions: bool) -> None:
+    """
+    Detach the expired partitions in one transaction with a short lock timeout, because appends are blocked while it waits.
+
+    Do nothing if another session has locked the stream's row or has the retention lock.
+    """
     with transaction.atomic(using=database()), bounded():
         set_lock_timeout(SHORT_LOCK_TIMEOUT)
-        if logs_sql.TRY_LOCK_STREAM.row(stream=stream) is not None and try_retention_lock(stream):
-            detach()
+        locked_row = logs_sql.TRY_LOCK_STREAM.row(stream=stream)
+        if locked_row is not None and try_retention_lock(stream):
+            _detach_plainly(stream, find_expired(), uses_functions=uses_functions)
 
 
-def _detach(stream: int, found: Any, how: str = "") -> None:
-    """
-    Run DETACH PARTITION with the option `how`, or with FINALIZE if an earlier concurrent detach was interrupted.
+def _detach_plainly(stream: int, partition_rows: Iterable[Any], *, uses_functions: bool) -> None:
+    """Detach partitions in the current transaction, which blocks the stream's appends until it ends."""
+    for row in partition_rows:
+        if uses_functions:  # Another role owns the table.
+            logs_sql.DETACH_PARTITION.tuples(stream=stream, number=row.number)
+        else:
+            _detach_as_owner(stream, row)
 
-    The current role must own the table.
-    """
-    way = "FINALIZE" if found.is_pending else how
-    run([f"ALTER TABLE {log_table(stream)} DETACH PARTITION {partition(stream, found.number)} {way}"])
+
+def _detach_as_owner(stream: int, partition_row: Any, option: str = "") -> None:
+    """Run DETACH PARTITION with `option`, which is "CONCURRENTLY" or empty. The current role must own the table."""
+    # After an interrupted concurrent detach, PostgreSQL accepts only FINALIZE.
+    if partition_row.is_pending:
+        option = "FINALIZE"
+    run_ddl([f"ALTER TABLE {log_table(stream)} DETACH PARTITION {partition(stream, partition_row.number)} {option}"])
+
+
+def _drop_detached(stream: int, number: int, *, uses_functions: bool) -> None:
+    if uses_functions:  # Another role owns the table.
+        logs_sql.DROP_PARTITION.tuples(stream=stream, number=number)
+    else:
+        run_ddl([f"DROP TABLE IF EXISTS {partition(stream, number)}"])
 
 
 @contextmanager
 def _session_lock_timeout(timeout: str) -> Iterator[None]:
     """Set the session's lock_timeout inside this block, for statements that cannot run in a transaction."""
-    before = logs_sql.SET_LOCK_TIMEOUT.row(lock_timeout=timeout).lock_timeout
+    previous_timeout = logs_sql.SET_LOCK_TIMEOUT.row(lock_timeout=timeout).lock_timeout
     try:
         yield
     finally:
+        # If the connection was lost, the setting went with it.
         if connections[database()].is_usable():
-            logs_sql.SET_LOCK_TIMEOUT.row(lock_timeout=before)
+            logs_sql.SET_LOCK_TIMEOUT.row(lock_timeout=previous_timeout)
 
 
-# ------------------------------------------------------------------------------------------------------------
-# The lock that keeps the periodic deletion of expired entries (the sweep) from removing any that are needed again.
+# --- the retention lock -------------------------------------------------------------------------------------
+# This lock keeps the sweep that deletes expired entries from removing any that are needed again.
 #
 # Three changes make retention keep more entries: a rewind, a new group, and a longer retention period. A sweep takes the
 # lock, reads what it may remove, and removes it before it releases the lock. So once such a change has committed, no
@@ -329,5 +409,6 @@ def _session_retention_lock(stream: int) -> Iterator[bool]:
     try:
         yield is_locked
     finally:
+        # If the connection was lost, the lock went with it.
         if is_locked and connections[database()].is_usable():
             logs_sql.RELEASE_RETENTION_SESSION_LOCK.tuples(stream=stream)

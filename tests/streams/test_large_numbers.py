@@ -41,7 +41,7 @@ def test_a_partition_created_in_a_later_savepoint_is_not_treated_as_committed():
     with transaction.atomic():
         log.append(1)
         partitions.create_for_append(log.id(), 10, 10)
-        assert not partitions.attached(log.id())[-1].is_settled
+        assert not partitions.attached(log.id())[-1].is_committed
 
 
 def test_ids_and_positions_beyond_32_bits_work():
