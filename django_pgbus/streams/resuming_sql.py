@@ -1,9 +1,23 @@
-"""The statements that check whether a stream is intact after it has moved to another cluster or sequence."""
+"""
+The statements that check whether a stream is intact after it has moved to another cluster or sequence (see `resuming.py`).
+
+A cursor's `epoch` is "<the cluster's system identifier>/<the file of the stream's sequence>". The stream has *moved* if
+either part differs from the current one. `claimed` is the last position that the group has taken. `anchor` is the last
+position up to there that had an entry, or 0 if there was none, and `anchored_at` is when that was recorded.
+
+`pgbus_stream_0` is a placeholder for the stream's table.
+"""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
 
-# Lists the cursors whose epoch has changed or, if `is_moved` is false, the others whose anchor may be outdated.
+# Lists cursors: that of `group`, or those of all groups if it is NULL.
+#
+# - With `is_moved`, it lists the cursors whose epoch differs from the current one.
+# - Without, it lists the other cursors, if their anchor is missing or behind `claimed`. The oldest anchors come first, so
+#   that calls with a `limit` reach every cursor in turn.
+#
+# Streams that the current role may not read are left out, because the statements that follow would fail for them.
 STREAM_CURSORS = Statement(
     sql="""
     SELECT groups.id, groups.name, groups.stream_id, streams.name AS stream, cursors.fence
@@ -23,6 +37,7 @@ STREAM_CURSORS = Statement(
     LIMIT %(limit)s::int
     """
 )
+# Locks a group's cursor. It returns no row, instead of waiting, if another transaction has the lock.
 TRY_LOCK_CURSOR = Statement(
     sql="""
     SELECT cursors.claimed
@@ -33,8 +48,11 @@ TRY_LOCK_CURSOR = Statement(
     """,
     locks=("stream_cursors",),
 )
-# Anchors a cursor at the last entry that it has claimed or routed. The caller must have locked the cursor:
-# `claiming_sql.CLAIM` explains why a statement that prunes partitions must not wait for a row.
+# Anchors a cursor at the last entry that it has claimed, or that pgbus_stream_routed lists as dealt with beyond that. It
+# changes nothing if the stream has moved, because the old anchor is then needed to check the stream.
+#
+# The caller must have locked the cursor. If a statement waits for a row, PostgreSQL 18 can prune the wrong partition when it
+# evaluates the statement again (see `claiming_sql.CLAIM`).
 ANCHOR = LogStatement(
     sql="""
     UPDATE pgbus_stream_cursors AS cursors
@@ -50,16 +68,12 @@ ANCHOR = LogStatement(
     """,
     locks=("stream_cursors",),
 )
-# - `has_anchor`: the anchor's entry exists, or retention has removed everything up to it and the group needs none of that.
-# - `is_continued`: without the anchor's entry, a gap right after the cursor could be entries that were not copied.
-# - `is_being_copied`: a subscription may still write to these tables, or pg_restore has not finished with them. It adds
-#   the primary key of a table after the rows.
-EVIDENCE = LogStatement(
-    sql="""
-    SELECT log.head, greatest(cursors.claimed, (SELECT max(position) FROM pgbus_stream_0)) AS highest,
-           split_part(cursors.epoch, '/', 1) <> (SELECT system_identifier::text FROM pg_control_system())
-               AS is_other_cluster,
-           coalesce(anchor.appended_at <= cursors.anchored_at, false) OR (
+# True if the anchor's entry is missing for a harmless reason. All of these must hold:
+#
+# - The cursor has an anchor, and either it had claimed no entry (0) or the stream has a retention that can remove entries.
+# - No entry is left up to the cursor, since retention removes the oldest entries first.
+# - The group needs none of them: it has no leased range, and no retry entry that lacks its own copy of the payload.
+_IS_ANCHOR_EXPIRED = """(
                cursors.anchor IS NOT NULL
                AND (cursors.anchor = 0 OR streams.retention IS NOT NULL)
                AND NOT EXISTS (SELECT FROM pgbus_stream_0 WHERE position <= greatest(cursors.claimed, cursors.anchor))
@@ -68,22 +82,43 @@ EVIDENCE = LogStatement(
                    SELECT position FROM pgbus_stream_exceptions WHERE group_id = cursors.group_id AND payload IS NULL
                    ORDER BY position LIMIT 1
                ) IS NULL
-           ) AS has_anchor,
-           anchor.appended_at IS NOT NULL
-               OR log.head = cursors.claimed
-               OR EXISTS (SELECT FROM pgbus_stream_0 WHERE position = cursors.claimed + 1) AS is_continued,
-           EXISTS (
+           )"""
+# True if logical replication may still write to the stream or the cursors: a subscription to either table is enabled, or
+# has not finished its first copy of the table (the state 'r' means ready).
+_IS_SUBSCRIBED = """EXISTS (
                SELECT FROM pg_subscription_rel AS copied
                JOIN pg_subscription AS subscription ON subscription.oid = copied.srsubid
                WHERE coalesce(pg_partition_root(copied.srrelid), copied.srrelid)
                          IN ('pgbus_stream_0'::regclass, 'pgbus_stream_cursors'::regclass)
                  AND (subscription.subenabled OR copied.srsubstate <> 'r')
-           ) OR EXISTS (
+           )"""
+# True if pg_restore has not finished with the tables that hold the groups' state. It adds a table's primary key only
+# after the rows.
+_IS_BEING_RESTORED = """EXISTS (
                SELECT FROM unnest(ARRAY['leases', 'keys', 'exceptions', 'routed']) AS state (name)
                WHERE NOT EXISTS (
                    SELECT FROM pg_index WHERE indrelid = to_regclass('pgbus_stream_' || state.name) AND indisprimary
                )
-           ) AS is_being_copied
+           )"""
+# Compares a group's cursor with its stream. The alias `anchor` is the entry at the anchor's position, if there is one.
+#
+# - `head`: the last position that the sequence has issued.
+# - `highest`: the position that the sequence must have reached, so that it issues none again.
+# - `is_other_cluster`: the stream is in another cluster, and not only in another sequence.
+# - `has_anchor`: the anchor's entry exists and is not newer than the anchor, or it is missing for a harmless reason.
+# - `is_continued`: false if the anchor's entry is gone and a gap follows the cursor. That gap could be entries that were
+#   not copied.
+# - `is_being_copied`: a subscription or pg_restore may still write to the tables.
+EVIDENCE = LogStatement(
+    sql=f"""
+    SELECT log.head, greatest(cursors.claimed, (SELECT max(position) FROM pgbus_stream_0)) AS highest,
+           split_part(cursors.epoch, '/', 1) <> (SELECT system_identifier::text FROM pg_control_system())
+               AS is_other_cluster,
+           coalesce(anchor.appended_at <= cursors.anchored_at, false) OR {_IS_ANCHOR_EXPIRED} AS has_anchor,
+           anchor.appended_at IS NOT NULL
+               OR log.head = cursors.claimed
+               OR EXISTS (SELECT FROM pgbus_stream_0 WHERE position = cursors.claimed + 1) AS is_continued,
+           {_IS_SUBSCRIBED} OR {_IS_BEING_RESTORED} AS is_being_copied
     FROM pgbus_stream_cursors AS cursors
     JOIN pgbus_stream_groups AS groups ON groups.id = cursors.group_id
     JOIN pgbus_streams AS streams ON streams.id = groups.stream_id
@@ -94,6 +129,7 @@ EVIDENCE = LogStatement(
 )
 # Whether an entry that the cursor has passed was appended after the last claim, so that the group would skip it. A
 # sequence that was not copied issues the first positions again, and one that was copied too early the last ones.
+# The statement therefore reads only the first and the last `limit` entries up to `passed`, the highest position passed.
 HAS_REISSUED_POSITION = LogStatement(
     sql="""
     SELECT EXISTS (
