@@ -24,5 +24,7 @@ Terms used in this package:
 - *range*: the positions (low, high] that one worker has leased.
 - *gap*: a position without a visible entry. Its transaction is still running or has rolled back.
 - *final*: a position is final once its transaction has ended, so that it can no longer change from a gap to an entry.
-- *backlog*: the retry entries of one key that wait behind each other.
+- *appender*: a running transaction that has taken a position from the stream's sequence.
+- *epoch*: the cluster and the sequence for which a cursor's positions are valid. A group halts if either changes.
+- *entries of a key*: the retry entries with one ordering key, which wait behind each other.
 """

@@ -13,7 +13,8 @@ from django_pgbus.streams.stream import streams
 
 def check_names() -> Iterator[CheckMessage]:
     """Yield a warning for each handler whose name a later definition has taken."""
-    for path in sorted({consumer.path for consumer in list(consumers.values())}):
+    handler_paths = {consumer.path for consumer in list(consumers.values())}
+    for path in sorted(handler_paths):
         if definitions.is_redefined(path):
             yield Warning(
                 f"The stream handler {path} is defined more than once in its module. An earlier definition may not "
@@ -24,7 +25,7 @@ def check_names() -> Iterator[CheckMessage]:
 
 
 def check_retention() -> Iterator[CheckMessage]:
-    """Yield a warning for each stream whose retention seems to be given in days."""
+    """Yield a warning for each stream whose retention seems to be given in days, such as `retention=30`."""
     for name, stream in sorted(streams.items()):
         if stream.may_mean_days and stream.retention is not None:
             number = format(stream.retention.total_seconds(), "g")
@@ -35,4 +36,5 @@ def check_retention() -> Iterator[CheckMessage]:
             )
 
 
+# `tasks/checks.py` runs these once it has imported the project's modules, which fills the registries that they read.
 CHECKS_AFTER_IMPORTS: Final = (check_names, check_retention)

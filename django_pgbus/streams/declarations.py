@@ -1,4 +1,15 @@
-"""What a release declares about its streams and consumer groups, and whose options are stored. See `releases/`."""
+"""
+Tell `releases/` what this code declares about streams and consumer groups, and decide whose options are stored.
+
+The database holds one set of options for each stream and group, but during a deploy two releases of the project may declare
+different ones. A declaration's *terms* are those options, as JSON values. Only the releases that are *in use* count: a
+release is *running* while a worker runs it, and *awaited* from its `migrate` until its first worker starts.
+
+- A group gets the terms of the release that takes precedence, which is normally the one deployed last.
+- A stream gets the longest retention, because deleted entries do not come back.
+
+A parameter `migrates` is true if the caller is `migrate`.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +26,8 @@ from django_pgbus.streams.stream import UNSET, streams
 from django_pgbus.tasks.declarations import all_kinds
 from django_pgbus.tasks.lookup import autodiscover, is_worker
 
-# How long the group of a deploy that never started a worker holds back retention.
+# `migrate` creates a new group, and retention keeps the stream's entries for it. If the deploy fails and no worker ever runs
+# the group, retention stops waiting for it after this time.
 MAX_AWAITED: Final = timedelta(days=7)
 
 
@@ -24,93 +36,150 @@ def terms_of(consumer: Consumer) -> Terms:
     return {"handler": consumer.path, "keyed": consumer.key is not None, "routes": consumer.route_to is not None}
 
 
-def _groups() -> dict[str, Declaration]:
-    return {one.name: Declaration(one.path.rpartition(".")[0], terms_of(one)) for one in list(consumers.values())}
+def _declared_groups() -> dict[str, Declaration]:
+    """Return the groups that this process has imported, by "STREAM/GROUP"."""
+    declared = {}
+    for consumer in list(consumers.values()):  # Copy, because another thread may be importing a handler.
+        module = consumer.path.rpartition(".")[0]
+        declared[consumer.name] = Declaration(module, terms_of(consumer))
+    return declared
 
 
-def _streams() -> dict[str, Declaration]:
-    """Return the streams that specify a retention, which is given in seconds or as None."""
-    return {
-        one.name: Declaration(
-            one.module, {"retention": None if one.retention is None else one.retention.total_seconds()}
-        )
-        for one in list(streams.values())
-        if one.retention is not UNSET
-    }
+def _declared_streams() -> dict[str, Declaration]:
+    """Return the streams for which this process specifies a retention. It is given in seconds, or as None for forever."""
+    declared = {}
+    for stream in list(streams.values()):  # Copy, because another thread may be declaring a stream.
+        if stream.retention is UNSET:
+            continue
+        seconds = None if stream.retention is None else stream.retention.total_seconds()
+        declared[stream.name] = Declaration(stream.module, {"retention": seconds})
+    return declared
 
 
-GROUPS: Final = Kind(name="group", declared=_groups)
-STREAMS: Final = Kind(name="stream", declared=_streams)
-KINDS: Final = (GROUPS, STREAMS)
+GROUPS: Final = Kind(name="group", declared=_declared_groups)
+STREAMS: Final = Kind(name="stream", declared=_declared_streams)
+KINDS: Final = (GROUPS, STREAMS)  # `releases/` stores the declarations of these kinds with each release.
 
 
 def newer_terms(kind: Kind, name: str) -> Terms | None:
-    """In a worker, return the terms of a newer release that is running or awaited, which the worker must not revert."""
+    """
+    In a worker, return the terms of a newer release that is in use, or None if the worker's own terms apply.
+
+    Say a worker with the old code restarts during a deploy. It must not revert the options that the new code has stored.
+    """
     if not is_worker():
         return None
+
     view = _view_of_worker()
-    mine = next((release for release in view.releases if release.fingerprint == own.fingerprint()), None)
-    first = _first_in_use(view, kind, name)
-    return first.declaration.terms if first and mine and first.release.deployed_at > mine.deployed_at else None
+    own_release = next((release for release in view.releases if release.fingerprint == own.fingerprint()), None)
+    prevailing = _prevailing_declaration(view, kind, name)
+    if prevailing is None or own_release is None:
+        return None
+
+    is_newer = prevailing.release.deployed_at > own_release.deployed_at
+    return prevailing.declaration.terms if is_newer else None
 
 
 def is_retained_longer(name: str, *, migrates: bool = False) -> bool:
-    """In a worker or `migrate`, return whether a running or awaited release has a longer retention than this code."""
-    if not (migrates or is_worker()) or (mine := _streams().get(name)) is None:
+    """
+    Return whether a release in use declares a longer retention for a stream than this code does.
+
+    This code must then not store its own. Only workers and `migrate` take the releases into account. In any other
+    process, the result is False.
+    """
+    if not (migrates or is_worker()):
         return False
-    longest = _first_in_use(known.view() if migrates else _view_of_worker(), STREAMS, name)
-    return longest is not None and _seconds_kept(longest.declaration) > _seconds_kept(mine)
+
+    own_declaration = _declared_streams().get(name)
+    if own_declaration is None:  # This code specifies no retention.
+        return False
+
+    view = known.view() if migrates else _view_of_worker()
+    longest = _prevailing_declaration(view, STREAMS, name)
+    return longest is not None and _seconds_kept(longest.declaration) > _seconds_kept(own_declaration)
 
 
 def changed_streams(names: Collection[str], *, migrates: bool = False) -> list[str]:
     """Return, in order, those of these streams that are missing or need their declared retention stored. Locks: none."""
-    stored = {row.name: row.retention for row in logs_sql.CREATED.rows(names=list(names))} if names else {}
+    if not names:
+        return []
+    stored_retentions = {row.name: row.retention for row in logs_sql.CREATED.rows(names=list(names))}
 
     def is_changed(name: str) -> bool:
-        if name not in stored:
+        if name not in stored_retentions:  # The stream or its table is missing.
             return True
-        if name not in streams or streams[name].retention in {UNSET, stored[name]}:
+
+        declared_retention = streams[name].retention if name in streams else UNSET
+        if declared_retention is UNSET or declared_retention == stored_retentions[name]:
             return False
+
+        # The retention differs, but it must not be shortened while another release needs the entries.
         return not is_retained_longer(name, migrates=migrates)
 
     return sorted(filter(is_changed, names))
 
 
 def _view_of_worker() -> known.View:
-    if own.fingerprint() is None:  # The thread that stores the release starts together with the stream loop.
+    """Return the stored releases, including that of this worker."""
+    # Another thread stores the worker's release, but it starts together with the stream loop and may not have done so yet.
+    if own.fingerprint() is None:
         own.store_for_worker(all_kinds())
     return known.view()
 
 
 def terms_in_force(kind: Kind) -> dict[str, Terms]:
-    """Return the terms that apply to each name that a running or awaited release declares."""
+    """Return the terms that apply to each stream or group that a release in use declares, by name."""
     view = known.view()
-    found = (_first_in_use(view, kind, name) for name in sorted(view.names(kind.name)))
-    return {one.name: one.declaration.terms for one in found if one}
+
+    terms_by_name = {}
+    for name in sorted(view.names(kind.name)):
+        prevailing = _prevailing_declaration(view, kind, name)
+        if prevailing is not None:
+            terms_by_name[prevailing.name] = prevailing.declaration.terms
+    return terms_by_name
 
 
-def _first_in_use(view: known.View, kind: Kind, name: str) -> known.Found | None:
-    in_use = [one for one in view.in_force(kind.name, name) if one.release.state >= known.State.AWAITED]
-    if kind is STREAMS:  # The latest `migrate` may be that of an old container, and deleted entries do not come back.
-        return max(in_use, key=lambda one: _seconds_kept(one.declaration), default=None)
-    return next(iter(in_use), None)
+def _prevailing_declaration(view: known.View, kind: Kind, name: str) -> known.Found | None:
+    """Return the declaration of a stream or group whose terms apply, or None if no release in use declares it."""
+    # in_force() lists the declarations in order of precedence. Keep those of awaited and running releases.
+    in_use = [found for found in view.in_force(kind.name, name) if found.release.state >= known.State.AWAITED]
+    if not in_use:
+        return None
+
+    # For a stream, the longest retention wins instead. The latest `migrate` may come from an old container that has
+    # restarted, and entries that its shorter retention deleted would not come back.
+    if kind is STREAMS:
+        return max(in_use, key=lambda found: _seconds_kept(found.declaration))
+    return in_use[0]
 
 
 def _seconds_kept(stream: Declaration) -> float:
-    return math.inf if (seconds := stream.terms["retention"]) is None else float(seconds)
+    """Return a stream's declared retention as a number that can be compared. Keeping entries forever is infinity."""
+    seconds = stream.terms["retention"]
+    return math.inf if seconds is None else float(seconds)
 
 
 def import_groups() -> None:
-    """Import what a worker would. `consumer_of()` misses a group that is declared outside its handler's module."""
+    """
+    Import the modules that a worker imports, so that a report in another process knows all consumer groups.
+
+    `consumer_of()` imports only the handler's module, and would miss a group that is declared in another one.
+    """
     autodiscover(own.DISCOVERED, send_signal=False)
 
 
 def is_declared(stream: str, group: str, handler: str) -> bool:
     """Return whether this process or a release in force declares a stored group."""
-    return bool(consumer_of(stream, group, handler) or known.view().in_force(GROUPS.name, f"{stream}/{group}"))
+    if consumer_of(stream, group, handler) is not None:
+        return True
+    return bool(known.view().in_force(GROUPS.name, f"{stream}/{group}"))
 
 
 def abandoned_groups() -> list[int]:
-    """Return the ids of the groups that a failed deploy left behind long ago: never run, and in no release in force."""
-    rows = group_sql.AWAITED_GROUPS.rows(age=MAX_AWAITED)
-    return [row.id for row in rows if not known.view().in_force(GROUPS.name, row.name)]
+    """
+    Return the ids of the groups that a failed deploy left behind, for which retention need not keep entries.
+
+    No worker has run such a group, `migrate` last declared it at least `MAX_AWAITED` ago, and no release in force has it.
+    """
+    never_run = group_sql.AWAITED_GROUPS.rows(age=MAX_AWAITED)
+    return [group.id for group in never_run if not known.view().in_force(GROUPS.name, group.name)]

@@ -40,8 +40,13 @@ class Entry:
         self.position = position
         self.payload = payload
         self.attempt = attempt
+
+        # The time of the append, in microseconds since 1970. pgbus passes that number as `at`, and a test passes a
+        # datetime as `appended_at`.
         self._at = at if appended_at is None else _checked_microseconds(appended_at)
-        self._text = ""  # In a handler, the payload as it is stored. Relays send it without encoding it again.
+
+        # A worker sets this to the payload's stored JSON, so that a relay can send it without encoding it again.
+        self._text = ""
 
     @property
     def appended_at(self) -> datetime:

@@ -1,4 +1,13 @@
-"""Models for streams, consumer groups and their progress. The entries themselves are in one table per stream (`logs.py`)."""
+"""
+Models for streams, consumer groups and their progress. The entries themselves are in one table per stream (`logs.py`).
+
+A `ConsumerGroup` reads a `StreamLog`, and its `Cursor` says how far it has come. A worker that claims a range of entries
+advances the cursor and holds a `RangeLease`, with a `KeyLease` for each ordering key in the range. An entry that fails or
+must wait gets an `EntryException`, and is retried separately.
+
+A position is *final* once its transaction has ended, so that no new entry can appear there. docs/architecture/streams.md
+explains how a group finds that out.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +20,9 @@ from django.utils.translation import gettext_lazy as singular_lazy
 from django_pgbus.queues.models import ClockTimestamp, JsonDocument
 
 
+# The field class is generic only in the type stubs, and cannot be subscripted at run time.
 class TransactionId(models.PositiveBigIntegerField[Any, Any] if TYPE_CHECKING else models.PositiveBigIntegerField):  # type: ignore[misc]
-    """A transaction id with its epoch: PostgreSQL's `xid8`, which never wraps around."""
+    """A 64-bit transaction id: PostgreSQL's `xid8`, which never wraps around."""
 
     def db_type(self, connection: Any) -> str:
         """Return the column type."""
@@ -33,6 +43,7 @@ class StreamLog(models.Model):
     name = models.CharField(_("stream"), max_length=100, unique=True)
     # The number of positions in each partition. It never changes, because entries are never moved.
     partition_size = models.BigIntegerField(_("partition size"))
+    # How long entries are kept. NULL keeps them forever.
     retention = models.DurationField(_("retention period"), null=True)
     # If true, retention may drop entries that a group has not handled. Only an operator sets this: `Stream()` has no
     # such option.
@@ -63,15 +74,20 @@ class ConsumerGroup(models.Model):
     id = models.BigAutoField(primary_key=True)
     stream = models.ForeignKey(StreamLog, models.CASCADE, related_name="groups", verbose_name=_("stream"))
     name = models.CharField(_("group"), max_length=100)
+    # The handler's import path, and whether `@consume` has the options `key` and `route_to`.
     handler = models.TextField(_("handler"))
     keyed = models.BooleanField(_("ordered by key"), db_default=False)
     routes = models.BooleanField(_("routes entries to queues"), db_default=False)
+    # NULL unless the group is paused.
     paused_at = models.DateTimeField(_("paused at"), null=True)
     created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
+    # When `migrate` or a starting worker last stored the group's declaration.
     declared_at = models.DateTimeField(_("last declared at"), db_default=ClockTimestamp())
-    # Equal to `declared_at` while only `migrate` has declared the group. A worker of any release makes them differ.
+    # `migrate` sets this to `declared_at` for a group that no worker has run yet. A worker of any release updates only
+    # `declared_at`, so the two are equal exactly while the group awaits its first worker.
     awaited_at = models.DateTimeField(null=True, editable=False)
-    # Set from the handler's first TryLater until its next success. Workers claim nothing before `backoff_until`.
+    # The next four are set from the handler's first TryLater until its next success. Workers claim nothing before
+    # `backoff_until`. `backoff_tries` counts the waits so far, and decides how long the next one is.
     backoff_since = models.DateTimeField(null=True, editable=False)
     backoff_until = models.DateTimeField(null=True, editable=False)
     backoff_tries = models.IntegerField(db_default=0, editable=False)
@@ -90,33 +106,36 @@ class ConsumerGroup(models.Model):
 
 
 class Cursor(models.Model):
-    """
-    The progress of a consumer group through its stream.
-
-    - `committed`: all entries up to this position are finished.
-    - `claimed`: all entries up to this position are leased, waiting for a retry, or finished.
-    - `settled_head`: all positions up to this one are final, which means that no new entry can appear among them.
-    - `pending_head`: positions up to this one are final once all appenders older than `pending_xid` have ended.
-    - `fence`: the version number of the algorithm that decides which positions are final (`consuming/fence.py`).
-    - `epoch`: identifies the cluster and the sequence for which these values are valid.
-    - `anchor`, `anchored_at`: the position of the last claimed entry (0 if there is none), and when it was claimed. They
-      show whether the stream is intact after the epoch has changed (`resuming.py`).
-    - `advanced_at`: when the group last ended a call, routed entries, or was rewound or repaired (`stalls.py`).
-    - `key_failed_at`, `key_failed_position`, `key_exception`: the last failure of the key function, until it works again.
-    """
+    """The progress of a consumer group through its stream."""
 
     group = models.OneToOneField(ConsumerGroup, models.CASCADE, primary_key=True, related_name="cursor")
+    # All entries up to this position are leased, waiting for a retry, or finished.
     claimed = models.BigIntegerField(_("claimed position"), db_default=0)
+    # All entries up to this position are finished.
     committed = models.BigIntegerField(_("committed position"), db_default=0)
+
+    # All positions up to this one are final, which means that no new entry can appear among them.
     settled_head = models.BigIntegerField(db_default=0)
+    # A claim that stops at a gap stores these two. The positions up to `pending_head` are final once all appending
+    # transactions older than `pending_xid` have ended.
     pending_head = models.BigIntegerField(db_default=0)
     pending_xid = TransactionId(null=True)
+    # The version number of the algorithm that decides which positions are final (`consuming/fence.py`).
     fence = models.SmallIntegerField()
+
+    # Identifies the cluster and the sequence for which these values are valid. The group halts if they have changed.
     epoch = models.TextField()
+    # The position of the last claimed entry (0 if there is none), and when it was claimed. They show whether the stream is
+    # intact after the epoch has changed (`resuming.py`).
     anchor = models.BigIntegerField(null=True)
     anchored_at = models.DateTimeField(null=True)
+
+    # Counts the group's rewinds, so that a value of `committed` that was computed before one is not stored after it.
     rewinds = models.IntegerField(_("rewinds"), db_default=0)
+    # When the group last ended a call, routed entries, or was rewound or repaired. `stalls.py` finds stalled groups by it.
     advanced_at = models.DateTimeField(null=True)
+
+    # The last failure of the group's key function, until it works again.
     key_failed_at = models.DateTimeField(null=True)
     key_failed_position = models.BigIntegerField(null=True)
     key_exception = models.TextField(null=True)  # noqa: DJ001  (the three columns are NULL together)
@@ -136,13 +155,16 @@ class RangeLease(models.Model):
     # The worker generates the token, so it can look the lease up if the reply to its claim is lost.
     token = models.UUIDField(unique=True)
     group = models.ForeignKey(ConsumerGroup, models.CASCADE, related_name="leases")
+    # The range has the positions above `low`, up to and including `high`. `low` rises as the worker stores its progress.
     low = models.BigIntegerField(_("after position"))
     high = models.BigIntegerField(_("up to position"))
     worker = models.UUIDField(singular_lazy("worker"))
     until = models.DateTimeField(_("leased until"))
+    # How often a worker has taken the range over because its lease had expired, as after a crash.
     reclaims = models.IntegerField(_("times reclaimed"), db_default=0)
     claimed_at = models.DateTimeField(_("claimed at"), db_default=ClockTimestamp())
-    # The last heartbeat before which the worker had ended a call of this group.
+    # A heartbeat sets this to the current time if the worker has ended a call of this group since the previous one. It
+    # tells a worker that makes progress from one whose handler hangs.
     advanced_at = models.DateTimeField(null=True)
 
     class Meta:
@@ -187,12 +209,14 @@ class EntryException(models.Model):
     attempts = models.IntegerField(_("attempts"), db_default=0)
     due_at = models.DateTimeField(_("due at"), db_default=ClockTimestamp())
     key = models.TextField(_("key"), null=True)  # noqa: DJ001  (NULL means that the entry has no key)
+    # While the entry is running, `token` identifies the worker's lease on it, which expires at `until`.
     token = models.UUIDField(null=True)
     until = models.DateTimeField(_("leased until"), null=True)
+    # These three describe the last failed attempt.
     exception = models.TextField(_("exception"), db_default="")
     traceback = models.TextField(_("traceback"), db_default="")
     failed_at = models.DateTimeField(_("failed at"), null=True)
-    # When the entry was postponed or, once it has failed, when its first attempt did.
+    # When the entry's first attempt failed or, until then, when it began to wait for an earlier entry with its key.
     created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
     # Copied from the stream when the entry fails permanently (becomes a dead letter), so that the original can be deleted
     # when it expires.
@@ -205,7 +229,8 @@ class EntryException(models.Model):
     # redriven entry, it stores the group's `claimed` position here. Workers that leased entries below that position may
     # be handling the same key without having seen this row, so the entry waits for those workers.
     redriven_behind = models.BigIntegerField(null=True)
-    # While the entry is running: its claim, or the last heartbeat before which its worker had ended a call of this group.
+    # While the entry is running, the last sign that its worker makes progress: the time of the claim, or of the last
+    # heartbeat before which the worker had ended a call of this group.
     advanced_at = models.DateTimeField(null=True)
 
     class Meta:
@@ -227,7 +252,8 @@ class EntryException(models.Model):
                 name="pgbus_stream_exceptions_key",
                 condition=models.Q(key__isnull=False) & ~models.Q(status="dead"),
             ),
-            # The second condition keeps other statements about dead letters from scanning this index.
+            # For the sweep that purges old dead letters. Only a statement that tests `failed_at` matches the second
+            # condition, which keeps other statements about dead letters from scanning this index.
             models.Index(
                 fields=["failed_at"],
                 name="pgbus_stream_exceptions_dead",
@@ -241,9 +267,10 @@ class EntryException(models.Model):
 
 class RoutedEntry(models.Model):
     """
-    An entry to skip beyond its group's saved position: it already has a job, or it overtook one that waits for its key.
+    An entry beyond its group's saved position that has been dealt with already, and that workers must therefore skip.
 
-    The row is deleted once the group's position passes the entry.
+    Either `route_to` has made a job for it although a gap lies before it, or it was handled while an earlier entry of its
+    range waited for its key. The row is deleted once the group's position passes the entry.
     """
 
     pk = models.CompositePrimaryKey("group", "position")

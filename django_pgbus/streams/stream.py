@@ -7,6 +7,10 @@ The `Stream` class, which declares a stream, appends to it and reads from it.
 
 `migrate` creates the streams that are declared in a `streams` or `handlers` module of an installed app. For a stream
 that is declared anywhere else, call `ensure()`.
+
+Several `Stream` objects may name one stream, and any of them may give an option. They are merged into one `Declared` in the
+registry `streams`. An option that none of them gives is `UNSET`. For the retention, that leaves the stored value alone,
+whereas None means forever.
 """
 
 from __future__ import annotations
@@ -16,7 +20,7 @@ import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
-from typing import Any, Final
+from typing import Any, Final, TypeGuard
 
 from asgiref.sync import sync_to_async
 from django.db import DatabaseError
@@ -31,13 +35,16 @@ from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.logs_sql import LogStatement
 
 MAX_NAME_LENGTH: Final = 100
-MAX_READ_ENTRIES: Final = 10_000
+MAX_READ_ENTRIES: Final = 10_000  # The highest `limit` that read() accepts.
+MAX_POSITION: Final = 1 << 62  # The highest `after` that read() accepts, well within PostgreSQL's bigint.
 MAX_PARTITION_SIZE: Final = 1 << 40
-MAX_RETENTION_SECONDS: Final = 1e9
+MAX_RETENTION_SECONDS: Final = 1e9  # about 31 years
 _INVALID_CHARACTER: Final = re.compile(r"[^A-Za-z0-9_.:-]")
 
 
 class _Unset:
+    """The type of `UNSET`, the default of an option for which None has a meaning of its own."""
+
     def __repr__(self) -> str:
         return "unset"
 
@@ -54,8 +61,10 @@ class Declared:
     partition_size: int = UNSET
     # False if the name only appears in `@consume`, and no Stream() declares it.
     by_hand: bool = field(default=True, compare=False)
-    module: str = field(default="", compare=False)  # the module that specifies the retention
-    may_mean_days: bool = field(default=False, compare=False)  # whether the retention is a small bare number
+    # The first module that specifies the retention. It tells `releases/` which app the declaration belongs to.
+    module: str = field(default="", compare=False)
+    # True if the retention is a bare number so small that days were probably meant. A system check warns of it.
+    may_mean_days: bool = field(default=False, compare=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,13 +104,22 @@ class Stream:
             retention=_checked_retention(name, retention),
             partition_size=_checked_size(name, partition_size),
         )
-        known = streams.get(name, declared)
+
+        # Merge this declaration with any earlier one of the same stream. Options that contradict each other raise an error.
+        earlier = streams.get(name, declared)
+
+        # Remember the first module that specifies the retention, which tells to which app that option belongs.
+        module = earlier.module
+        if not module and retention is not UNSET:
+            module = _calling_module()
+
         streams[name] = replace(
             declared,
-            module=known.module or ("" if retention is UNSET else _calling_module()),
-            may_mean_days=known.may_mean_days or looks_like_days(retention),
-            retention=_merge_option(name, "retention", known.retention, declared.retention),
-            partition_size=_merge_option(name, "partition_size", known.partition_size, declared.partition_size),
+            module=module,
+            # A system check warns of `retention=30`, which means seconds.
+            may_mean_days=earlier.may_mean_days or looks_like_days(retention),
+            retention=_merge_option(name, "retention", earlier.retention, declared.retention),
+            partition_size=_merge_option(name, "partition_size", earlier.partition_size, declared.partition_size),
         )
         self.name = name
 
@@ -112,6 +130,7 @@ class Stream:
         If the transaction rolls back, the entry is discarded and its position stays unused. Raises InvalidPayload
         (before any SQL runs) or StreamDoesNotExist.
         """
+        # The two strings word the errors for a payload that cannot be stored or is too large.
         return appending.append(self.name, encode_value(payload, "payload", "The payload takes"))
 
     def append_many(self, payloads: Iterable[Any]) -> int:
@@ -128,6 +147,7 @@ class Stream:
                 f"append_many() expects a list of payloads, got {given}. To append one entry, use append(payload).",
                 path="payloads",
             )
+
         encoded = [_encoded(index, payload) for index, payload in enumerate(payloads)]
         return appending.append_many(self.name, encoded) if encoded else 0
 
@@ -138,11 +158,13 @@ class Stream:
         Only the entries that are visible now are returned. A missing position may belong to a running transaction and
         appear later. Consumer groups wait for such entries, but this method does not.
         """
-        _check_number("after", after, 0, 1 << 62)
+        _check_number("after", after, 0, MAX_POSITION)
         _check_number("limit", limit, 1, MAX_READ_ENTRIES)
-        name = self.name
+
         rows = self._query(logs_sql.READ, after=after, limit=limit)
-        return [Entry(name, position, decode_value(text), at) for position, text, at in rows]
+        return [
+            Entry(self.name, position, decode_value(text), at=microseconds) for position, text, microseconds in rows
+        ]
 
     def head(self) -> int:
         """Return the last position that was issued, whether or not its entry is committed. Return 0 for an unused stream."""
@@ -157,17 +179,23 @@ class Stream:
         waits for a retry, all later entries count, even if they were handled. Rolled-back positions also count until
         the group has passed them.
         """
-        found = logs_sql.COMMITTED.tuples(stream=logs.find(self.name).id, group=group)
-        if not found:
+        group_rows = logs_sql.COMMITTED.tuples(stream=logs.find(self.name).id, group=group)
+        if not group_rows:
             raise StreamDoesNotExist(
                 f"The stream {self.name!r} has no group {group!r}. A group is created by `migrate` or a worker."
             )
-        ((committed,),) = found
+
+        # The group has finished every entry up to the position `committed`.
+        ((committed,),) = group_rows
         entries = max(0, self.head() - committed)
-        oldest = self._query(logs_sql.OLDEST_AGE, after=committed) if entries else []
-        if not oldest:
+        if not entries:
+            return Lag(entries=0, seconds=0.0)
+
+        age_rows = self._query(logs_sql.OLDEST_AGE, after=committed)
+        if not age_rows:  # The remaining positions have no visible entries, as after a rollback.
             return Lag(entries=entries, seconds=0.0)
-        ((seconds,),) = oldest
+
+        ((seconds,),) = age_rows
         return Lag(entries=entries, seconds=max(0.0, seconds))
 
     def ensure(self) -> bool:
@@ -210,11 +238,13 @@ class Stream:
         return f"Stream({self.name!r})"
 
     def _query(self, template: LogStatement, **params: Any) -> list[tuple[Any, ...]]:
+        """Run a statement on this stream's table, and return its rows. Raises StreamDoesNotExist."""
         try:
             return template.of(logs.find(self.name).id).tuples(**params)
         except DatabaseError as error:
             if sqlstate(error) != appending.NO_TABLE:
                 raise
+            # The table was dropped after find() cached its id.
             logs.forget(self.name)
             raise logs.does_not_exist(self.name) from error
 
@@ -226,16 +256,18 @@ def register_name(name: str) -> None:
 
 def ensure(name: str, *, keeps_retention: bool = False) -> bool:
     """
-    Create a stream with its declared options, or store its declared retention unless `keeps_retention` is set.
+    Create a stream with its declared options, and return whether it was created. Locks: streams.
 
-    Return whether it was created. Locks: streams.
+    If the stream exists, store its declared retention instead. The caller prevents that with `keeps_retention` while
+    another release of the project declares a longer one.
     """
     declared = streams.get(name) or Declared(name=name)
-    options = _options(declared)
-    new = logs.ensure(name, **options)
-    if "retention" in options and not new and not keeps_retention:
+    was_created = logs.ensure(name, **_options(declared))
+
+    specifies_retention = declared.retention is not UNSET
+    if specifies_retention and not was_created and not keeps_retention:
         logs.set_retention(name, declared.retention)
-    return new
+    return was_created
 
 
 def declare_after_flush() -> int:
@@ -245,12 +277,17 @@ def declare_after_flush() -> int:
     `flush` only empties the tables of models, so the old stream tables are dropped here first. Locks: streams.
     """
     logs.forget()
-    logs.drop_orphaned_tables(logs.StreamSpec(name=name, **_options(declared)) for name, declared in streams.items())
+
+    # An old table that was never used is given back to its stream, which is faster than creating it again.
+    wanted = (logs.StreamSpec(name=name, **_options(declared)) for name, declared in streams.items())
+    logs.drop_orphaned_tables(wanted)
+
     return sum(ensure(name) for name in sorted(streams))
 
 
 def _calling_module() -> str:
     """Return the name of the module that called `Stream()`."""
+    # Walk up the stack to the first frame outside this module.
     frame = inspect.currentframe()
     while frame is not None and frame.f_globals is globals():
         frame = frame.f_back
@@ -264,16 +301,18 @@ def _options(declared: Declared) -> dict[str, Any]:
 
 
 def _encoded(index: int, payload: Any) -> str:
-    place = f"payloads[{index}]"
-    return encode_value(payload, place, f"{place} takes")
+    """Return one payload of append_many() as JSON. An error names it by its index, as in "payloads[3] takes ..."."""
+    label = f"payloads[{index}]"
+    return encode_value(payload, label, f"{label} takes")
 
 
-def _merge_option(name: str, option: str, known: Any, new_value: Any) -> Any:
+def _merge_option(name: str, option: str, earlier_value: Any, new_value: Any) -> Any:
+    """Return the value of an option across two declarations of a stream. Raise InvalidStream if they give different ones."""
     if new_value is UNSET:
-        return known
-    if known is not UNSET and known != new_value:
+        return earlier_value
+    if earlier_value is not UNSET and earlier_value != new_value:
         raise InvalidStream(
-            f"The stream {name!r} is declared twice, with {option}={_format_option(known)} "
+            f"The stream {name!r} is declared twice, with {option}={_format_option(earlier_value)} "
             f"and with {option}={_format_option(new_value)}. "
             f'Set the option in one place, and use Stream("{name}") everywhere else.'
         )
@@ -293,15 +332,17 @@ def check_stream_name(name: object) -> str:
         raise InvalidStream(f"{rule}, got an empty string.")
     if len(name) > MAX_NAME_LENGTH:
         raise InvalidStream(f"{rule}, but {name[:20]!r}... has {len(name)} characters.")
-    if found := _INVALID_CHARACTER.search(name):
-        raise InvalidStream(f"{rule}, but {name!r} contains {found[0]!r}.")
+    if invalid := _INVALID_CHARACTER.search(name):
+        raise InvalidStream(f"{rule}, but {name!r} contains {invalid[0]!r}.")
     return name
 
 
 def _checked_retention(name: str, value: Any) -> Any:
+    """Return the `retention` option as a timedelta. None and UNSET are returned unchanged."""
     if value is None or value is UNSET:
         return value
-    seconds = as_seconds(value)
+
+    seconds = as_seconds(value)  # None if the value is no duration
     if seconds is None or not 0 <= seconds < MAX_RETENTION_SECONDS:
         raise InvalidStream(
             f"Stream {name!r}: retention must be a non-negative number of seconds, a timedelta, or None to keep "
@@ -313,7 +354,7 @@ def _checked_retention(name: str, value: Any) -> Any:
 def _checked_size(name: str, value: Any) -> Any:
     if value is UNSET:
         return value
-    if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= MAX_PARTITION_SIZE:
+    if not is_integer_between(value, 1, MAX_PARTITION_SIZE):
         raise InvalidStream(
             f"Stream {name!r}: partition_size must be an integer from 1 to 2 ** 40, got {short_repr(value)}."
         )
@@ -321,5 +362,10 @@ def _checked_size(name: str, value: Any) -> Any:
 
 
 def _check_number(name: str, value: object, low: int, high: int) -> None:
-    if isinstance(value, bool) or not isinstance(value, int) or not low <= value <= high:
+    if not is_integer_between(value, low, high):
         raise ValueError(f"{name} must be an integer from {low} to {high}, got {short_repr(value)}.")
+
+
+def is_integer_between(value: object, low: int, high: int) -> TypeGuard[int]:
+    """Return whether a value is an integer from `low` to `high`. True and False do not count as integers."""
+    return isinstance(value, int) and not isinstance(value, bool) and low <= value <= high
