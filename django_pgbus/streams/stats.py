@@ -1,9 +1,16 @@
 """
-Read-only statistics about streams, used by the admin, the metrics and the MCP tools.
+Read-only statistics about streams, used by the admin, the command line, the metrics and the MCP tools.
 
-A group's progress is read in one snapshot. Its `committed` position is computed from the current leases and retry
-entries, so it can be ahead of the stored value. Counts stop at `MAX_COUNT` and are then marked as incomplete. The number of
-entries in a stream is an estimate. Each function runs a bounded number of queries, however much data there is.
+Three positions describe how far a consumer group is:
+
+- `head` is the last position that its stream has issued.
+- `claimed` is the last position that the group has taken. Entries up to it are finished, leased or retry entries.
+- `committed` is the position up to which all entries are finished. Here it is computed from the current leases and retry
+  entries, so it can be ahead of the stored value.
+
+A group's progress is read in one snapshot. Counts stop at a limit, at most `MAX_COUNT`, and are then marked as
+incomplete. The number of entries in a stream is an estimate. Each function runs a bounded number of queries, however much
+data there is. A stream's *log* is its table of entries.
 """
 
 from __future__ import annotations
@@ -21,32 +28,39 @@ from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
 from django_pgbus.streams.logs_sql import log_table
 from django_pgbus.streams.stalls import STALLED_AFTER, Stall, find_stalls
 
-MAX_STREAMS: Final = 50
-MAX_GROUPS: Final = 200
+MAX_STREAMS: Final = 50  # in one list
+MAX_GROUPS: Final = 200  # per stream, in a report about particular streams
 MAX_WATCHED_GROUPS: Final = 10_000  # The alarms cover this many groups of all streams together.
-MAX_PARTITIONS: Final = 1_000
-MAX_LISTED: Final = 50
+MAX_PARTITIONS: Final = 1_000  # per stream
+MAX_LISTED: Final = 50  # leases or failed entries in one list
 # The most groups per stream that overview() returns.
 OVERVIEW_GROUPS_PER_STREAM: Final = 20
 # The number at which overview() and alarms() stop counting a group's leases and failed entries.
 OVERVIEW_COUNT_LIMIT: Final = 1_000
-MAX_SCANNED: Final = 200_000  # Retrying entries are counted among this many unfinished entries of a group.
+# No index tells the retry entries that have failed from those that only wait, so counting them reads up to this many rows.
+MAX_SCANNED_PER_GROUP: Final = 200_000
 UNHANDLED_ROW_BUDGET: Final = 100_000  # The groups of one report share this limit for counting their unhandled entries.
-UNCOUNTED: Final = Count(0, more=True)
-# The `reclaims` of a range that was handed back. A range that once lost its worker has more, and counts as expired.
-HANDED_BACK: Final = -1
+# "0 or more", for a number that the caller chose not to read.
+UNKNOWN_COUNT: Final = Count(0, more=True)
+# A worker that takes over an expired range adds 1 to its `reclaims`. Handing a range back on purpose subtracts 1 in
+# advance, which gives this value. A range that once lost its worker has a higher one, and counts as expired.
+RECLAIMS_IF_HANDED_BACK: Final = -1
 
 
 class Section(IntEnum):
     """The parts of the list of failed entries, in their order."""
 
     DEAD = 0
-    RETRYING = 1
-    WAITING = 2
+    RETRYING = 1  # Their handler has failed, and will be called again.
+    WAITING = 2  # They have not failed, but are snoozed or wait for an earlier entry with their key.
 
 
-class Place(NamedTuple):
-    """A place in the list of failed entries. It stays valid when entries are removed."""
+class PageStart(NamedTuple):
+    """
+    Where a page starts in the list of failed entries, which is ordered by section, position and group id.
+
+    Unlike an offset, it stays valid when entries are removed. The default is the start of the list.
+    """
 
     section: int = Section.DEAD
     position: int = 0
@@ -58,8 +72,10 @@ class HaltReason(StrEnum):
 
     # The group's saved position was written by a pgbus version that detects uncommitted positions differently.
     FENCE = "fence"
-    EPOCH = "epoch"  # The saved position belongs to another PostgreSQL cluster, or the stream's sequence was replaced.
-    HEAD = "head"  # The saved position is past the end of the stream.
+    # The saved position belongs to another PostgreSQL cluster, or the stream's sequence was replaced.
+    EPOCH = "epoch"
+    # The saved position is past the end of the stream.
+    HEAD = "head"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,18 +83,17 @@ class Writer:
     """
     The oldest running transaction that may have appended entries to a stream.
 
-    `gid` is set for a prepared transaction. `role` is the database role. `seconds` is the transaction's age, or None
-    if the current role may not see it.
+    While it runs, consumer groups cannot pass the positions that it has taken.
     """
 
-    xid: int
-    pid: int | None
-    gid: str
+    xid: int  # the transaction's id
+    pid: int | None  # the server process of its session
+    gid: str  # the name of a prepared transaction, otherwise empty
     database: str | None
-    role: str | None
+    role: str | None  # the database role
     application: str | None
-    state: str | None
-    seconds: float | None
+    state: str | None  # as in pg_stat_activity, or "prepared"
+    seconds: float | None  # the transaction's age, or None if the current role may not see it
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -93,14 +108,14 @@ class HeldByLease:
     high: int
     worker: UUID
     claimed_at: datetime
-    until: datetime
-    reclaims: int
+    until: datetime  # when the lease expires
+    reclaims: int  # how often a worker has taken the range over after its lease had expired
     expired: bool
 
     @property
     def handed_back(self) -> bool:
         """Return whether the lease was ended on purpose, for example by a pause, and no worker has failed."""
-        return self.reclaims == HANDED_BACK
+        return self.reclaims == RECLAIMS_IF_HANDED_BACK
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -110,14 +125,14 @@ class HeldByEntry:
     id: int
     position: int
     attempts: int
-    due_at: datetime
+    due_at: datetime  # when it may run next
     running: bool
-    due: bool
+    due: bool  # whether `due_at` has passed
 
     @property
     def snoozed(self) -> bool:
         """Return whether the entry has not failed, but waits for the time that its handler asked for."""
-        return not (self.running or self.attempts or self.due)
+        return not self.running and self.attempts == 0 and not self.due
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -126,9 +141,10 @@ class HeldByGap:
 
     position: int
     proven: bool  # True if no transaction can commit this position any more, so the group will skip it.
-    writer: Writer | None  # The stream's oldest appender, which may be the one that took the position.
+    writer: Writer | None  # The oldest open transaction that appends to the stream. It may have taken the position.
 
 
+# Something that keeps a group's `committed` position from advancing.
 Hold = HeldByLease | HeldByEntry | HeldByGap
 
 
@@ -166,43 +182,42 @@ class KeyFailure:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GroupState:
-    """
-    The state of one consumer group.
-
-    Entries up to `committed` are finished. Entries up to `claimed` are finished, leased or waiting for a retry.
-    `unhandled` counts the entries that the group has still to handle, which dead letters are not. `lag` counts positions,
-    so it also includes rolled-back appends, and the finished entries after a failed one. `lag_seconds` is the age of the
-    oldest unfinished entry. `holds` lists what blocks the group's progress, lowest position first, so the first item is
-    the one that blocks `committed`.
-    """
+    """The state of one consumer group. Its counts stop at a limit."""
 
     id: int
-    stream: int
+    stream: int  # the stream's id
     name: str
     handler: str
-    keyed: bool
-    routes: bool
+    keyed: bool  # whether entries with the same key are handled in order
+    routes: bool  # whether the group has `route_to`, and so turns its entries into jobs
     paused_at: datetime | None
-    begun: bool
-    claimed: int
-    committed: int
-    head: int
-    unhandled: Count
-    lag_seconds: float | None
-    leases: Count
-    has_expired_lease: bool
-    ready: Count
-    running: Count
-    dead: Count
-    refusal: HaltReason | None
-    holds: tuple[Hold, ...]
+    begun: bool  # False if the group has not started yet. `claimed` and `committed` are then 0.
+
+    claimed: int  # Entries up to here are finished, leased or waiting for a retry.
+    committed: int  # Entries up to here are finished.
+    head: int  # the last position that the stream has issued
+    unhandled: Count  # the entries that the group has still to handle, which dead letters are not
+    lag_seconds: float | None  # the age of the oldest unfinished entry, if there is one
+
+    leases: Count  # leased ranges
+    has_expired_lease: bool  # whether the lease of the lowest range has expired
+    ready: Count  # retry entries that wait to run
+    running: Count  # retry entries that a worker has claimed
+    dead: Count  # dead letters
+
+    refusal: HaltReason | None  # why the group is halted, if it is
+    holds: tuple[Hold, ...]  # what blocks the group, lowest position first, so the first one blocks `committed`
     backoff: GroupBackoff | None = None
     stall: Stall | None = None
     key_failure: KeyFailure | None = None
 
     @property
     def lag(self) -> int:
-        """Return the number of positions between `committed` and the end of the stream."""
+        """
+        Return the number of positions between `committed` and the end of the stream.
+
+        Unlike `unhandled`, this includes rolled-back appends, and the finished entries after a failed one.
+        """
         return max(0, self.head - self.committed)
 
     @property
@@ -213,31 +228,28 @@ class GroupState:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StreamState:
-    """
-    The state of one stream.
-
-    `entries` is an estimate. `oldest` is the position of the oldest stored entry, and `oldest_seconds` is its age.
-    """
+    """The state of one stream and of its first consumer groups by name."""
 
     id: int
     name: str
-    retention: timedelta | None
-    drops_unhandled: bool
+    retention: timedelta | None  # None keeps entries forever.
+    drops_unhandled: bool  # whether retention also removes entries that a group has not handled
     created_at: datetime
-    now: datetime
-    has_log: bool
-    head: int
-    entries: int
+    now: datetime  # the database's time when this was read
+    has_log: bool  # False if the stream's table or sequence was never created, or was dropped by hand.
+    head: int  # the last position that the stream has issued
+    entries: int  # an estimate
     partitions: Count
     bytes: int
-    oldest: int | None
-    oldest_seconds: float | None
+    oldest: int | None  # the position of the oldest stored entry, or None if the stream is empty
+    oldest_seconds: float | None  # that entry's age
     groups: tuple[GroupState, ...]
-    more_groups: bool
+    more_groups: bool  # whether the stream has more groups than `groups` lists
 
     @property
     def worst(self) -> GroupState | None:
-        """Return the group with the most unhandled entries, if any has some. Where counting stopped, the lag decides."""
+        """Return the group with the most unhandled entries, or None if no group has any."""
+        # Groups whose counts have stopped at the limit have the same number, so their lag decides.
         return max(self.behind, key=lambda group: (group.unhandled.number, group.lag), default=None)
 
     @property
@@ -248,7 +260,8 @@ class StreamState:
     @property
     def longest_wait(self) -> float | None:
         """Return the age in seconds of the oldest entry that a group has still to handle."""
-        return max((group.lag_seconds for group in self.behind if group.lag_seconds is not None), default=None)
+        waits = [group.lag_seconds for group in self.behind if group.lag_seconds is not None]
+        return max(waits, default=None)
 
     @property
     def dead(self) -> Count:
@@ -260,8 +273,9 @@ class StreamState:
         """Return the groups that are so far behind that expired entries cannot be removed, furthest behind first."""
         if self.retention is None or self.drops_unhandled:
             return ()
-        age = self.retention.total_seconds()
-        late = [group for group in self.groups if group.lag_seconds is not None and group.lag_seconds > age]
+
+        retention = self.retention.total_seconds()
+        late = [group for group in self.groups if group.lag_seconds is not None and group.lag_seconds > retention]
         return tuple(sorted(late, key=lambda group: group.committed))
 
 
@@ -270,6 +284,7 @@ class PartitionState:
     """
     One partition of a stream's table. It holds the positions from `lower` up to, but not including, `upper`.
 
+    A bound is None if it is not a number, as in a DEFAULT partition.
     `entries` is an estimate. `newest_seconds` is the age of the newest entry, or None if the partition is empty.
     """
 
@@ -301,14 +316,14 @@ class LeaseState:
     high: int
     worker: UUID
     claimed_at: datetime
-    until: datetime
-    reclaims: int
+    until: datetime  # when the lease expires
+    reclaims: int  # how often a worker has taken the range over after its lease had expired
     expired: bool
 
     @property
     def handed_back(self) -> bool:
         """Return whether the lease was ended on purpose, for example by a pause, and no worker has failed."""
-        return self.reclaims == HANDED_BACK
+        return self.reclaims == RECLAIMS_IF_HANDED_BACK
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -318,20 +333,20 @@ class FailedEntrySummary:
     id: int
     group_id: int
     position: int
-    status: str
+    status: str  # "ready", "running" or "dead"
     attempts: int
-    due_at: datetime
-    until: datetime | None
+    due_at: datetime  # when it may run next
+    until: datetime | None  # when its lease expires, if a worker has claimed it
     failed_at: datetime | None
     key: str | None
-    exception: str
+    exception: str  # the path of the last error's class
     traceback: str
-    due: bool
+    due: bool  # whether `due_at` has passed
 
     @property
     def snoozed(self) -> bool:
         """Return whether the entry has not failed, but waits for the time that its handler asked for."""
-        return self.status == "ready" and not (self.attempts or self.due)
+        return self.status == "ready" and self.attempts == 0 and not self.due
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -392,55 +407,69 @@ class DeadGroup(DeadLetters):
 class Alarms:
     """The stream problems that need attention. Groups are named "stream/group"."""
 
-    refusing: tuple[str, ...]
+    refusing: tuple[str, ...]  # halted groups
     paused: tuple[str, ...]
-    dead: tuple[DeadGroup, ...]  # the group with the most comes first
+    dead: tuple[DeadGroup, ...]  # the group with the most dead letters comes first
     backing_off: tuple[str, ...] = ()
     holding_expired: tuple[str, ...] = ()  # groups without a worker, such as removed ones, that hold back retention
     stalled: tuple[Stall, ...] = ()
     key_failures: tuple[KeyFailure, ...] = ()
-    retrying: Count | None = None  # no problem in itself, so it is counted only on request
+    retrying: Count | None = None  # Retrying entries are no problem in themselves, so they are counted only on request.
+
+
+# --- The problems of all groups -------------------------------------------------------------------------------
 
 
 def alarms(dead_within: timedelta | None = None, *, count_retrying: bool = False) -> Alarms:
     """Return the problems of all streams that need attention. `dead_within` omits older dead letters."""
-    rows = stats_sql.ALARMS.rows(
-        dead_within=dead_within,
-        fence=FENCE_VERSION,
-        most=MAX_WATCHED_GROUPS,
-        limit=OVERVIEW_COUNT_LIMIT,
-        scanned=MAX_SCANNED if count_retrying else 0,
-    )
+    rows = _alarm_rows(dead_within, count_retrying=count_retrying)
     retrying = sum((Count.capped(row.retrying, OVERVIEW_COUNT_LIMIT) for row in rows), Count(0))
-    stalls = find_stalls([row.id for row in rows if row.age >= STALLED_AFTER and not row.refuses])
+    most_dead_first = sorted(rows, key=lambda row: -row.dead)
+    key_failures = [_key_failure(row, row.group) for row in rows]
+
+    # A group that was created moments ago cannot have stalled yet, and a halted one has its own alarm.
+    stalls = find_stalls([row.id for row in rows if row.age >= STALLED_AFTER and not row.is_halted])
+
     return Alarms(
-        refusing=tuple(f"{row.stream}/{row.group}" for row in rows if row.refuses),
-        paused=tuple(f"{row.stream}/{row.group}" for row in rows if row.is_paused),
-        dead=tuple(_dead_group(row) for row in sorted(rows, key=lambda row: -row.dead) if row.dead),
-        backing_off=tuple(f"{row.stream}/{row.group}" for row in rows if row.backs_off),
-        holding_expired=_holding_expired([row for row in rows if row.may_hold_entries]),
+        refusing=tuple(_full_name(row) for row in rows if row.is_halted),
+        paused=tuple(_full_name(row) for row in rows if row.is_paused),
+        dead=tuple(_dead_group(row) for row in most_dead_first if row.dead),
+        backing_off=tuple(_full_name(row) for row in rows if row.backs_off),
+        holding_expired=_groups_holding_expired([row for row in rows if row.may_hold_entries]),
         stalled=tuple(stalls.values()),
-        key_failures=tuple(failure for row in rows if (failure := _key_failure(row, row.group))),
+        key_failures=tuple(failure for failure in key_failures if failure is not None),
         retrying=retrying if count_retrying else None,
     )
 
 
-def _dead_group(row: Any) -> DeadGroup:
+def _alarm_rows(dead_within: timedelta | None, *, count_retrying: bool) -> list[Any]:
+    """Return one row of `ALARMS` for each group. Without `count_retrying`, each row's `retrying` is 0."""
+    return stats_sql.ALARMS.rows(
+        dead_within=dead_within,
+        fence=FENCE_VERSION,
+        max_groups=MAX_WATCHED_GROUPS,
+        limit=OVERVIEW_COUNT_LIMIT,
+        max_scanned=MAX_SCANNED_PER_GROUP if count_retrying else 0,
+    )
+
+
+def _full_name(alarm_row: Any) -> str:
+    return f"{alarm_row.stream}/{alarm_row.group}"
+
+
+def _dead_group(alarm_row: Any) -> DeadGroup:
     return DeadGroup(
-        name=f"{row.stream}/{row.group}",
-        count=Count.capped(row.dead, OVERVIEW_COUNT_LIMIT),
-        exception=row.dead_exception,
-        is_mixed=row.is_mixed,
-        stream_id=row.stream_id,
-        group=row.group,
+        name=_full_name(alarm_row),
+        count=Count.capped(alarm_row.dead, OVERVIEW_COUNT_LIMIT),
+        exception=alarm_row.dead_exception,
+        is_mixed=alarm_row.is_mixed,
+        stream_id=alarm_row.stream_id,
+        group=alarm_row.group,
     )
 
 
 def failures_by_group() -> list[GroupFailures]:
     """Return the groups that have dead letters or retrying entries."""
-    rows = stats_sql.ALARMS.rows(
-        dead_within=None, fence=FENCE_VERSION, most=MAX_WATCHED_GROUPS, limit=OVERVIEW_COUNT_LIMIT, scanned=MAX_SCANNED
-    )
     return [
         GroupFailures(
             stream_id=row.stream_id,
@@ -449,52 +478,68 @@ def failures_by_group() -> list[GroupFailures]:
             dead=Count.capped(row.dead, OVERVIEW_COUNT_LIMIT),
             retrying=Count.capped(row.retrying, OVERVIEW_COUNT_LIMIT),
         )
-        for row in rows
+        for row in _alarm_rows(dead_within=None, count_retrying=True)
         if row.dead or row.retrying
     ]
 
 
-def _holding_expired(groups: Sequence[Any]) -> tuple[str, ...]:
-    """Return the names of those rows of `ALARMS` whose oldest unhandled entry is past its stream's retention."""
+def _groups_holding_expired(groups: Sequence[Any]) -> tuple[str, ...]:
+    """Return the names of those `groups` (rows of `ALARMS`) whose oldest unhandled entry is past its stream's retention."""
     if not groups:
         return ()
-    entries = stats_sql.NEXT_ENTRIES.of_each(sorted({one.stream_id for one in groups})).rows(
-        logs=[log_table(one.stream_id) for one in groups], after=[one.committed for one in groups]
+
+    # A group's oldest unhandled entry is the first one after `committed`.
+    stream_ids = sorted({group.stream_id for group in groups})
+    entries = stats_sql.NEXT_ENTRIES.of_each(stream_ids).rows(
+        logs=[log_table(group.stream_id) for group in groups], after=[group.committed for group in groups]
     )
     ages = {(entry.log, entry.after): entry.seconds for entry in entries}
-    late = [
-        one for one in groups if ages.get((log_table(one.stream_id), one.committed), 0) > one.retention.total_seconds()
-    ]
-    abandoned = declarations.abandoned_groups() if late else []  # Retention does not wait for these.
-    return tuple(f"{one.stream}/{one.group}" for one in late if one.id not in abandoned)
+
+    late_groups = []
+    for group in groups:
+        age = ages.get((log_table(group.stream_id), group.committed))
+        if age is not None and age > group.retention.total_seconds():
+            late_groups.append(group)
+    if not late_groups:
+        return ()
+
+    # Retention does not wait for a group that a failed deploy created long ago, and that no worker has ever run.
+    abandoned_ids = declarations.abandoned_groups()
+    return tuple(_full_name(group) for group in late_groups if group.id not in abandoned_ids)
+
+
+# --- Streams, their partitions and their leases ---------------------------------------------------------------
 
 
 def overview(limit: int = MAX_STREAMS, text: str = "", *, count_unhandled: bool = True) -> list[StreamState]:
     """
     Return the first `limit` streams whose names contain `text`, ordered by name, with up to 20 groups each.
 
-    Without `count_unhandled`, which saves a query, each group's `unhandled` is `UNCOUNTED`.
+    Without `count_unhandled`, which saves a query, each group's `unhandled` is `UNKNOWN_COUNT`.
     """
-    rows = stats_sql.STREAMS.rows(text=text.lower(), id=None, names=None, most=limit, partitions=MAX_PARTITIONS)
-    return _streams(rows, OVERVIEW_GROUPS_PER_STREAM, OVERVIEW_COUNT_LIMIT, count_unhandled=count_unhandled)
+    rows = _stream_rows(text=text.lower(), max_rows=limit)
+    return _read_stream_states(
+        rows, max_groups=OVERVIEW_GROUPS_PER_STREAM, count_limit=OVERVIEW_COUNT_LIMIT, count_unhandled=count_unhandled
+    )
 
 
 def stream(id: int, group: str | None = None) -> StreamState | None:
     """Return one stream with its groups, or with only the named group. Return None if the stream does not exist."""
-    rows = stats_sql.STREAMS.rows(text="", id=id, names=None, most=1, partitions=MAX_PARTITIONS)
-    return next(iter(_streams(rows, MAX_GROUPS, MAX_COUNT, group)), None)
+    rows = _stream_rows(id=id, max_rows=1)
+    states = _read_stream_states(rows, max_groups=MAX_GROUPS, count_limit=MAX_COUNT, only_group=group)
+    return states[0] if states else None
 
 
 def with_names(names: Collection[str]) -> list[StreamState]:
     """Return those of the named streams that exist, with their groups."""
-    rows = stats_sql.STREAMS.rows(text="", id=None, names=list(names), most=len(names), partitions=MAX_PARTITIONS)
-    return _streams(rows, MAX_GROUPS, OVERVIEW_COUNT_LIMIT)
+    rows = _stream_rows(names=list(names), max_rows=len(names))
+    return _read_stream_states(rows, max_groups=MAX_GROUPS, count_limit=OVERVIEW_COUNT_LIMIT)
 
 
 def with_work(limit: int = MAX_STREAMS) -> list[StreamState]:
     """Return the first `limit` streams by name that may have a group with unhandled entries."""
-    names = [row.name for row in stats_sql.STREAMS_WITH_WORK.rows(watched=MAX_WATCHED_GROUPS, most=limit)]
-    return with_names(names) if names else []
+    rows = stats_sql.STREAMS_WITH_WORK.rows(max_groups=MAX_WATCHED_GROUPS, max_rows=limit)
+    return with_names([row.name for row in rows]) if rows else []
 
 
 def named(name: str) -> StreamState | None:
@@ -503,68 +548,122 @@ def named(name: str) -> StreamState | None:
     return None if row is None else stream(row.id)
 
 
+def _stream_rows(*, max_rows: int, text: str = "", id: int | None = None, names: list[str] | None = None) -> list[Any]:
+    """Return the rows of `STREAMS` that pass the given filters. The name must contain `text`, which is in lower case."""
+    return stats_sql.STREAMS.rows(text=text, id=id, names=names, max_rows=max_rows, max_partitions=MAX_PARTITIONS)
+
+
 def partitions(stream: StreamState, limit: int = MAX_PARTITIONS) -> list[PartitionState]:
     """Return up to `limit` partitions of a stream, oldest first."""
-    rows = stats_sql.PARTITIONS.rows(stream=stream.id, most=limit)
-    bounds = [(row.lower, row.upper) for row in rows if row.lower is not None and row.upper is not None]
-    ages: dict[int, float] = {}
+    rows = stats_sql.PARTITIONS.rows(stream=stream.id, max_rows=limit)
+
+    # The age of each partition's newest entry, by the partition's lower bound. A DEFAULT partition has no bounds.
+    newest_ages: dict[int, float] = {}
     if stream.has_log:
-        lowers, uppers = [lower for lower, _ in bounds], [upper for _, upper in bounds]
-        found = stats_sql.NEWEST.of(stream.id).tuples(lowers=lowers, uppers=uppers)
-        ages = dict(found)
+        bounded = [row for row in rows if row.lower is not None and row.upper is not None]
+        lowers = [row.lower for row in bounded]
+        uppers = [row.upper for row in bounded]
+        newest_ages = dict(stats_sql.NEWEST.of(stream.id).tuples(lowers=lowers, uppers=uppers))
+
     return [
         PartitionState(
             name=row.name,
             lower=row.lower,
             upper=row.upper,
             bytes=row.bytes or 0,
-            entries=_entries(stream, row),
-            newest_seconds=ages.get(row.lower),
+            entries=_estimate_entries(stream, row),
+            newest_seconds=newest_ages.get(row.lower),
         )
         for row in rows
     ]
 
 
+def _estimate_entries(stream: StreamState, partition: Any) -> int:
+    """Estimate the number of entries in a partition, which is a row of `PARTITIONS`."""
+    analyzed_entries = int(partition.analyzed)  # as of the last ANALYZE, or -1 if there was none
+
+    # For a DEFAULT partition or an empty stream, we cannot tell which positions are in use.
+    if partition.lower is None or partition.upper is None or stream.oldest is None:
+        return max(0, analyzed_entries)
+
+    first_position = max(partition.lower, stream.oldest)
+    last_position = min(partition.upper - 1, stream.head)
+    positions_in_use: int = max(0, last_position - first_position + 1)
+
+    # ANALYZE does not count rolled-back positions, so its figure is better. But it lags while the partition is filling.
+    is_full = partition.upper <= stream.head
+    if is_full and analyzed_entries >= 0:
+        return min(analyzed_entries, positions_in_use)
+    return positions_in_use
+
+
 def pins(stream: StreamState, among: Sequence[PartitionState]) -> list[Pin]:
-    """Return the groups that keep expired partitions from being dropped, furthest behind first."""
-    age = stream.retention.total_seconds() if stream.retention else 0.0
-    found = []
-    for group in stream.pinned_by:
-        kept = [
-            part
-            for part in among
-            if part.upper is not None
-            and part.upper - 1 > group.committed
-            and part.newest_seconds is not None
-            and part.newest_seconds > age
-        ]
-        entries = sum(min(part.entries, (part.upper or 1) - 1 - group.committed) for part in kept)
-        found.append(Pin(group=group.name, committed=group.committed, entries=entries, partitions=len(kept)))
-    return found
+    """Return the groups that keep expired partitions `among` these from being dropped, furthest behind first."""
+    retention = stream.retention.total_seconds() if stream.retention else 0.0
+
+    # A partition has expired once its newest entry has.
+    expired = [part for part in among if part.newest_seconds is not None and part.newest_seconds > retention]
+    return [_pin(group, expired) for group in stream.pinned_by]
+
+
+def _pin(group: GroupState, expired_partitions: Sequence[PartitionState]) -> Pin:
+    """Count the expired partitions that the group has not finished, and estimate its unfinished entries in them."""
+    kept_entries = 0
+    kept_partitions = 0
+    for partition in expired_partitions:
+        if partition.upper is None:
+            continue
+
+        last_position = partition.upper - 1
+        if last_position > group.committed:
+            kept_partitions += 1
+            # If `committed` is inside the partition, only the positions after it count.
+            kept_entries += min(partition.entries, last_position - group.committed)
+
+    return Pin(group=group.name, committed=group.committed, entries=kept_entries, partitions=kept_partitions)
 
 
 def leases(groups: Iterable[int], limit: int = MAX_LISTED) -> list[LeaseState]:
     """Return the ranges of entries that workers have leased for these groups, ordered by group and position."""
-    return [LeaseState(**row._asdict()) for row in stats_sql.LEASES.rows(groups=list(groups), most=limit)]
+    return [LeaseState(**row._asdict()) for row in stats_sql.LEASES.rows(groups=list(groups), max_rows=limit)]
 
 
-def exceptions(groups: Iterable[int], limit: int = MAX_LISTED, start: Place | None = None) -> list[ListedEntry]:
+# --- Retry entries and dead letters ---------------------------------------------------------------------------
+
+
+def exceptions(groups: Iterable[int], limit: int = MAX_LISTED, start: PageStart | None = None) -> list[ListedEntry]:
     """Return the dead letters and retry entries of these groups from `start` on, ordered by section and position."""
-    rows = stats_sql.RETRY_ENTRIES.rows(groups=list(groups), most=limit, **(start or Place())._asdict())
+    start = start or PageStart()
+    rows = stats_sql.RETRY_ENTRIES.rows(
+        groups=list(groups),
+        max_rows=limit,
+        start_section=start.section,
+        start_position=start.position,
+        start_group=start.group,
+    )
     return [ListedEntry(**row._asdict()) for row in rows]
 
 
 def retrying_by_group(groups: Iterable[int]) -> dict[int, Count]:
     """Return how many entries of each group have failed and will be retried."""
-    rows = stats_sql.COUNT_RETRYING.rows(groups=list(groups), scanned=MAX_SCANNED, limit=MAX_COUNT)
+    rows = stats_sql.COUNT_RETRYING.rows(groups=list(groups), max_scanned=MAX_SCANNED_PER_GROUP, limit=MAX_COUNT)
     return {row.id: Count.capped(row.number, MAX_COUNT) for row in rows}
 
 
 def waiting_behind(entries: Iterable[FailedEntrySummary]) -> dict[int, Count]:
-    """Return how many entries wait behind each failed or snoozed one, by its id. A dead letter holds back none."""
-    ids = [one.id for one in entries if one.status != "dead" and (one.attempts or one.failed_at or one.snoozed)]
+    """Return how many later entries with the same key wait behind each of these, by its id. Zeros are left out."""
+    ids = [entry.id for entry in entries if _makes_others_wait(entry)]
     rows = stats_sql.COUNT_BEHIND.rows(ids=ids, limit=MAX_COUNT)
     return {row.id: Count.capped(row.number, MAX_COUNT) for row in rows if row.number}
+
+
+def _makes_others_wait(entry: FailedEntrySummary) -> bool:
+    """Return whether the entry has been tried or is snoozed, unlike one that itself only waits for its key."""
+    if entry.status == "dead":  # Later entries do not wait for a dead letter.
+        return False
+
+    was_tried = entry.attempts != 0 or entry.failed_at is not None
+    return was_tried or entry.snoozed
 
 
 def payloads(stream: int, ids: Iterable[int], max_bytes: int) -> dict[int, str | None]:
@@ -574,7 +673,7 @@ def payloads(stream: int, ids: Iterable[int], max_bytes: int) -> dict[int, str |
 
 def failed(stream: int, ids: Iterable[int], limit: int = MAX_COUNT) -> list[FailedEntryDetail]:
     """Return the retry entries and dead letters with these ids that still exist in this stream."""
-    rows = stats_sql.SELECTED_ENTRIES.rows(stream=stream, ids=list(ids), most=limit)
+    rows = stats_sql.SELECTED_ENTRIES.rows(stream=stream, ids=list(ids), max_rows=limit)
     return [FailedEntryDetail(**row._asdict()) for row in rows]
 
 
@@ -585,8 +684,12 @@ def content(stream: int, entry: FailedEntryDetail) -> EntryContent:
 
 
 def dead_ids(group: int, seen: datetime, limit: int = MAX_COUNT) -> list[int]:
-    """Return the ids of up to `limit` entries of a group that had become dead letters by the time `seen`."""
-    return [row.id for row in stats_sql.DEAD.rows(group=group, seen=seen, most=limit)]
+    """
+    Return the ids of up to `limit` entries of a group that had become dead letters by the time `seen`.
+
+    That is when an operator loaded the page, so an action on "all" dead letters leaves out those that came later.
+    """
+    return [row.id for row in stats_sql.DEAD.rows(group=group, seen=seen, max_rows=limit)]
 
 
 def handled_again(stream: StreamState, group: GroupState, position: int, limit: int = MAX_COUNT) -> Count:
@@ -598,94 +701,146 @@ def handled_again(stream: StreamState, group: GroupState, position: int, limit: 
     counted = stats_sql.COUNT_ENTRIES.of(stream.id).row(after=position, to=group.claimed, limit=limit).number
     if counted <= limit:
         return Count(counted)
-    return Count(max(counted, group.claimed - max(position, (stream.oldest or 1) - 1)), more=True)
+
+    # Assume an entry at every position up to the cursor, except those that retention has removed.
+    last_removed = 0 if stream.oldest is None else stream.oldest - 1
+    stored_positions = group.claimed - max(position, last_removed)
+    return Count(max(counted, stored_positions), more=True)
 
 
-def _streams(
-    rows: Sequence[Any], each: int, limit: int, name: str | None = None, *, count_unhandled: bool = True
+# --- Building the states of streams and groups ----------------------------------------------------------------
+
+
+def _read_stream_states(
+    stream_rows: Sequence[Any],
+    *,
+    max_groups: int,
+    count_limit: int,
+    only_group: str | None = None,
+    count_unhandled: bool = True,
 ) -> list[StreamState]:
-    """Return the states of these streams, with at most `each` groups per stream."""
-    ids = [row.id for row in rows]
-    # Read the groups first, then each stream's oldest appender, then the entries. This order lets us attribute a
+    """
+    Return the states of these rows of `STREAMS`, each with at most `max_groups` groups, or with the one that is named.
+
+    A group's leases and failed entries are counted up to `count_limit`.
+    """
+    stream_ids = [row.id for row in stream_rows]
+
+    # Read the groups first, then each stream's oldest open transaction, then the entries. This order lets us attribute a
     # missing position to a transaction. Suppose that a position was issued before the first query and is missing in the
     # third. Its transaction then either rolled back or was still running during the second query.
-    found = stats_sql.GROUPS.rows(streams=ids, name=name, each=each + 1, limit=limit)
-    appenders = [appender._asdict() for appender in stats_sql.OLDEST_APPENDERS.rows(streams=ids)]
-    writers = {fields.pop("stream"): Writer(**fields) for fields in appenders}
-    by_stream: dict[int, list[Any]] = {id: [] for id in ids}
-    for group in found:
-        by_stream[group.stream_id].append(group)
+    # One group more than `max_groups` is read, to find out whether a stream has more.
+    group_rows = stats_sql.GROUPS.rows(
+        streams=stream_ids, name=only_group, max_groups=max_groups + 1, limit=count_limit
+    )
+    writers = _oldest_writers(stream_ids)
 
-    with_log = {row.id: by_stream[row.id][:each] for row in rows if row.has_log}
-    next_entries = _next_entries(with_log)
-    unhandled = _unhandled(with_log) if count_unhandled else {group.id: UNCOUNTED for group in found}
-    stalls = find_stalls([group.id for group in found if _may_be_stalled(group)])
-    return [
-        _stream(
-            row, by_stream[row.id], each, limit, writers.get(row.id), next_entries.get(row.id, {}), stalls, unhandled
+    groups_by_stream: dict[int, list[Any]] = {stream_id: [] for stream_id in stream_ids}
+    for group in group_rows:
+        groups_by_stream[group.stream_id].append(group)
+
+    # A query for entries would fail on a stream whose table is missing.
+    readable = {row.id: groups_by_stream[row.id][:max_groups] for row in stream_rows if row.has_log}
+    next_entries = _next_entries(readable)
+    unhandled = _count_unhandled(readable) if count_unhandled else {group.id: UNKNOWN_COUNT for group in group_rows}
+    stalls = find_stalls([group.id for group in group_rows if _may_be_stalled(group)])
+
+    states = []
+    for row in stream_rows:
+        groups = groups_by_stream[row.id]
+        entry_after = next_entries.get(row.id, {})
+        group_states = tuple(
+            _group_state(
+                group,
+                entry_after=entry_after,
+                count_limit=count_limit,
+                writer=writers.get(row.id),
+                stall=stalls.get(group.id),
+                unhandled=unhandled.get(group.id, Count(0)),
+            )
+            for group in groups[:max_groups]
         )
-        for row in rows
-    ]
+        oldest_entry = entry_after.get(0)  # Positions start at 1.
+        states.append(_stream_state(row, oldest_entry, group_states, more_groups=len(groups) > max_groups))
+    return states
 
 
-def _may_be_stalled(row: Any) -> bool:
-    """Return whether a row of `GROUPS` is worth the queries of `find_stalls()`."""
-    return _may_have_work(row) and row.age >= STALLED_AFTER and _refusal(row) is None
+def _oldest_writers(stream_ids: list[int]) -> dict[int, Writer]:
+    """Return the oldest open transaction that appends to each of these streams, if it has one, by stream id."""
+    writers = {}
+    for row in stats_sql.OLDEST_APPENDERS.rows(streams=stream_ids):
+        fields = row._asdict()
+        stream_id = fields.pop("stream")
+        writers[stream_id] = Writer(**fields)
+    return writers
 
 
-def _may_have_work(row: Any) -> bool:
-    return bool(row.committed < row.head or row.leases or row.ready or row.running)
+def _may_be_stalled(group: Any) -> bool:
+    """Return whether a row of `GROUPS` is worth the queries of `find_stalls()`, which must not get a halted group."""
+    is_old_enough = group.age >= STALLED_AFTER
+    return _may_have_work(group) and is_old_enough and _halt_reason(group) is None
 
 
-def _unhandled(groups: dict[int, list[Any]]) -> dict[int, Count]:
-    """Count the entries that each stream's groups have still to handle, by group id. Idle groups are left out."""
-    busy = [group for shown in groups.values() for group in shown if _may_have_work(group)]
+def _may_have_work(group: Any) -> bool:
+    """Return whether a row of `GROUPS` has unfinished positions, which may all be gaps, or leases or retry entries."""
+    has_retry_entries = group.ready > 0 or group.running > 0
+    return bool(group.committed < group.head or group.leases > 0 or has_retry_entries)
+
+
+def _count_unhandled(groups_by_stream: dict[int, list[Any]]) -> dict[int, Count]:
+    """Count the entries that these rows of `GROUPS` have still to handle, by group id. Idle groups are left out."""
+    busy = [group for groups in groups_by_stream.values() for group in groups if _may_have_work(group)]
     if not busy:
         return {}
 
+    # The groups share a budget of rows, so that the query stays quick when many of them are far behind.
     limit = min(MAX_COUNT, UNHANDLED_ROW_BUDGET // len(busy))
     statement = stats_sql.COUNT_UNHANDLED.of_each(sorted({group.stream_id for group in busy}))
     rows = statement.rows(
         logs=[log_table(group.stream_id) for group in busy], groups=[group.id for group in busy], limit=limit
     )
+
+    # Some of the scanned entries may turn out to be handled, so even a count below the limit can be incomplete.
     return {row.group_id: Count.capped(row.in_log + row.retry_entries, limit, more=row.scanned > limit) for row in rows}
 
 
-def _next_entries(groups: dict[int, list[Any]]) -> dict[int, dict[int, Any]]:
+def _next_entries(groups_by_stream: dict[int, list[Any]]) -> dict[int, dict[int, Any]]:
     """
-    Find the first entry after position 0 and after each group's `committed` and `claimed` positions, in one query.
+    Find the first entry after each of the positions that matter to these rows of `GROUPS`, in one query.
 
-    The result maps stream id to position to entry.
+    `result[stream_id][position]` is a row of `NEXT_ENTRIES`, and is missing if no entry follows. The entry after 0 is the
+    stream's oldest, the one after `committed` is a group's oldest unfinished one, and the one after `claimed` is its next.
     """
-    found: dict[int, dict[int, Any]] = {stream: {} for stream in groups}
-    if not found:
-        return found
-    lookups = [
-        (log_table(stream), position)
-        for stream, shown in groups.items()
-        for position in sorted({0, *(group.committed for group in shown), *(group.claimed for group in shown)})
-    ]
-    logs, positions = zip(*lookups, strict=True)
-    by_log = {log_table(stream): entries for stream, entries in found.items()}
-    for entry in stats_sql.NEXT_ENTRIES.of_each(list(groups)).rows(logs=list(logs), after=list(positions)):
-        by_log[entry.log][entry.after] = entry
-    return found
+    if not groups_by_stream:
+        return {}
+
+    # The statement takes the lookups as two parallel lists.
+    tables = []
+    positions = []
+    for stream_id, groups in groups_by_stream.items():
+        wanted = {0, *(group.committed for group in groups), *(group.claimed for group in groups)}
+        for position in sorted(wanted):
+            tables.append(log_table(stream_id))
+            positions.append(position)
+
+    stream_ids = list(groups_by_stream)
+    stream_id_of_table = {log_table(stream_id): stream_id for stream_id in stream_ids}
+    entries: dict[int, dict[int, Any]] = {stream_id: {} for stream_id in stream_ids}
+    for entry in stats_sql.NEXT_ENTRIES.of_each(stream_ids).rows(logs=tables, after=positions):
+        stream_id = stream_id_of_table[entry.log]
+        entries[stream_id][entry.after] = entry
+    return entries
 
 
-def _stream(
-    row: Any,
-    found: Sequence[Any],
-    each: int,
-    limit: int,
-    writer: Writer | None,
-    next_entries: dict[int, Any],
-    stalls: dict[int, Stall],
-    unhandled: dict[int, Count],
-) -> StreamState:
-    """Build a `StreamState` from the stream's row and the rows of its groups (`found`), keeping at most `each` groups."""
-    shown = found[:each]
-    oldest = next_entries.get(0)
-    kept = 0 if oldest is None else min(row.entries, max(0, row.head - oldest.position + 1))
+def _stream_state(row: Any, oldest_entry: Any, groups: tuple[GroupState, ...], *, more_groups: bool) -> StreamState:
+    """Build a `StreamState` from a row of `STREAMS`. `oldest_entry` is None if the stream has no entries."""
+    if oldest_entry is None:
+        estimated_entries = 0
+    else:
+        # The row's estimate can include positions before the oldest entry, which hold nothing.
+        stored_positions = max(0, row.head - oldest_entry.position + 1)
+        estimated_entries = min(row.entries, stored_positions)
+
     return StreamState(
         id=row.id,
         name=row.name,
@@ -695,24 +850,30 @@ def _stream(
         now=row.now,
         has_log=row.has_log,
         head=row.head,
-        entries=kept,
+        entries=estimated_entries,
         partitions=Count.capped(row.partitions, MAX_PARTITIONS),
         bytes=row.bytes,
-        oldest=oldest.position if oldest else None,
-        oldest_seconds=oldest.seconds if oldest else None,
-        groups=tuple(
-            _group(group, next_entries, limit, writer, stalls.get(group.id), unhandled.get(group.id, Count(0)))
-            for group in shown
-        ),
-        more_groups=len(found) > each,
+        oldest=oldest_entry.position if oldest_entry else None,
+        oldest_seconds=oldest_entry.seconds if oldest_entry else None,
+        groups=groups,
+        more_groups=more_groups,
     )
 
 
-def _group(
-    row: Any, next_entries: dict[int, Any], limit: int, writer: Writer | None, stall: Stall | None, unhandled: Count
+def _group_state(
+    row: Any,
+    *,
+    entry_after: dict[int, Any],
+    count_limit: int,
+    writer: Writer | None,
+    stall: Stall | None,
+    unhandled: Count,
 ) -> GroupState:
-    """Build a `GroupState` from the group's row. `next_entries` maps a position to the first entry after it."""
-    oldest, waiting = next_entries.get(row.committed), next_entries.get(row.claimed)
+    """Build a `GroupState` from a row of `GROUPS`. `entry_after` maps a position to the first entry after it, if any."""
+    oldest_unfinished = entry_after.get(row.committed)
+    first_unclaimed = entry_after.get(row.claimed)
+    has_lease = row.lease_low is not None  # The row's `lease_` columns describe the lowest leased range.
+
     return GroupState(
         id=row.id,
         stream=row.stream_id,
@@ -726,27 +887,30 @@ def _group(
         committed=row.committed,
         head=row.head,
         unhandled=unhandled,
-        lag_seconds=oldest.seconds if oldest else None,
-        leases=Count.capped(row.leases, limit),
-        has_expired_lease=row.lease_low is not None and row.lease_expired,
-        ready=Count.capped(row.ready, limit),
-        running=Count.capped(row.running, limit),
-        dead=Count.capped(row.dead, limit),
-        refusal=_refusal(row),
-        holds=tuple(_holds(row, waiting, writer)),
+        lag_seconds=oldest_unfinished.seconds if oldest_unfinished else None,
+        leases=Count.capped(row.leases, count_limit),
+        has_expired_lease=has_lease and row.lease_expired,
+        ready=Count.capped(row.ready, count_limit),
+        running=Count.capped(row.running, count_limit),
+        dead=Count.capped(row.dead, count_limit),
+        refusal=_halt_reason(row),
+        holds=tuple(_holds(row, first_unclaimed, writer)),
         backoff=_backoff(row),
         stall=stall,
         key_failure=_key_failure(row, row.name),
     )
 
 
-def _key_failure(row: Any, group: str) -> KeyFailure | None:
+def _key_failure(row: Any, group_name: str) -> KeyFailure | None:
+    """Return the failure of the key function that a row of `GROUPS` or `ALARMS` records, if any."""
+    # The cursor keeps a failure until the function works again, which never happens if the group no longer has one.
     if row.key_failed_seconds is None or not row.keyed:
         return None
+
     return KeyFailure(
         stream_id=row.stream_id,
         stream=row.stream,
-        group=group,
+        group=group_name,
         position=row.key_failed_position,
         exception=row.key_exception,
         seconds=max(0.0, row.key_failed_seconds),
@@ -754,8 +918,10 @@ def _key_failure(row: Any, group: str) -> KeyFailure | None:
 
 
 def _backoff(row: Any) -> GroupBackoff | None:
+    """Return the backoff of a row of `GROUPS`, which lasts from its handler's first TryLater until the next success."""
     if row.backoff_since is None:
         return None
+
     return GroupBackoff(
         since=row.backoff_since,
         until=row.backoff_until,
@@ -765,9 +931,16 @@ def _backoff(row: Any) -> GroupBackoff | None:
     )
 
 
-def _holds(row: Any, waiting: Any, writer: Writer | None) -> list[Hold]:
-    """Return the lease, failed entry and missing position that block a group's progress, lowest position first."""
-    held: list[tuple[int, Hold]] = []
+def _holds(row: Any, first_unclaimed: Any, writer: Writer | None) -> list[Hold]:
+    """
+    Return the lease, failed entry and gap that block a row of `GROUPS`, lowest position first.
+
+    `first_unclaimed` is the first visible entry after the group's cursor, or None.
+    """
+    holds: list[Hold] = []
+
+    # A group with `route_to` has finished an entry once its job is enqueued. Any leases and retry entries date from
+    # before it had that option, and `GROUPS` leaves them out of `committed` too.
     if row.lease_low is not None and not row.routes:
         lease = HeldByLease(
             low=row.lease_low,
@@ -778,7 +951,7 @@ def _holds(row: Any, waiting: Any, writer: Writer | None) -> list[Hold]:
             reclaims=row.lease_reclaims,
             expired=row.lease_expired,
         )
-        held.append((row.lease_low, lease))
+        holds.append(lease)
     if row.failed_position is not None and not row.routes:
         entry = HeldByEntry(
             id=row.failed_id,
@@ -788,36 +961,48 @@ def _holds(row: Any, waiting: Any, writer: Writer | None) -> list[Hold]:
             running=row.failed_status == "running",
             due=row.failed_is_due,
         )
-        held.append((row.failed_position - 1, entry))
+        holds.append(entry)
+
+    # The position after the cursor is a gap if the stream has issued it, but it has no visible entry.
     next_position = row.claimed + 1
-    if row.has_cursor and row.claimed < row.head and (waiting is None or waiting.position > next_position):
-        held.append((row.claimed, HeldByGap(position=next_position, proven=_is_final(row, writer), writer=writer)))
-    return [hold for _, hold in sorted(held, key=lambda pair: pair[0])]
+    is_issued = next_position <= row.head
+    is_missing = first_unclaimed is None or first_unclaimed.position > next_position
+    if row.has_cursor and is_issued and is_missing:
+        holds.append(HeldByGap(position=next_position, proven=_is_gap_final(row, writer), writer=writer))
+
+    return sorted(holds, key=_first_held_position)
 
 
-def _is_final(row: Any, writer: Writer | None) -> bool:
-    """Return whether no transaction can still commit the position after a group's cursor."""
+def _first_held_position(hold: Hold) -> int:
+    return hold.low + 1 if isinstance(hold, HeldByLease) else hold.position
+
+
+def _is_gap_final(row: Any, writer: Writer | None) -> bool:
+    """
+    Return whether no transaction can still commit the missing position after the cursor of a row of `GROUPS`.
+
+    `writer` is the oldest open transaction that appends to the stream. Without one, the position was rolled back.
+    """
     if writer is None:
         return True
+
+    # The writer may have begun after the position was taken, so apply a worker's test to what the cursor stores.
+    # Positions up to `settled_head` are final. Those up to `pending_head` are too, unless the writer is older than the
+    # transaction `pending_xid`. `fence.settled` becomes the highest final position.
     fence = Fence(settled=row.settled_head)
     fence.prove(writer.xid, (row.pending_head, row.pending_xid))
     return bool(fence.settled > row.claimed)
 
 
-def _refusal(row: Any) -> HaltReason | None:
+def _halt_reason(row: Any) -> HaltReason | None:
+    """Return why workers refuse to use the cursor of a row of `GROUPS`, or None if they do not."""
     if not row.has_cursor:
         return None
-    if row.fence != FENCE_VERSION:
+
+    if row.fence != FENCE_VERSION:  # The cursor was written under another version of the rule for passing gaps.
         return HaltReason.FENCE
-    if not row.same_epoch:
+    if not row.same_epoch:  # It was written in another cluster, or before the stream's sequence was replaced.
         return HaltReason.EPOCH
-    return HaltReason.HEAD if row.head < row.claimed else None
-
-
-def _entries(stream: StreamState, row: Any) -> int:
-    """Estimate the number of entries in a partition from ANALYZE statistics, capped at the number of positions in use."""
-    if row.lower is None or row.upper is None or stream.oldest is None:
-        return max(0, int(row.analyzed))
-    positions: int = max(0, min(row.upper, stream.head + 1) - max(row.lower, stream.oldest))
-    is_full = row.upper <= stream.head
-    return min(int(row.analyzed), positions) if is_full and row.analyzed >= 0 else positions
+    if row.claimed > row.head:  # It is past the end of the stream.
+        return HaltReason.HEAD
+    return None

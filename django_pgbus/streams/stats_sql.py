@@ -3,6 +3,12 @@ The read-only statements behind `stats.py`. Each reads a bounded number of rows,
 
 Entries are always looked up by position, so the primary key serves every query on a stream's table. The number of
 entries is estimated: from planner statistics for full partitions, and from the issued positions for the current one.
+
+- In a `LogStatement`, `pgbus_stream_0` stands for a stream's table, its *log*. `of_each()` joins one copy for each stream
+  with UNION ALL. All copies get the same lookups (`asked`), and each picks its own by `asked.log = 'pgbus_stream_0'`.
+- A count reads up to `limit` + 1 rows. The extra row shows that there are more.
+- `pgbus_stream_exceptions` holds retry entries, whose status is 'ready' or 'running', and dead letters ('dead').
+- `OFFSET 0`, `= ANY (ARRAY[...])` and an ORDER BY inside a count only steer the planner to the right index.
 """
 
 from django_pgbus.postgres import Statement
@@ -11,11 +17,20 @@ from django_pgbus.streams.logs_sql import LogStatement
 
 # --- streams ----------------------------------------------------------------------------------------------
 
-# Reads the statistics of streams. `head`, the last issued position, is 0 if the stream's table was never created or was
-# dropped manually. For a partition that is not full yet or was never analyzed, `entries` counts every issued position.
-# The caller lowers that estimate using the oldest stored entry.
+# A partition's bounds, parsed from `bounds.text`, such as "FOR VALUES FROM ('0') TO ('1000')". NULL if it has none.
+_LOWER_BOUND = "substring(bounds.text FROM 'FROM \\(''?(\\d+)')::bigint"
+_UPPER_BOUND = "substring(bounds.text FROM 'TO \\(''?(\\d+)')::bigint"
+
+# Reads the statistics of the streams that pass the filters `text`, `id` and `names`.
+#
+#   log    the stream's table and sequence, each NULL if it was never created or was dropped manually
+#   last   the last issued position, which is returned as `head`, or as 0 if there is none
+#   kept   the totals of the stream's partitions
+#
+# For a full partition, `entries` counts the rows that ANALYZE found (`reltuples`, -1 if it never ran). For any other, it
+# counts every issued position. The caller lowers that estimate using the oldest stored entry.
 STREAMS = Statement(
-    sql="""
+    sql=f"""
     SELECT stream.id, stream.name, stream.retention, stream.drops_unhandled, stream.created_at,
            log.parent IS NOT NULL AND log.sequence IS NOT NULL AS has_log,
            coalesce(last.position, 0) AS head,
@@ -28,7 +43,7 @@ STREAMS = Statement(
           AND (%(id)s::bigint IS NULL OR known.id = %(id)s::bigint)
           AND (%(names)s::text[] IS NULL OR known.name = ANY(%(names)s::text[]))
         ORDER BY known.name
-        LIMIT %(most)s::int
+        LIMIT %(max_rows)s::int
     ) AS stream
     CROSS JOIN LATERAL (
         SELECT to_regclass('pgbus_stream_' || stream.id) AS parent,
@@ -51,14 +66,14 @@ STREAMS = Statement(
                )::bigint AS entries
         FROM (
             SELECT relation.oid, relation.reltuples,
-                   substring(bounds.text FROM 'FROM \\(''?(\\d+)')::bigint AS lower,
-                   substring(bounds.text FROM 'TO \\(''?(\\d+)')::bigint AS upper
+                   {_LOWER_BOUND} AS lower,
+                   {_UPPER_BOUND} AS upper
             FROM pg_inherits AS inherited
             JOIN pg_class AS relation ON relation.oid = inherited.inhrelid
             CROSS JOIN LATERAL (SELECT pg_get_expr(relation.relpartbound, relation.oid) AS text) AS bounds
             WHERE inherited.inhparent = log.parent
             ORDER BY inherited.inhrelid
-            LIMIT %(partitions)s::int + 1
+            LIMIT %(max_partitions)s::int + 1
         ) AS part
     ) AS kept
     ORDER BY stream.name
@@ -73,7 +88,7 @@ NAMED = Statement(
     """
 )
 
-# For each given position, the first entry after it.
+# For each pair of a stream's table and a position, the first entry after that position, with its age in `seconds`.
 NEXT_ENTRIES = LogStatement(
     sql="""
     SELECT asked.log, asked.after, entry.position, entry.appended_at,
@@ -90,6 +105,7 @@ NEXT_ENTRIES = LogStatement(
     """
 )
 
+# Counts the entries at the positions (after, to].
 COUNT_ENTRIES = LogStatement(
     sql="""
     SELECT count(*) AS number
@@ -104,11 +120,12 @@ COUNT_ENTRIES = LogStatement(
     """
 )
 
+# Lists a stream's partitions. `analyzed` is the number of rows that ANALYZE last found, or -1 if it never ran.
 PARTITIONS = Statement(
-    sql="""
+    sql=f"""
     SELECT relation.relname AS name,
-           substring(bounds.text FROM 'FROM \\(''?(\\d+)')::bigint AS lower,
-           substring(bounds.text FROM 'TO \\(''?(\\d+)')::bigint AS upper,
+           {_LOWER_BOUND} AS lower,
+           {_UPPER_BOUND} AS upper,
            pg_total_relation_size(relation.oid) AS bytes,
            relation.reltuples::bigint AS analyzed
     FROM pg_inherits AS inherited
@@ -116,7 +133,7 @@ PARTITIONS = Statement(
     CROSS JOIN LATERAL (SELECT pg_get_expr(relation.relpartbound, relation.oid) AS text) AS bounds
     WHERE inherited.inhparent = to_regclass('pgbus_stream_' || %(stream)s::bigint)
     ORDER BY lower, name
-    LIMIT %(most)s::int
+    LIMIT %(max_rows)s::int
     """
 )
 
@@ -138,11 +155,49 @@ NEWEST = LogStatement(
 
 # --- groups -----------------------------------------------------------------------------------------------
 
-# Reads each group's cursor, lowest leased range, lowest unfinished retry entry and the stream's last issued position in
-# one snapshot. `committed` follows the rule of `group_sql.COMPUTE_COMMITTED`, but is written to use an index however many
-# dead letters exist.
+# True if the group's cursor (`cursors`) was written in this cluster and for the stream's present sequence
+# (`log.sequence`). A restore or TRUNCATE ... RESTART IDENTITY gives the sequence a new file. NULL if either is missing.
+_IS_SAME_EPOCH = """cursors.epoch = (SELECT system_identifier::text FROM pg_control_system())
+                           || '/' || pg_relation_filenode(log.sequence)"""
+
+# The position up to which a group has finished all entries, which may be ahead of the stored one. It is the cursor, but
+# stays below the lowest leased range (`lease`) and the lowest unfinished retry entry (`failed`). That is the rule of
+# `group_sql.COMPUTE_COMMITTED`. A group with `route_to` has finished an entry once it has created the entry's job.
+_CURRENT_COMMITTED = """greatest(
+               coalesce(cursors.committed, 0),
+               CASE
+                   WHEN groups.routes THEN cursors.claimed
+                   ELSE least(cursors.claimed, lease.low, failed.position - 1)
+               END
+           )"""
+
+
+def _count_with_status(status: str) -> str:
+    """Return a subquery that counts the failed entries of the row `groups` that have this status."""
+    return f"""(
+        SELECT count(*) AS number
+        FROM (
+            SELECT exception.id
+            FROM pgbus_stream_exceptions AS exception
+            WHERE exception.group_id = groups.id
+              AND exception.status = '{status}'
+            ORDER BY exception.due_at
+            LIMIT %(limit)s::int + 1
+        ) AS counted
+    )"""
+
+
+# Reads the progress of the first `max_groups` groups of each stream, or of the group `name`, in one snapshot.
+#
+#   cursors   the group's cursor, if it has one. `fence` and `same_epoch` show whether workers may use it, and
+#             `settled_head`, `pending_head` and `pending_xid` show which gaps can no longer be filled.
+#   log       the stream's sequence, whose last value is `head`
+#   lease     the lowest leased range, if any
+#   failed    the lowest unfinished retry entry, if any, found by an index however many dead letters exist. One with its
+#             own `payload` is a dead letter that an operator has retried, and does not hold back `committed`.
+#   leases, ready, running, dead   the numbers of leased ranges, and of failed entries with each status
 GROUPS = Statement(
-    sql="""
+    sql=f"""
     SELECT groups.id, groups.stream_id, groups.name, groups.handler, groups.keyed, groups.routes, groups.paused_at,
            (SELECT name FROM pgbus_streams WHERE id = groups.stream_id) AS stream,
            groups.declared_at, groups.backoff_since, groups.backoff_until, groups.backoff_tries, groups.backoff_reason,
@@ -152,16 +207,9 @@ GROUPS = Statement(
            extract(epoch FROM statement_timestamp() - cursors.key_failed_at)::float8 AS key_failed_seconds,
            cursors.group_id IS NOT NULL AS has_cursor,
            coalesce(cursors.claimed, 0) AS claimed,
-           greatest(
-               coalesce(cursors.committed, 0),
-               CASE
-                   WHEN groups.routes THEN cursors.claimed
-                   ELSE least(cursors.claimed, lease.low, failed.position - 1)
-               END
-           ) AS committed,
+           {_CURRENT_COMMITTED} AS committed,
            cursors.fence,
-           cursors.epoch = (SELECT system_identifier::text FROM pg_control_system())
-                           || '/' || pg_relation_filenode(log.sequence) AS same_epoch,
+           {_IS_SAME_EPOCH} AS same_epoch,
            cursors.settled_head, cursors.pending_head, cursors.pending_xid::text::bigint AS pending_xid,
            coalesce(pg_sequence_last_value(log.sequence), 0) AS head,
            lease.low AS lease_low, lease.high AS lease_high, lease.worker AS lease_worker,
@@ -179,7 +227,7 @@ GROUPS = Statement(
         WHERE known.stream_id = asked.stream_id
           AND (%(name)s::text IS NULL OR known.name = %(name)s::text)
         ORDER BY known.name
-        LIMIT %(each)s::int
+        LIMIT %(max_groups)s::int
     ) AS groups
     LEFT JOIN pgbus_stream_cursors AS cursors ON cursors.group_id = groups.id
     CROSS JOIN LATERAL (
@@ -212,47 +260,23 @@ GROUPS = Statement(
             LIMIT %(limit)s::int + 1
         ) AS counted
     ) AS leases
-    CROSS JOIN LATERAL (
-        SELECT count(*) AS number
-        FROM (
-            SELECT exception.id
-            FROM pgbus_stream_exceptions AS exception
-            WHERE exception.group_id = groups.id
-              AND exception.status = 'ready'
-            ORDER BY exception.due_at
-            LIMIT %(limit)s::int + 1
-        ) AS counted
-    ) AS ready
-    CROSS JOIN LATERAL (
-        SELECT count(*) AS number
-        FROM (
-            SELECT exception.id
-            FROM pgbus_stream_exceptions AS exception
-            WHERE exception.group_id = groups.id
-              AND exception.status = 'running'
-            ORDER BY exception.due_at
-            LIMIT %(limit)s::int + 1
-        ) AS counted
-    ) AS running
-    CROSS JOIN LATERAL (
-        SELECT count(*) AS number
-        FROM (
-            SELECT exception.id
-            FROM pgbus_stream_exceptions AS exception
-            WHERE exception.group_id = groups.id
-              AND exception.status = 'dead'
-            ORDER BY exception.due_at
-            LIMIT %(limit)s::int + 1
-        ) AS counted
-    ) AS dead
+    CROSS JOIN LATERAL {_count_with_status("ready")} AS ready
+    CROSS JOIN LATERAL {_count_with_status("running")} AS running
+    CROSS JOIN LATERAL {_count_with_status("dead")} AS dead
     ORDER BY groups.stream_id, groups.name
     """
 )
 
-# Counts the entries that each group has still to handle, in one snapshot. `in_log` are the stored entries in a leased range
-# or after the cursor, except those that were routed or settled ahead of others. `retry_entries` have left their range: they
-# failed, wait for their key, are snoozed, or are dead letters that an operator has retried. `scanned` tells if `in_log` is
-# complete.
+# Counts the entries that each group has still to handle, in one snapshot. They are `in_log` plus `retry_entries`.
+#
+#   span            the group's leased ranges, and the positions after its cursor
+#   candidate       the stored entries in those spans. `scanned` is their number: above `limit`, `in_log` is incomplete.
+#   in_log          the candidates that pgbus_stream_routed does not list as routed or handled ahead of others
+#   last_routed     the highest position in that table. Later candidates, which are most of them, need no lookup.
+#   retry_entries   those that have left their range: they failed, wait for their key, are snoozed, or are dead letters
+#                   that an operator has retried
+#
+# Each LIMIT is a subquery, because a known, large limit would make the planner sort.
 COUNT_UNHANDLED = LogStatement(
     sql="""
     SELECT asked.group_id, unfinished.scanned, unfinished.in_log, retry_entries.number AS retry_entries
@@ -263,7 +287,7 @@ COUNT_UNHANDLED = LogStatement(
     CROSS JOIN LATERAL (
         SELECT count(*) AS scanned,
                count(*) FILTER (
-                   WHERE candidate.position > last_routed.position -- saves most of the lookups
+                   WHERE candidate.position > last_routed.position
                       OR NOT EXISTS (
                           SELECT FROM pgbus_stream_routed AS routed
                           WHERE routed.group_id = asked.group_id AND routed.position = candidate.position
@@ -286,7 +310,7 @@ COUNT_UNHANDLED = LogStatement(
                 WHERE log.position > span.low
                   AND log.position <= span.high
                 ORDER BY log.position
-                LIMIT (SELECT %(limit)s::int + 1) -- a known, large limit would make the planner sort
+                LIMIT (SELECT %(limit)s::int + 1)
             ) AS entry
             LIMIT (SELECT %(limit)s::int + 1)
         ) AS candidate
@@ -306,11 +330,12 @@ COUNT_UNHANDLED = LogStatement(
     """
 )
 
-# Finds the streams with a group that may have entries to handle, without reading the streams' tables.
+# Finds the streams with a group that may have entries to handle, without reading the streams' tables. Such a group has a
+# cursor before the last issued position, a leased range, or a retry entry.
 STREAMS_WITH_WORK = Statement(
     sql="""
     SELECT DISTINCT stream.name
-    FROM (SELECT id, stream_id FROM pgbus_stream_groups ORDER BY id LIMIT %(watched)s::int) AS groups
+    FROM (SELECT id, stream_id FROM pgbus_stream_groups ORDER BY id LIMIT %(max_groups)s::int) AS groups
     JOIN pgbus_streams AS stream ON stream.id = groups.stream_id
     LEFT JOIN pgbus_stream_cursors AS cursors ON cursors.group_id = groups.id
     WHERE coalesce(cursors.claimed, 0) < pg_sequence_last_value(to_regclass('pgbus_stream_' || stream.id || '_position'))
@@ -321,20 +346,24 @@ STREAMS_WITH_WORK = Statement(
            OFFSET 0
        )
     ORDER BY stream.name
-    LIMIT %(most)s::int
+    LIMIT %(max_rows)s::int
     """
 )
 
-# Whether `worker` is responsive and runs `groups` of `stream`. A name may contain a comma, so the list cannot be split.
+# True if the row `worker` has a recent heartbeat and runs the group in the rows `stream` and `groups`. `worker.streams` is
+# a text such as "a/b, a/c". A name may contain a comma, so the text is searched instead of being split.
 RUNS_GROUP = """worker.beat_at > statement_timestamp() - worker.lease
     AND strpos(', ' || worker.streams || ', ', ', ' || stream.name || '/' || groups.name || ', ') > 0"""
 
-# Whether the unfinished entry `exception` has failed, and does not merely wait or snooze. An attempt is counted before its
-# call, and a crash stores no `failed_at`.
+# True if the retry entry `exception` has failed, and does not merely wait or snooze. An attempt is counted before its call,
+# so one attempt without `failed_at` may be a first call that still runs. A second attempt shows a failure even without
+# `failed_at`, which a crash does not store.
 HAS_FAILED = "(exception.attempts > 1 OR (exception.attempts = 1 AND exception.failed_at IS NOT NULL))"
 
-# Counts the retrying entries of `groups` among at most `scanned` unfinished ones. Running entries and the latest due times
-# come first, because an entry that waits for its key has been due since it was stored.
+# Counts the entries of the row `groups` that have failed and will be retried, among at most `max_scanned` retry entries.
+# Running entries and the latest due times are read first, because an entry that only waits for its key has been due since
+# it was stored. `status > 'dead'` means 'ready' or 'running', but unlike IN keeps the order of the index. The inner LIMIT
+# is a subquery, because a known, large limit would make the planner sort.
 _COUNT_RETRYING = f"""
         SELECT count(*)
         FROM (
@@ -342,9 +371,9 @@ _COUNT_RETRYING = f"""
             FROM (
                 SELECT attempts, failed_at
                 FROM pgbus_stream_exceptions
-                WHERE group_id = groups.id AND status > 'dead' -- unlike IN, keeps the order of the index
+                WHERE group_id = groups.id AND status > 'dead'
                 ORDER BY status DESC, due_at DESC
-                LIMIT (SELECT %(scanned)s::int) -- a known, large limit would make the planner sort
+                LIMIT (SELECT %(max_scanned)s::int)
             ) AS exception
             WHERE {HAS_FAILED}
             LIMIT %(limit)s::int + 1
@@ -354,8 +383,28 @@ COUNT_RETRYING = Statement(
     sql=f"SELECT groups.id, ({_COUNT_RETRYING}) AS number FROM unnest(%(groups)s::bigint[]) AS groups (id)"
 )
 
-# Finds halted, paused and backing-off groups and dead letters without reading the stream tables, so it is cheap enough for
-# overview pages. `may_hold_entries` marks a group that retention waits for, and that no responsive worker runs.
+# True if workers refuse to use the group's cursor: it was written under another version of the rule for passing gaps
+# (`fence`), or for another cluster or sequence, or it is past the end of the stream. These are the `stats.HaltReason`s.
+_IS_HALTED = f"""cursors.group_id IS NOT NULL AND (
+               cursors.fence <> %(fence)s::smallint
+               OR NOT coalesce({_IS_SAME_EPOCH}, false)
+               OR cursors.claimed > coalesce(pg_sequence_last_value(log.sequence), 0)
+           )"""
+
+# True if the stream's retention waits for this group, which is behind and which no responsive worker runs. The caller then
+# looks up the age of the group's next entry, so the role must be allowed to read the stream's table.
+_MAY_HOLD_ENTRIES = f"""stream.retention IS NOT NULL
+               AND NOT stream.drops_unhandled
+               AND coalesce(cursors.committed, 0) < pg_sequence_last_value(log.sequence)
+               AND has_table_privilege(to_regclass('pgbus_stream_' || groups.stream_id), 'SELECT')
+               AND NOT EXISTS (SELECT FROM pgbus_workers AS worker WHERE {RUNS_GROUP})"""
+
+# Reads whether each of the `max_groups` oldest groups is halted, paused or backing off, and counts its failed entries. It
+# reads no stream's table, so it is cheap enough for overview pages.
+#
+#   dead       the group's dead letters: their number, their commonest class of error, and whether there are other classes.
+#              Those older than `dead_within` are left out. IS NOT TRUE keeps all of them if that parameter is NULL.
+#   retrying   the entries that have failed and will be retried. A `max_scanned` of 0 skips this count.
 ALARMS = Statement(
     sql=f"""
     SELECT stream.name AS stream, groups.name AS "group", groups.paused_at IS NOT NULL AS is_paused,
@@ -363,28 +412,16 @@ ALARMS = Statement(
            statement_timestamp() - groups.created_at AS age,
            groups.keyed, cursors.key_failed_position, cursors.key_exception,
            extract(epoch FROM statement_timestamp() - cursors.key_failed_at)::float8 AS key_failed_seconds,
-           cursors.group_id IS NOT NULL AND (
-               cursors.fence <> %(fence)s::smallint
-               OR NOT coalesce(
-                   cursors.epoch = (SELECT system_identifier::text FROM pg_control_system())
-                                   || '/' || pg_relation_filenode(log.sequence),
-                   false
-               )
-               OR cursors.claimed > coalesce(pg_sequence_last_value(log.sequence), 0)
-           ) AS refuses,
+           {_IS_HALTED} AS is_halted,
            groups.id, groups.stream_id, stream.retention, coalesce(cursors.committed, 0) AS committed,
-           stream.retention IS NOT NULL
-               AND NOT stream.drops_unhandled
-               AND coalesce(cursors.committed, 0) < pg_sequence_last_value(log.sequence)
-               AND has_table_privilege(to_regclass('pgbus_stream_' || groups.stream_id), 'SELECT')
-               AND NOT EXISTS (SELECT FROM pgbus_workers AS worker WHERE {RUNS_GROUP}) AS may_hold_entries,
+           {_MAY_HOLD_ENTRIES} AS may_hold_entries,
            dead.exception AS dead_exception, dead.is_mixed,
-           dead.number AS dead, CASE WHEN %(scanned)s::int > 0 THEN ({_COUNT_RETRYING}) ELSE 0 END AS retrying
+           dead.number AS dead, CASE WHEN %(max_scanned)s::int > 0 THEN ({_COUNT_RETRYING}) ELSE 0 END AS retrying
     FROM (
         SELECT known.id, known.stream_id, known.name, known.keyed, known.paused_at, known.backoff_since, known.created_at
         FROM pgbus_stream_groups AS known
         ORDER BY known.id
-        LIMIT %(most)s::int
+        LIMIT %(max_groups)s::int
     ) AS groups
     JOIN pgbus_streams AS stream ON stream.id = groups.stream_id
     LEFT JOIN pgbus_stream_cursors AS cursors ON cursors.group_id = groups.id
@@ -408,8 +445,9 @@ ALARMS = Statement(
     """
 )
 
-# The oldest appender of each stream that has one. A role that may not see other sessions' activity still finds the
-# transaction, but gets NULL for its age.
+# The oldest appender of each stream that has one. An appender is an open transaction that has taken a position, and
+# `WITH_APPENDERS` lists them from pg_locks. A prepared transaction has no session, so its details are in pg_prepared_xacts.
+# A role that may not see other sessions' activity still finds the transaction, but gets NULL for its age.
 OLDEST_APPENDERS = Statement(
     sql=f"""{WITH_APPENDERS}
     SELECT asked.stream, appender.xid, appender.pid, coalesce(prepared.gid, '') AS gid,
@@ -431,6 +469,7 @@ OLDEST_APPENDERS = Statement(
     """
 )
 
+# Lists the leased ranges (low, high] of these groups.
 LEASES = Statement(
     sql="""
     SELECT lease.id, lease.group_id, lease.low, lease.high, lease.worker, lease.claimed_at, lease.until, lease.reclaims,
@@ -438,7 +477,7 @@ LEASES = Statement(
     FROM pgbus_stream_leases AS lease
     WHERE lease.group_id = ANY (%(groups)s::bigint[])
     ORDER BY lease.group_id, lease.low
-    LIMIT %(most)s::int
+    LIMIT %(max_rows)s::int
     """
 )
 
@@ -446,25 +485,37 @@ LEASES = Statement(
 
 
 def _section(number: int, condition: str) -> str:
-    """Return the query for one group's first entries in a `stats.Section`, from the page's start on."""
+    """
+    Return the query for one group's first entries in the `stats.Section` with this number, which `condition` selects.
+
+    The list is ordered by section, position and group, and the page starts at the three `start_` parameters. A section
+    before that start is skipped, and a later one is read from position 0. In the start's own section, the entry at
+    `start_position` was on the previous page if its group comes before `start_group`, so such a group starts 1 later.
+    """
     return f"""(
             SELECT {number} AS section, exception.position, exception.id
             FROM pgbus_stream_exceptions AS exception
             WHERE exception.group_id = asked.group_id
               AND {condition}
-              AND %(section)s::int <= {number}
+              AND %(start_section)s::int <= {number}
               AND exception.position >= CASE
-                      WHEN %(section)s::int < {number} THEN 0
-                      ELSE %(position)s::bigint + (asked.group_id < %(group)s::bigint)::int
+                      WHEN %(start_section)s::int < {number} THEN 0
+                      ELSE %(start_position)s::bigint + (asked.group_id < %(start_group)s::bigint)::int
                   END
             ORDER BY exception.position
-            LIMIT %(most)s::int
+            LIMIT %(max_rows)s::int
         )"""
 
 
-# Lists dead letters, then retrying entries, then those that wait. No index tells the last two apart, so this may read all
-# unfinished entries of the groups, as `CLAIM_RETRY_ENTRIES` does. CASE hides how rare either kind is from the planner,
-# which would otherwise scan the whole table for each group.
+# The conditions of the three sections. CASE hides from the planner how rare either kind of retry entry is. It would
+# otherwise scan the whole table for each group.
+_IS_DEAD = "exception.status = 'dead'"
+_IS_RETRYING = f"exception.status IN ('ready', 'running') AND CASE WHEN {HAS_FAILED} THEN true END"
+_IS_WAITING = f"exception.status IN ('ready', 'running') AND CASE WHEN NOT {HAS_FAILED} THEN true END"
+
+# Lists one page of dead letters, then retrying entries, then those that wait. `page` picks the ids, and only their rows are
+# read in full. No index tells the last two sections apart, so this may read all retry entries of the groups, as
+# `CLAIM_RETRY_ENTRIES` does.
 RETRY_ENTRIES = Statement(
     sql=f"""
     SELECT failed.id, failed.group_id, failed.position, failed.status, failed.attempts, failed.due_at, failed.until,
@@ -474,19 +525,20 @@ RETRY_ENTRIES = Statement(
         SELECT found.section, found.id
         FROM unnest(%(groups)s::bigint[]) AS asked (group_id)
         CROSS JOIN LATERAL (
-            {_section(0, "exception.status = 'dead'")}
-            UNION ALL {_section(1, f"exception.status IN ('ready', 'running') AND CASE WHEN {HAS_FAILED} THEN true END")}
-            UNION ALL {_section(2, f"exception.status IN ('ready', 'running') AND CASE WHEN NOT {HAS_FAILED} THEN true END")}
+            {_section(0, _IS_DEAD)}
+            UNION ALL {_section(1, _IS_RETRYING)}
+            UNION ALL {_section(2, _IS_WAITING)}
         ) AS found
         ORDER BY found.section, found.position, asked.group_id
-        LIMIT %(most)s::int
+        LIMIT %(max_rows)s::int
     ) AS page
     JOIN pgbus_stream_exceptions AS failed ON failed.id = ANY (ARRAY[page.id])
     ORDER BY page.section, failed.position, failed.group_id
     """
 )
 
-# Counts the later entries with the same key. BETWEEN and the order leave the planner only the index on the key.
+# For each of these retry entries, counts the later ones with the same key, which wait for it. The conditions mean "the same
+# key" and "a higher position". They and the order are written so that the planner can use only the index on the key.
 COUNT_BEHIND = Statement(
     sql="""
     SELECT exception.id, behind.number
@@ -508,6 +560,7 @@ COUNT_BEHIND = Statement(
     """
 )
 
+# Reads retry entries and dead letters by id, without their payloads. The ids of other streams are ignored.
 SELECTED_ENTRIES = Statement(
     sql=f"""
     SELECT exception.id, exception.group_id, groups.name AS "group", groups.handler, exception.position,
@@ -519,7 +572,7 @@ SELECTED_ENTRIES = Statement(
     WHERE exception.id = ANY (%(ids)s::bigint[])
       AND groups.stream_id = %(stream)s::bigint
     ORDER BY exception.id
-    LIMIT %(most)s::int
+    LIMIT %(max_rows)s::int
     """
 )
 
@@ -535,7 +588,8 @@ CONTENT = LogStatement(
     """
 )
 
-# Like CONTENT, for the rows of a list. A payload that is too large is NULL.
+# Like CONTENT, for the rows of a list. A payload whose text exceeds `max_bytes` is NULL. pg_column_size() does not fetch
+# the value, so one that is too large even when compressed is never read.
 PAYLOADS = LogStatement(
     sql="""
     SELECT exception.id,
@@ -563,6 +617,6 @@ DEAD = Statement(
       AND exception.status = 'dead'
       AND coalesce(exception.failed_at, exception.created_at) <= %(seen)s::timestamptz
     ORDER BY exception.due_at
-    LIMIT %(most)s::int
+    LIMIT %(max_rows)s::int
     """
 )
