@@ -1,4 +1,8 @@
-"""Find a stream's entries by position, time or error. Each function runs one bounded query."""
+"""
+Find a stream's entries by position, time or error, for the admin's pages. Each function runs one bounded query.
+
+Streams and consumer groups are given by their ids.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,7 @@ from typing import Final
 from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.streams import browsing_sql
 
-MAX_POSITION: Final = (1 << 63) - 1
+MAX_POSITION: Final = (1 << 63) - 1  # the largest bigint
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,14 +37,17 @@ class DeadOfError:
 def dead_by_error(groups: Iterable[int]) -> dict[str, DeadOfError]:
     """Count the first `MAX_COUNT` dead letters of these consumer groups by the path of their error's class."""
     rows = browsing_sql.DEAD_BY_ERROR.rows(groups=list(groups), limit=MAX_COUNT)
-    more = sum(row.number for row in rows) > MAX_COUNT
+
+    # If the query has stopped at its limit, the unread dead letters could belong to any of the classes.
+    is_incomplete = sum(row.number for row in rows) > MAX_COUNT
     return {
-        row.exception: DeadOfError(number=Count.capped(row.number, more=more), position=row.position) for row in rows
+        row.exception: DeadOfError(number=Count.capped(row.number, more=is_incomplete), position=row.position)
+        for row in rows
     }
 
 
 def entries_up_to(stream: int, position: int, *, limit: int, max_bytes: int) -> list[StoredEntry]:
-    """Return the last `limit` entries at or before a position, newest first."""
+    """Return the last `limit` entries at or before a position, newest first, without payloads over `max_bytes`."""
     rows = browsing_sql.ENTRIES_UP_TO.of(stream).rows(position=position, limit=limit, max_bytes=max_bytes)
     return [StoredEntry(**row._asdict()) for row in rows]
 

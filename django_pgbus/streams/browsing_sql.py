@@ -1,8 +1,13 @@
-"""The statements that page through a stream's entries. They read only through indexes, and lock no rows."""
+"""
+The statements that page through a stream's entries. They read only through indexes, and lock no rows.
+
+In a `LogStatement`, `pgbus_stream_0` stands for the stream's table.
+"""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
 
+# The last `limit` entries up to `position`, newest first. A payload whose text exceeds `max_bytes` is NULL.
 # pg_column_size() does not fetch the value, so a payload that is too large even when compressed is never read.
 ENTRIES_UP_TO = LogStatement(
     sql="""
@@ -21,6 +26,8 @@ ENTRIES_UP_TO = LogStatement(
     ORDER BY entry.position DESC
     """
 )
+
+# The positions of the first `limit` entries after `position`, oldest first.
 POSITIONS_AFTER = LogStatement(
     sql="""
     SELECT position
@@ -30,9 +37,15 @@ POSITIONS_AFTER = LogStatement(
     LIMIT %(limit)s::int
     """
 )
-# Bisects the positions, because an index on `appended_at` would slow down every append. The entry at `low` is not later
-# than `at`, and those above `high` are. Each step reads the first entry of the upper half, which skips any gap, so there
-# are at most 63 steps.
+
+# Finds the last entry that was appended in the second of `at` or earlier, or 0. It bisects the positions, because an index
+# on `appended_at` would slow down every append.
+#
+#   bounds   one row for each step. The entry at `low` is not later than `at`, and those above `high` are.
+#   entry    the first entry above the middle, which skips any gap. If it is not later than `at` (`is_reached`), it becomes
+#            `low`. Otherwise the middle becomes `high`.
+#
+# Each step at least halves the bounds, so there are at most 63. `low` only rises, so its maximum is the result.
 POSITION_AT = LogStatement(
     sql="""
     WITH RECURSIVE bounds (low, high) AS (
@@ -54,7 +67,10 @@ POSITION_AT = LogStatement(
     SELECT max(low) AS position FROM bounds
     """
 )
-# Groups the first dead letters of some consumer groups by the class of their error, in the order of their first entries.
+
+# Counts the first dead letters of these consumer groups by the class of their error, and orders the classes by their first
+# position. It reads the groups in the given order (`nth`), and stops after `limit` + 1 dead letters in all. The extra one
+# shows that there are more.
 DEAD_BY_ERROR = Statement(
     sql="""
     SELECT dead.exception, count(*) AS number, min(dead.position) AS position

@@ -1,4 +1,8 @@
-"""Metrics for streams and their consumer groups."""
+"""
+The metrics of streams and their consumer groups, which `read()` collects at each scrape.
+
+A metric's `value` gets a `stats.StreamState` or a `stats.GroupState`. `bounded` marks a count that stops at a limit.
+"""
 
 from __future__ import annotations
 
@@ -7,27 +11,29 @@ from typing import Final
 from django_pgbus.plugins.families import Metric, Readings, Section
 from django_pgbus.streams import stats
 
-STREAM: Final = ("stream",)
-GROUP: Final = ("stream", "group")
+STREAM_LABELS: Final = ("stream",)
+GROUP_LABELS: Final = ("stream", "group")
 
 OF_STREAMS: Final = (
-    Metric("pgbus_stream_head", "Highest position assigned in the stream.", STREAM, value=lambda stream: stream.head),
+    Metric(
+        "pgbus_stream_head", "Highest position assigned in the stream.", STREAM_LABELS, value=lambda stream: stream.head
+    ),
     Metric(
         "pgbus_stream_entries",
         "Estimated number of entries stored in the stream.",
-        STREAM,
+        STREAM_LABELS,
         value=lambda stream: stream.entries,
     ),
     Metric(
         "pgbus_stream_size_bytes",
         "Size of the stream's partitions, including indexes.",
-        STREAM,
+        STREAM_LABELS,
         value=lambda stream: stream.bytes,
     ),
     Metric(
         "pgbus_stream_oldest_entry_age_seconds",
         "Age of the oldest entry stored in the stream; 0 if it is empty.",
-        STREAM,
+        STREAM_LABELS,
         value=lambda stream: stream.oldest_seconds or 0.0,
     ),
 )
@@ -35,58 +41,58 @@ OF_GROUPS: Final = (
     Metric(
         "pgbus_stream_group_lag_entries",
         "Number of stream positions that the consumer group has not finished.",
-        GROUP,
+        GROUP_LABELS,
         value=lambda group: group.lag,
     ),
     Metric(
         "pgbus_stream_group_lag_seconds",
         "Age of the oldest entry that the consumer group has not finished; 0 if there is none.",
-        GROUP,
+        GROUP_LABELS,
         value=lambda group: group.lag_seconds or 0.0,
     ),
     Metric(
         "pgbus_stream_group_open_leases",
         "Ranges of entries that the consumer group's workers have claimed or handed back.",
-        GROUP,
+        GROUP_LABELS,
         bounded=True,
         value=lambda group: group.leases,
     ),
     Metric(
         "pgbus_stream_group_exceptions",
         "Entries that the consumer group will retry, that are snoozed, or that wait for an earlier entry.",
-        GROUP,
+        GROUP_LABELS,
         bounded=True,
         value=lambda group: group.ready + group.running,
     ),
     Metric(
         "pgbus_stream_group_dead_letters",
         "Entries that the consumer group failed to handle and will not retry.",
-        GROUP,
+        GROUP_LABELS,
         bounded=True,
         value=lambda group: group.dead,
     ),
     Metric(
         "pgbus_stream_group_stalled",
         "1 if the consumer group makes no progress, or has a hanging call or an entry that keeps failing, otherwise 0.",
-        GROUP,
+        GROUP_LABELS,
         value=lambda group: group.stall is not None,
     ),
     Metric(
         "pgbus_stream_group_paused",
         "1 if the consumer group is paused, otherwise 0.",
-        GROUP,
+        GROUP_LABELS,
         value=lambda group: group.paused,
     ),
     Metric(
         "pgbus_stream_group_backoff_seconds",
         "Time for which the consumer group has been backing off, for example after TryLater; 0 if it is not.",
-        GROUP,
+        GROUP_LABELS,
         value=lambda group: group.backoff.seconds if group.backoff else 0.0,
     ),
     Metric(
         "pgbus_stream_group_refusing",
         "1 if the consumer group is halted because its cursor does not match the stream, otherwise 0.",
-        GROUP,
+        GROUP_LABELS,
         value=lambda group: group.refusal is not None,
     ),
 )
@@ -94,13 +100,21 @@ OF_GROUPS: Final = (
 
 def read(readings: Readings) -> None:
     """Read the metrics of a limited number of streams and consumer groups, in name order, and count those omitted."""
-    found = stats.overview(stats.MAX_STREAMS + 1, count_unhandled=False)
-    shown, others = found[: stats.MAX_STREAMS], found[stats.MAX_STREAMS :]
-    readings.left_out += len(others) + sum(stream.more_groups for stream in shown)
+    # One stream more than the limit shows whether there are others. No metric needs the groups' `unhandled`.
+    streams = stats.overview(stats.MAX_STREAMS + 1, count_unhandled=False)
+    shown = streams[: stats.MAX_STREAMS]
+
+    # We do not know how much is omitted, so further streams count as one, and so do the further groups of each stream.
+    readings.left_out += len(streams) - len(shown)
+    readings.left_out += sum(1 for stream in shown if stream.more_groups)
+
     for stream in shown:
         readings.set_each(OF_STREAMS, stream, stream.name)
-    for name, group in readings.first((stream.name, group) for stream in shown for group in stream.groups):
-        readings.set_each(OF_GROUPS, group, name, group.name)
+
+    # `first()` limits the groups of all streams together, and adds the rest to `left_out`.
+    all_groups = ((stream.name, group) for stream in shown for group in stream.groups)
+    for stream_name, group in readings.first(all_groups):
+        readings.set_each(OF_GROUPS, group, stream_name, group.name)
 
 
 SECTIONS: Final = (

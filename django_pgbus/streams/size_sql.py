@@ -1,10 +1,15 @@
-"""The SQL fragment that limits how many bytes of entries a process loads at once."""
+"""
+The SQL fragment that limits how many bytes of entries a process loads at once.
+
+Statements select entries by their number, and a few hundred large payloads could exhaust a process's memory. So every
+statement that loads several for a consumer group or a browser returns no payload after the position of `last_to_load()`.
+"""
 
 from typing import Final
 
-MAX_BYTES: Final = 4 << 20
-# A larger `batch_size` raises the limit, so that entries up to this average size always fill a batch.
-BYTES_PER_ENTRY: Final = 4 << 10
+MAX_BYTES: Final = 4 * 1024 * 1024
+# The limit is higher for very many entries, so that those up to this average size always fill a large `batch_size`.
+BYTES_PER_ENTRY: Final = 4 * 1024
 
 
 def last_to_load(entries: str, *, max_bytes: str | None = None) -> str:
@@ -14,8 +19,12 @@ def last_to_load(entries: str, *, max_bytes: str | None = None) -> str:
     That entry is still loaded, so a reader always gets at least one. `entries` names a materialized CTE with the columns
     `position` and `payload`. `max_bytes` is an SQL expression that replaces the usual limit.
 
-    The size is that of the JSON text. PostgreSQL must decompress a payload to find it, so the subquery stops at the limit.
-    It computes no running total for the usual small entries, which are not compressed.
+    The size of a compressed payload is that of its JSON text, which PostgreSQL finds only by decompressing it. The
+    subquery avoids that work where it can:
+
+    - `total` adds up the stored sizes, which is cheap. If no payload is compressed and the sum is below the limit, as with
+      the usual small entries, the result is NULL at once.
+    - Otherwise `sized` keeps a running total in the order of the positions, and stops at the limit.
     """
     allowed = max_bytes or f"greatest({MAX_BYTES}, {BYTES_PER_ENTRY} * count(*))"
     return f"""(
