@@ -20,6 +20,7 @@ from django_pgbus.insights.metrics import RUNS
 from django_pgbus.observability import engine_metrics
 from django_pgbus.observability.metrics import LEFT_OUT, scrape
 from django_pgbus.plugins.families import Family, Metric, MetricKind
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.worker import sql
 from django_pgbus.worker.stats import Health
 
@@ -79,7 +80,7 @@ def probe(state: State | None) -> State:
 
 
 def _elected(id: uuid.UUID) -> bool:
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         return sql.ACQUIRE_LEADERSHIP.row(office=NAME, worker=id, term=LEADER_TERM) is not None
 
 

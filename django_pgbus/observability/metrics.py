@@ -19,6 +19,7 @@ from django_pgbus.conf import database
 from django_pgbus.observability import demand, engine_metrics
 from django_pgbus.observability.sql import NO_JIT, ONE_SNAPSHOT
 from django_pgbus.plugins.families import Family, Metric, Readings, Section
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.shared_reads import shared_reads
 from django_pgbus.postgres.timeouts import time_limited
 
@@ -144,7 +145,7 @@ def open_snapshot() -> Iterator[ScrapeSnapshot]:
     """
     connection = connections[database()]
     begins = not connection.in_atomic_block and connection.get_autocommit()
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         if begins:
             ONE_SNAPSHOT.count()
             NO_JIT.count()

@@ -46,15 +46,6 @@ UNBOUNDED = [
     "postgres/cleanup.py: _close",
     # This applies `atomic()` and `bounded()` as decorators.
     "postgres/idle_transactions.py: atomically",
-    # These still lack `bounded()`.
-    "observability/appsignal.py: _elected",
-    "observability/metrics.py: open_snapshot",
-    "streams/consuming/claiming.py: StreamClaimer._claim_range",
-    "streams/consuming/routing.py: route",
-    "streams/consuming/routing.py: route_claimed",
-    "streams/layout.py: convert_small",
-    "streams/sweeps.py: _trim.transition",
-    "worker/loops/completer.py: _is_temporary_whatever_the_result",
 ]
 
 

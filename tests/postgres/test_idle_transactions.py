@@ -11,6 +11,7 @@ import pytest
 from django.db import connection, connections, transaction
 from psycopg.pq import TransactionStatus
 
+from django_pgbus.observability.metrics import open_snapshot
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres import idle_transactions
 from django_pgbus.postgres.idle_transactions import bounded
@@ -62,6 +63,12 @@ def test_the_limit_outlasts_a_savepoint_that_is_rolled_back(in_worker):
         with transaction.atomic():
             transaction.set_rollback(True)
         assert limit() == "47s"
+
+
+def test_the_snapshot_of_a_probe_in_a_worker_has_the_limit(in_worker):
+    with open_snapshot() as snapshot, snapshot.part():
+        assert limit() == "47s"
+        assert execute("SHOW transaction_isolation") == [("repeatable read",)]
 
 
 def test_a_transaction_of_the_project_gets_no_limit(in_worker):

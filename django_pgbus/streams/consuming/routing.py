@@ -26,6 +26,7 @@ from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.formats import payload
 from django_pgbus.postgres import idle_transactions
 from django_pgbus.postgres.cleanup import savepoint_per_query
+from django_pgbus.postgres.idle_transactions import bounded
 from django_pgbus.postgres.retrying import is_lock_timeout
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
@@ -68,7 +69,7 @@ def route(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system:
         raise ConsumeRefused(
             "Routing must start a new transaction, so it cannot run inside atomic() or with autocommit off."
         )
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         return route_in_transaction(consumer, group, fence, low, system=system)
 
 
@@ -79,7 +80,7 @@ def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, leas
     One call takes one range of entries whose lease has expired, and the entries that are due for a retry. Return
     whether any were found. Locks: stream_leases (skipping), stream_exceptions (skipping).
     """
-    with transaction.atomic(using=database()):
+    with transaction.atomic(using=database()), bounded():
         expired_range = leases.reclaim(group, worker=worker, lease=lease, token=uuid.uuid4())
         if expired_range is not None:
             _enqueue_jobs(consumer, expired_range.rows)
