@@ -20,14 +20,11 @@ from typing import Final
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.exceptions import InvalidKey
 from django_pgbus.postgres import idle_transactions
 from django_pgbus.postgres.cleanup import savepoint_per_query
-from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.postgres.retrying import is_lock_timeout
-from django_pgbus.postgres.values import first_missing, storable
 from django_pgbus.streams import key_sql
-from django_pgbus.streams.consumers import SHARED_KEY, Consumer
+from django_pgbus.streams.consumers import SHARED_KEY, Consumer, key_of_entry
 from django_pgbus.streams.consuming.calling import describe_failure, entry_of
 from django_pgbus.streams.consuming.leases import GroupId, Range, Row, loaded
 
@@ -104,8 +101,7 @@ def _try_key_function(consumer: Consumer, row: Row) -> tuple[str | None, BaseExc
     """Return (the entry's key, None), or (`SHARED_KEY`, the error) if the function fails. The key None means no order."""
     assert consumer.key is not None
     try:
-        value = consumer.key(entry_of(consumer.stream, row))
-        return (None if value is None else _checked_key(str(value))), None
+        return key_of_entry(consumer.key, entry_of(consumer.stream, row)), None
     except BaseException as error:  # Includes SystemExit.
         # A query of the function has hit the stream loop's short `lock_timeout`. The function is not at fault, and the
         # loop tries again.
@@ -203,17 +199,6 @@ def _works_again(consumer: Consumer, group: GroupId) -> bool:
     with savepoint_per_query(database()):
         _, error = _try_key_function(consumer, (entry.position, entry.appended_at, entry.payload))
     return error is None
-
-
-def _checked_key(key: str) -> str:
-    """Return `key` as it is stored, which is a hash if it is long. Raises InvalidKey if it cannot be a key."""
-    if problem := key_problem(key):
-        raise InvalidKey(f"The key of an entry {problem}.")
-
-    # Replace characters in the key that the database encoding cannot store. Keys are stored when entries are claimed, so
-    # such a character would make every claim of these entries fail.
-    is_encodable = first_missing(key) is None
-    return stored(key if is_encodable else storable(key))
 
 
 def hold(group: GroupId, lease: int, keys: Iterable[str]) -> None:
