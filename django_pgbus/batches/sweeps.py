@@ -26,7 +26,7 @@ class BatchWalker:
         """Yield the ids of the next unfinished batches, one page at a time."""
         for after in self._walk.pages(MAX_PAGES):
             ids = counts.unfinished(after, IDS_PER_PAGE)
-            self._walk.passed(ids, IDS_PER_PAGE)
+            self._walk.move_past(ids, IDS_PER_PAGE)
             yield ids
 
 
@@ -62,7 +62,7 @@ class OrphanedCounts:
         count = 0
         for after in self._walk.pages(1):
             page = sql.PURGE_COUNTS.row(after=after, limit=MAX_ROWS)
-            self._walk.passed(page.checked, MAX_ROWS)
+            self._walk.move_past(page.checked, MAX_ROWS)
             count += page.deleted
         return count
 

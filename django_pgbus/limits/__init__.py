@@ -1,5 +1,8 @@
 """
-The rules that limit when a job may run: uniqueness, concurrency, rates and debouncing.
+Apply all rules that can hold a job back: uniqueness, concurrency, rates and debouncing.
+
+`uniqueness/` and `concurrency/` each implement one rule. This folder decides when the rules are checked: at enqueue
+(`admission.py`), before the run (`acquiring.py`), and when parked jobs are promoted (`promoting.py`).
 
     rules.py      the list of rules, and their decorators
     admission.py  the check at enqueue

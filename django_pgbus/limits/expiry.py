@@ -94,7 +94,7 @@ def examine(key_holders: set[int], full_limits: dict[str, FullLimit]) -> Holders
     return Holders(expired={row.id: row.enqueued_at for row in expired}, some_have_ended=some_have_ended)
 
 
-def yields_key(holder: int) -> bool:
+def has_expired_or_ended(holder: int) -> bool:
     """Return whether a new job would get the uniqueness key that this job has held, because it has expired or ended."""
     holders = examine({holder}, {})
     return bool(holders.expired) or holders.some_have_ended

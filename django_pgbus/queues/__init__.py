@@ -1,5 +1,7 @@
 """
-Queues that deliver each job at least once.
+The tables of jobs, and the statements that claim a job and keep its lease, so that it is delivered at least once.
+
+This folder knows rows and leases, but no feature. `jobs/` combines its statements into whole changes of state.
 
 A job is stored in one table at a time: `pgbus_messages` (ready, or leased to a worker), `pgbus_delayed`,
 `pgbus_archive` (finished) or `pgbus_dead_letters`. A job that waits for a concurrency slot or a uniqueness key is

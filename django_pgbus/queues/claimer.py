@@ -162,7 +162,7 @@ class Floor:
         """Raise the base to this position, unless it is already higher."""
         self.base = max(self.base, position)
 
-    def reach(self) -> int:
+    def reached_position(self) -> int:
         """Return how far the claims have advanced: the highest recently claimed position, or the floor if that is higher."""
         if not self.recent_claims:
             return self.floor
@@ -374,7 +374,7 @@ class Claimer:
         # searches no level.
         rescan_up_to: dict[Level, int] = {}
         if is_rescan:
-            rescan_up_to = {level: self.floors.setdefault(level, Floor()).reach() for level in levels}
+            rescan_up_to = {level: self.floors.setdefault(level, Floor()).reached_position() for level in levels}
 
         # Saving these positions lets later rescans start above them. It needs a transaction id, which the poll takes.
         take_xid = is_rescan and self._should_save_floors(rescan_up_to)
@@ -459,7 +459,7 @@ class Claimer:
         self._server.identity = snapshot.server
         identity_changed = previous_identity is not None and previous_identity != snapshot.server
 
-        claimed_up_to = [floor.reach() for floor in self.floors.values()]
+        claimed_up_to = [floor.reached_position() for floor in self.floors.values()]
         highest_seen = max([self._last_issued_position, *claimed_up_to])
         sequence_went_back = snapshot.last_position < highest_seen
 

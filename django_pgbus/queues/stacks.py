@@ -19,7 +19,7 @@ from django_pgbus.queues.message import Delivery, token_arrays
 from django_pgbus.queues.run_state import LOCAL, RunState
 
 # The exception class that the error history names for a job that was cancelled by force.
-CANCELLED: Final = "django_pgbus.exceptions.JobCancelled"
+CANCELLED_EXCEPTION: Final = "django_pgbus.exceptions.JobCancelled"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -118,5 +118,5 @@ def error_of_cancelled(job: Delivery) -> str | None:
 
     traceback = as_traceback(stored.frames, "The job was cancelled by force.")
     return json.dumps(
-        {"exception": CANCELLED, "traceback": traceback, "worker": stored.worker, "attempt": job.attempts}
+        {"exception": CANCELLED_EXCEPTION, "traceback": traceback, "worker": stored.worker, "attempt": job.attempts}
     )

@@ -6,7 +6,7 @@ reads a few pages, and its `Walk` remembers where the next run goes on. A *pass*
 
     for after in walk.pages(MAX_PAGES):
         keys = ...  # up to PAGE_SIZE sorted keys that are greater than `after`
-        walk.passed(keys, PAGE_SIZE)
+        walk.move_past(keys, PAGE_SIZE)
 
 A row that needed no repair cannot need one until something is written. The sweep therefore *rests* once it has checked
 every row since PostgreSQL's write counters last changed. These counters lag by some seconds and are only a hint, so a
@@ -60,7 +60,7 @@ class Walk(Generic[Key]):
         """
         Yield, for each page that this run of the sweep is to read, the key after which the page begins.
 
-        After reading each page, the caller must advance the walk by calling `passed()` or setting `after`. The run ends
+        After reading each page, the caller must advance the walk by calling `move_past()` or setting `after`. The run ends
         after `max_pages` pages, or at the last row. While the walk rests, most runs get no page.
         """
         # Rows that fit on one page are always read. Asking whether anything has changed would take a statement too.
@@ -81,7 +81,7 @@ class Walk(Generic[Key]):
                 self._passes_before_rest -= 1
                 return
 
-    def passed(self, keys: Sequence[Key], page_size: int) -> None:
+    def move_past(self, keys: Sequence[Key], page_size: int) -> None:
         """Move past a page of sorted keys. A page that is not full is the last, so the next one starts a new pass."""
         is_full_page = len(keys) == page_size
         self.after = keys[-1] if is_full_page else self._start

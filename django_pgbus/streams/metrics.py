@@ -93,7 +93,7 @@ OF_GROUPS: Final = (
         "pgbus_stream_group_refusing",
         "1 if the consumer group is halted because its cursor does not match the stream, otherwise 0.",
         GROUP_LABELS,
-        value=lambda group: group.refusal is not None,
+        value=lambda group: group.halt_reason is not None,
     ),
 )
 

@@ -108,7 +108,7 @@ _HAS_UNFINISHED_ENTRIES = """
             WHERE exception.group_id = %(group)s::bigint AND exception.status IN ('ready', 'running')
         )"""
 
-# Moves the cursor of a routing group to `mark`.
+# Moves the cursor of a routing group to `claimed`.
 # - `committed`, the position up to which all entries are finished, moves too, because an entry is finished once it has a
 #   job. It stays while entries from before `route_to` was added have yet to be routed.
 # - `anchor` rises to the last entry that this transaction has routed, if there is one. By it, the group can tell after
@@ -118,11 +118,11 @@ _HAS_UNFINISHED_ENTRIES = """
 ADVANCE_CURSOR = Statement(
     sql=f"""
     UPDATE pgbus_stream_cursors
-    SET claimed = %(mark)s::bigint,
+    SET claimed = %(claimed)s::bigint,
         anchor = greatest(anchor, %(anchor)s::bigint),
         anchored_at = (SELECT clock_timestamp()),
         advanced_at = statement_timestamp(),
-        committed = CASE WHEN {_HAS_UNFINISHED_ENTRIES} THEN committed ELSE %(mark)s::bigint END,
+        committed = CASE WHEN {_HAS_UNFINISHED_ENTRIES} THEN committed ELSE %(claimed)s::bigint END,
         settled_head = greatest(settled_head, %(settled)s::bigint),
         pending_head = %(pending_head)s::bigint,
         pending_xid = %(pending_xid)s::text::xid8
@@ -131,7 +131,7 @@ ADVANCE_CURSOR = Statement(
     locks=("stream_cursors",),
 )
 
-# Deletes the records of which entries already have jobs, once the group's cursor (`mark`) has passed those entries.
+# Deletes the records of which entries already have jobs, once the group's cursor (`claimed`) has passed those entries.
 #
 # During a deployment, a worker without `route_to` may still hold a lease on a range below the cursor. The records for
 # that range are kept, so that the worker skips those entries.
@@ -140,7 +140,7 @@ PURGE_ROUTED = Statement(
     DELETE FROM pgbus_stream_routed
     WHERE group_id = %(group)s::bigint
       AND position <= least(
-          %(mark)s::bigint,
+          %(claimed)s::bigint,
           (SELECT min(lease.low) FROM pgbus_stream_leases AS lease WHERE lease.group_id = %(group)s::bigint)
       )
     """,

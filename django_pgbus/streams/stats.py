@@ -191,7 +191,7 @@ class GroupState:
     keyed: bool  # whether entries with the same key are handled in order
     routes: bool  # whether the group has `route_to`, and so turns its entries into jobs
     paused_at: datetime | None
-    begun: bool  # False if the group has not started yet. `claimed` and `committed` are then 0.
+    has_cursor: bool  # False if the group has not started yet. `claimed` and `committed` are then 0.
 
     claimed: int  # Entries up to here are finished, leased or waiting for a retry.
     committed: int  # Entries up to here are finished.
@@ -205,7 +205,7 @@ class GroupState:
     running: Count  # retry entries that a worker has claimed
     dead: Count  # dead letters
 
-    refusal: HaltReason | None  # why the group is halted, if it is
+    halt_reason: HaltReason | None  # why the group is halted, if it is
     holds: tuple[Hold, ...]  # what blocks the group, lowest position first, so the first one blocks `committed`
     backoff: GroupBackoff | None = None
     stall: Stall | None = None
@@ -882,7 +882,7 @@ def _group_state(
         keyed=row.keyed,
         routes=row.routes,
         paused_at=row.paused_at,
-        begun=row.has_cursor,
+        has_cursor=row.has_cursor,
         claimed=row.claimed,
         committed=row.committed,
         head=row.head,
@@ -893,7 +893,7 @@ def _group_state(
         ready=Count.capped(row.ready, count_limit),
         running=Count.capped(row.running, count_limit),
         dead=Count.capped(row.dead, count_limit),
-        refusal=_halt_reason(row),
+        halt_reason=_halt_reason(row),
         holds=tuple(_holds(row, first_unclaimed, writer)),
         backoff=_backoff(row),
         stall=stall,

@@ -60,7 +60,7 @@ class Declared:
     retention: timedelta | None = UNSET
     partition_size: int = UNSET
     # False if the name only appears in `@consume`, and no Stream() declares it.
-    by_hand: bool = field(default=True, compare=False)
+    has_stream_object: bool = field(default=True, compare=False)
     # The first module that specifies the retention. It tells `releases/` which app the declaration belongs to.
     module: str = field(default="", compare=False)
     # True if the retention is a bare number so small that days were probably meant. A system check warns of it.
@@ -251,7 +251,7 @@ class Stream:
 
 def register_name(name: str) -> None:
     """Register a stream that `@consume` names, so that it is created even if no Stream() declares it."""
-    streams.setdefault(name, Declared(name=check_stream_name(name), by_hand=False))
+    streams.setdefault(name, Declared(name=check_stream_name(name), has_stream_object=False))
 
 
 def ensure(name: str, *, keeps_retention: bool = False) -> bool:

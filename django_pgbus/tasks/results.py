@@ -149,7 +149,7 @@ def stored(found: Any, alias: str) -> AnyTaskResult:
         result.errors.append(final_error("expired"))
     # A job that was discarded for another reason, such as being a duplicate, has that reason in `note`.
     # A forced cancellation may have stored its own error, which says where the job was.
-    if found.state == "discarded" and not found.note and not past.ends_with(stacks.CANCELLED):
+    if found.state == "discarded" and not found.note and not past.ends_with(stacks.CANCELLED_EXCEPTION):
         result.errors.append(final_error("cancelled"))
     if found.state == "succeeded":
         internals.require(internals.RETURN_VALUE)

@@ -90,6 +90,6 @@ class Unsettled:
         ids = []
         for after in self._walk.pages(MAX_PAGES):
             page = [id for (id,) in sql.NEXT_JOBS.tuples(after=after, limit=ROWS_PER_PAGE)]
-            self._walk.passed(page, ROWS_PER_PAGE)
+            self._walk.move_past(page, ROWS_PER_PAGE)
             ids += page
         return settle_in_chunks(sorted(set(ids)))

@@ -43,7 +43,7 @@ class OrphanedSteps:
         jobs = []
         for after in self._walk.pages(1):
             jobs = sql.JOBS_WITH_STEPS.rows(after=after, limit=JOBS_PER_PAGE)
-            self._walk.passed(sorted(job.id for job in jobs), JOBS_PER_PAGE)
+            self._walk.move_past(sorted(job.id for job in jobs), JOBS_PER_PAGE)
         return on_purged([job.id for job in jobs if not job.is_stored])
 
 

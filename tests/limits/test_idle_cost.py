@@ -50,7 +50,9 @@ def statements_of(monkeypatch):
     return statements_of
 
 
-@pytest.mark.parametrize("sweep", [lambda: sweeps.PromotionSweep().sweep(), lambda: sweeps.SemaphoreReaper().forget()])
+@pytest.mark.parametrize(
+    "sweep", [lambda: sweeps.PromotionSweep().sweep(), lambda: sweeps.SemaphoreReaper().delete_unused()]
+)
 def test_future_parked_jobs_add_no_statement_to_a_sweep(statements_of, sweep):
     without = statements_of(sweep)
     execute(PARK.format(rows=20))

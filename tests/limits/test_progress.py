@@ -421,7 +421,9 @@ def looping_group(*, rounds=float("inf"), **options):
 
 def claim_and_handle(worker):
     worker.steps()
-    until(lambda: len(worker.runner.ended) + len(worker.runner.done) == len(worker.runner.held()))
+    until(
+        lambda: len(worker.runner.unwritten_results) + len(worker.runner.finished_ranges) == len(worker.runner.held())
+    )
 
 
 @pytest.mark.parametrize("seed", range(examples(full=6, quick=2)))

@@ -105,9 +105,9 @@ def test_a_stream_keeps_its_declared_options():
 def test_a_stream_may_be_given_instead_of_its_name():
     consume(Stream("ledger"), group="totals")(handler)
     assert consumers["ledger", "totals"].stream == "ledger"
-    assert streams["ledger"].by_hand
+    assert streams["ledger"].has_stream_object
     consume("orders", group="totals")(handler)
-    assert not streams["orders"].by_hand
+    assert not streams["orders"].has_stream_object
 
 
 def test_declaring_the_same_function_again_replaces_its_options():

@@ -50,7 +50,7 @@ def start_loop():
     calls = dict.fromkeys(["watch", "on_deadline_set", "on_progress", "on_lease_lost"], mock.Mock())
     loop = StreamLoop(plan=a_plan(), worker=uuid.uuid4(), consumers=list(consumers.values()), **calls)
     loop._find_groups()
-    loop._check_logs()
+    loop._check_stream_tables()
 
 
 def awaited():

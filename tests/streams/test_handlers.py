@@ -133,8 +133,8 @@ def test_an_async_handler_is_cancelled_when_its_lease_is_lost():
         until(lambda: worker.steps() or seen)
         groups.rewind("ledger", "totals", 0)
         worker.follower.renew()
-        until(lambda: worker.runner.ended)
-        assert (seen, worker.runner.ended[0].handled.lost) == ([1], True)
+        until(lambda: worker.runner.unwritten_results)
+        assert (seen, worker.runner.unwritten_results[0].handled.lost) == ([1], True)
 
 
 async def hangs(entry):
@@ -147,7 +147,7 @@ def test_an_async_handler_past_its_hard_limit_is_reported_as_stuck_until_it_ends
         until(lambda: worker.steps() or seen)
         assert worker.runner._watch.interrupt(float("inf")) == worker.runner.held()
         gate.set()
-        until(lambda: worker.runner.ended)
+        until(lambda: worker.runner.unwritten_results)
         assert worker.runner._watch.interrupt(float("inf")) == []
 
 

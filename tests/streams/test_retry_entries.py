@@ -309,5 +309,5 @@ def test_an_empty_search_result_is_remembered_during_the_backoff(searching):
 
 def test_a_loop_that_may_not_claim_does_not_busy_poll_for_due_entries(searching):
     one, runner, now = searching
-    one.may_claim, one._shared.next_probe, runner.due_at = False, now[0] + 1, 0.0
+    one.may_claim, one._shared.next_probe, runner.retries_due_at = False, now[0] + 1, 0.0
     assert one._seconds_until_work() == 1

@@ -60,5 +60,5 @@ def test_a_retry_is_signalled_before_the_next_call_which_may_end_the_process():
         worker.until_handled(1)
         execute("UPDATE pgbus_stream_exceptions SET due_at = now()")
         worker.steps()
-        until(lambda: worker.runner.ended)
+        until(lambda: worker.runner.unwritten_results)
         assert len(dead) == 1

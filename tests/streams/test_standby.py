@@ -219,7 +219,7 @@ def test_a_process_stands_by_only_while_one_thread_is_enough(monkeypatch):
         for _ in range(10 * rate):
             clock.now += 1 / rate
             watching.see_cursor(next(positions))
-        return watching.is_active
+        return watching.is_standing_by
 
     assert [stands_by_at(rate) for rate in (2, 12, 2)] == [True, False, True]
 

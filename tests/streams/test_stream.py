@@ -83,10 +83,10 @@ def test_options_declared_once_apply_everywhere_and_conflicting_ones_are_refused
 
 def test_a_stream_that_is_only_read_is_distinguished_from_a_declared_one():
     stream.register_name("ledger")
-    assert not stream.streams["ledger"].by_hand
+    assert not stream.streams["ledger"].has_stream_object
     Stream("ledger", retention=60)
     stream.register_name("ledger")
-    assert stream.streams["ledger"].by_hand
+    assert stream.streams["ledger"].has_stream_object
     assert stream.streams["ledger"].retention == timedelta(seconds=60)
 
 

@@ -120,4 +120,4 @@ def test_a_claim_without_a_probe_halts_if_the_cursor_is_from_another_cluster(wor
     append(stream)
     notify(worker, stream)
     assert seen == [1]
-    assert worker.runner.refused
+    assert worker.runner.halt_reason

@@ -79,7 +79,7 @@ def test_a_late_commit_below_the_floor_is_claimed(start, clock):
         put()
         w.step()
         for floor in w.loop._claimer.floors.values():
-            floor.floor = floor.reach()
+            floor.floor = floor.reached_position()
         slow.commit()
     w.step()
     assert w.shelf.buffer[-1].id == late

@@ -292,7 +292,7 @@ class PacedJobs:
 
         return [delivery for delivery in deliveries if delivery.start is None]
 
-    def forgo(self, deliveries: Iterable[Delivery]) -> None:
+    def give_up_tokens(self, deliveries: Iterable[Delivery]) -> None:
         """Give up the tokens of claimed jobs that will not start now. Other jobs use them, or `give_back()` refunds them."""
         for delivery in deliveries:
             if delivery.start is not None:  # `hold()` has already moved the job's token to its key's purse.
@@ -318,7 +318,7 @@ class PacedJobs:
         self.unspent.extend(tokens_of_locked_keys)  # The next call tries these again.
         return True
 
-    def count(self, group: QueueGroup) -> int:
+    def count_held(self, group: QueueGroup) -> int:
         """Return how many jobs of `group` are held until their tokens are due. They count against its capacity."""
         if not self._held_jobs:  # This is the usual case, and needs no lock.
             return 0
@@ -326,7 +326,7 @@ class PacedJobs:
         with self._changed:
             return sum(job.group is group for job in self._held_jobs)
 
-    def take(self, queues: Container[str] | None = None) -> list[Delivery]:
+    def take_held(self, queues: Container[str] | None = None) -> list[Delivery]:
         """Remove and return the held jobs of these queues, which have been paused, or all held jobs if `queues` is None."""
         with self._changed:
             taken = [job.delivery for job in self._held_jobs if queues is None or job.delivery.queue in queues]

@@ -42,7 +42,7 @@ class StreamClaimer:
             return self._route_claimed(runner) or self._route(runner)
 
         # After calls have failed in this process, it gives the other processes a head start.
-        has_work = runner.may_have_work or runner.has_expired_range or runner.due_at <= time.monotonic()
+        has_work = runner.may_have_work or runner.has_expired_range or runner.retries_due_at <= time.monotonic()
         if not runner.standby.has_turn(time.monotonic(), has_work=has_work):
             return False
         if has_work:
@@ -51,7 +51,7 @@ class StreamClaimer:
         # Alternate between retries and ranges, so that entries which keep failing cannot starve new ones.
         has_claimed = False
         ranges_are_next = runner.claimed_retries_last and (runner.may_have_work or runner.has_expired_range)
-        if runner.capacity and runner.due_at <= time.monotonic() and not ranges_are_next:
+        if runner.capacity and runner.retries_due_at <= time.monotonic() and not ranges_are_next:
             runner.claimed_retries_last = self._claim_retries(runner)
             has_claimed |= runner.claimed_retries_last
 
@@ -80,7 +80,7 @@ class StreamClaimer:
         assert runner.group is not None
 
         # If the reply is lost, the finished range may or may not be committed. `in_doubt` tells that to the next attempt.
-        finished_range = runner.done[0] if runner.done and runner.consumer.key is None else None
+        finished_range = runner.finished_ranges[0] if runner.finished_ranges and runner.consumer.key is None else None
         was_in_doubt = finished_range is not None and finished_range.in_doubt
         if finished_range is not None:
             finished_range.in_doubt = True
@@ -109,12 +109,12 @@ class StreamClaimer:
         runner.pending_token = None
 
         if claim.freed:  # The statement has committed the finished range.
-            self._shared.forget_lease(runner, runner.done.popleft(), was_lost=False)
+            self._shared.forget_lease(runner, runner.finished_ranges.popleft(), was_lost=False)
         elif finished_range is not None:
-            # The statement has not committed it. `ResultWriter.commit_done()` finds out what has become of it.
+            # The statement has not committed it. `ResultWriter.commit_finished_ranges()` finds out what has become of it.
             finished_range.in_doubt = was_in_doubt
 
-        if claim.elsewhere:  # The cursor was not as expected, for example after a pause or a rewind.
+        if claim.needs_probe:  # The cursor was not as expected, for example after a pause or a rewind.
             runner.may_have_work = False
             self._shared.request_probe()
             return False
@@ -207,7 +207,7 @@ class StreamClaimer:
         any.
         """
         now = time.monotonic()
-        retries_are_due = runner.due_at <= now
+        retries_are_due = runner.retries_due_at <= now
         if not (runner.has_expired_range or retries_are_due):
             return False
 
@@ -239,7 +239,7 @@ class StreamClaimer:
         runner.claimed = step.claimed
         runner.standby.see_cursor(step.claimed, is_own_move=step.has_advanced)
         # If this process still stands by for another one, the step has found nothing to route. Wait before the next try.
-        if runner.standby.is_active:
+        if runner.standby.is_standing_by:
             runner.standby.wait_again(time.monotonic())
         self._shared.on_progress()
         return step.has_more

@@ -166,7 +166,7 @@ def route_in_transaction(
             pending_xid = cursor.pending_xid
         routing_sql.ADVANCE_CURSOR.count(
             group=group.id,
-            mark=new_cursor,
+            claimed=new_cursor,
             # After a restore, the anchor's entry shows whether the stream still matches the cursor.
             anchor=position_of(to_route[-1]) if to_route else None,
             settled=fence.settled,
@@ -174,7 +174,7 @@ def route_in_transaction(
             pending_xid=None if pending_xid is None else str(pending_xid),
         )
     if has_moved:
-        routing_sql.PURGE_ROUTED.count(group=group.id, mark=new_cursor)
+        routing_sql.PURGE_ROUTED.count(group=group.id, claimed=new_cursor)
 
     fence.observe(head, xid)
     fence.head = max(fence.head, current_head)

@@ -95,7 +95,7 @@ class RatePacer:
 
         # Each claimed job that waits for its token will need a thread. If there is such a job, a free thread is spare only
         # if the group has more free threads than such jobs.
-        waiting_for_token = self.paced.count(group)
+        waiting_for_token = self.paced.count_held(group)
         return waiting_for_token >= max(1, group.free_threads())
 
     def rate_limited_to_claim(self, group: QueueGroup) -> int:
@@ -140,7 +140,7 @@ class RatePacer:
         `limit` is the most jobs to claim, and `paused` names the queues to skip.
         """
         backlog = self._backlogs[group]
-        first_ready_ids = pacing.first_queued(floors) if floors else {}
+        first_ready_ids = pacing.read_first_ready_ids(floors) if floors else {}
         chosen = backlog.choose(limit, first_ready_ids, paused)
         if chosen:
             return chosen

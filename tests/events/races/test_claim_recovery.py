@@ -77,7 +77,7 @@ def a_claim_goes_back_with_its_message(monkeypatch):
     """if a hand back of a running one releases its claim"""
     real = recover.requeue_runs
 
-    def returned(rows, *args, keeps_claims=False, **kwargs):
+    def returned(rows, *args, keeps_event_claims=False, **kwargs):
         return real(rows, *args, **kwargs)
 
     patch_lifecycle(monkeypatch, "requeue_runs", returned)

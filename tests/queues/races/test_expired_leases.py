@@ -68,7 +68,7 @@ def test_an_expired_lease_between_low_water_mark_and_floor_is_found():
         put()
         held = claim_one(line=line)
         looks(line)
-        assert line.floors[DEFAULT].base < held.position <= line.floors[DEFAULT].reach()
+        assert line.floors[DEFAULT].base < held.position <= line.floors[DEFAULT].reached_position()
         expire_leases(held.id)
         assert look(line).expired_leases == [held.id]
 

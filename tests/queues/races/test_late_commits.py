@@ -176,7 +176,7 @@ def test_a_notification_from_far_below_lowers_the_floor_to_it(clock):
     put(10)
     first, *_ = passed_over(line, clock, 10)
     line.lower(DEFAULT, first.position)
-    assert line.floors[DEFAULT].floor == line.floors[DEFAULT].reach() == first.position - 1
+    assert line.floors[DEFAULT].floor == line.floors[DEFAULT].reached_position() == first.position - 1
 
 
 def test_a_claim_that_reached_its_limit_raises_the_floor_only_as_far_as_it_scanned(clock):

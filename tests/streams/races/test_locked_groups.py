@@ -85,7 +85,7 @@ def test_a_failure_behind_a_rewind_is_signalled_only_if_it_is_stored(commits):
     failures, _receiver = heard(signals.entry_failed)
     with followed(a_group(takes, backoff=3600)) as worker, sessions() as rebuilder:
         worker.steps()
-        until(lambda: worker.runner.ended)
+        until(lambda: worker.runner.unwritten_results)
         broken.clear()
         rebuilder.open()
         rebuilder.do(groups.rewind, "ledger", "totals", 0)
@@ -99,7 +99,7 @@ def test_a_stopping_worker_stores_a_finished_range_that_was_locked():
     a_stream(entries=1)
     with followed(a_group(takes)) as worker, sessions() as other:
         worker.steps()
-        until(lambda: worker.runner.ended)
+        until(lambda: worker.runner.unwritten_results)
         other.open()
         other.sql("SELECT 1 FROM pgbus_stream_leases FOR UPDATE")
         worker.follower.drain()
@@ -233,5 +233,5 @@ def test_groups_that_timed_out_do_not_try_again_together():
         other.open()
         other.sql("SELECT 1 FROM pgbus_stream_cursors FOR UPDATE")
         worker.steps()
-        first, _, last = (runner.backoff_until for runner in worker.follower._runners)
+        first, _, last = (runner.skipped_until for runner in worker.follower._runners)
     assert last >= first + loop.LOCK_RETRY_GAP_SECONDS + loop.LOCK_RETRY_GAP_SECONDS

@@ -74,7 +74,7 @@ def test_a_cursor_from_another_log_claims_nothing(happens):
     append(stream, 3)
     claimer = Claimer()
     row = claimer.look()
-    assert claimer.claim().elsewhere
+    assert claimer.claim().needs_probe
     assert polls(claimer) == []
     assert cursor()[:2] == (2, 0)
     assert REPAIR in (groups.halt_reason("ledger/totals", row) or "")
@@ -90,12 +90,12 @@ def test_the_stream_loop_refuses_a_mismatched_cursor_until_it_is_repaired(happen
     append(stream, 3)
     with followed(consumer) as worker:
         worker.steps(2)
-        assert REPAIR in worker.runner.refused
+        assert REPAIR in worker.runner.halt_reason
         before = cursor()[:2]
         assert before[0] == 2
         assert groups.repair("ledger", "totals") == before
         worker.steps(3)
-        assert worker.runner.refused is None
+        assert worker.runner.halt_reason is None
         worker.until_handled(max(3, stream.head()))
     assert cursor()[0] == stream.head()
 
@@ -156,11 +156,11 @@ def test_a_cursor_beyond_the_log_advises_a_rewind():
     append(stream, 2)
     with followed(consumer) as worker:
         worker.steps(2)
-        assert "claimed up to position 5" in worker.runner.refused
-        assert "Rewind the group to 2 or less." in worker.runner.refused
+        assert "claimed up to position 5" in worker.runner.halt_reason
+        assert "Rewind the group to 2 or less." in worker.runner.halt_reason
         groups.rewind("ledger", "totals", 0)
         worker.steps(3)
-        assert worker.runner.refused is None
+        assert worker.runner.halt_reason is None
         worker.until_handled(2)
 
 
@@ -213,7 +213,7 @@ def test_a_log_with_an_unsafe_definition_is_refused(damage: Callable[[str], str]
     groups.repair("ledger", "totals")  # ALTER SEQUENCE has begun another epoch, which comes first
     with followed(consumer) as worker:
         worker.steps(3)
-        assert expected in worker.runner.refused
+        assert expected in worker.runner.halt_reason
     assert cursor()[0] == 0
 
 

@@ -253,7 +253,7 @@ def test_a_commit_with_a_lost_reply_counts_once(at):
         patch.setattr(leases, "commit", Lost(leases.commit, at=at))
         patch.setattr("django_pgbus.signals.range_lost.send_robust", lambda **kwargs: lost.append(kwargs))
         worker.steps(1)
-        until(lambda: worker.runner.ended)
+        until(lambda: worker.runner.unwritten_results)
         worker.fails()
         worker.until_handled(5)
     assert seen == [1, 2, 3, 4, 5]
@@ -274,7 +274,7 @@ def test_a_range_freed_by_a_claim_with_a_lost_reply_stays_committed():
     with pytest.MonkeyPatch.context() as patch, followed(consumer) as worker:
         patch.setattr("django_pgbus.signals.range_lost.send_robust", lambda **kwargs: lost.append(kwargs))
         worker.steps(1)
-        until(lambda: worker.runner.ended)
+        until(lambda: worker.runner.unwritten_results)
         stream.append({})
         patch.setattr(leases, "claim", Lost(leases.claim))
         worker.fails()
@@ -293,7 +293,7 @@ def test_a_range_that_another_has_taken_over_is_not_committed_by_the_first():
     with pytest.MonkeyPatch.context() as patch, followed(consumer) as worker:
         patch.setattr("django_pgbus.signals.range_lost.send_robust", lambda **kwargs: lost.append(kwargs["high"]))
         worker.steps(1)
-        until(lambda: worker.runner.ended)
+        until(lambda: worker.runner.unwritten_results)
         execute("UPDATE pgbus_stream_leases SET until = statement_timestamp() - interval '1 s'")
         group = worker.runner.group
         assert group is not None
@@ -310,7 +310,7 @@ def test_a_heartbeat_stops_a_range_that_was_taken_over():
     with followed(consumer) as worker:
         worker.steps(1)
         (held,) = worker.runner.held()
-        until(lambda: worker.runner.ended)
+        until(lambda: worker.runner.unwritten_results)
         execute("UPDATE pgbus_stream_leases SET token = gen_random_uuid()")
         worker.session.do(worker.follower.renew)
         assert held.superseded

@@ -221,7 +221,7 @@ def _group(stream: StreamState, group: GroupState, situation: SystemSnapshot) ->
     return GroupInfo(
         name=formatting.name(group.name),
         handler=formatting.name(group.handler),
-        standing=str(STATUS_LABELS[status_of(group, followed=followed)][1]) if group.begun else NOT_STARTED,
+        standing=str(STATUS_LABELS[status_of(group, followed=followed)][1]) if group.has_cursor else NOT_STARTED,
         lag=group.lag,
         lag_seconds=formatting.rounded(group.lag_seconds),
         claimed=group.claimed,
@@ -276,8 +276,8 @@ def holds(group: GroupState, situation: SystemSnapshot) -> list[str]:
     A group can be held back by a worker's lease on entries, by a failed entry, or by a stream position that has no
     committed entry.
     """
-    if group.refusal is not None:
+    if group.halt_reason is not None:
         advice = "Stop the group's workers and run: manage.py pgbus_doctor --repair-cursor STREAM/GROUP"
-        return [f"{HALT_REASON_TEXTS[group.refusal]} {advice}"]
+        return [f"{HALT_REASON_TEXTS[group.halt_reason]} {advice}"]
     sentences = explain_blockers(group, situation, formatting.format_timestamp, formatting.age)
     return [formatting.safe_text(sentence) for sentence in sentences]
