@@ -74,7 +74,7 @@ def examine(key_holders: set[int], full_limits: dict[str, FullLimit]) -> Holders
     key_holder_rows = []
     rows_by_semaphore: dict[str, list[Any]] = defaultdict(list)
     for row in rows:
-        if row.semaphore is None:
+        if row.semaphore is None:  # The job holds a uniqueness key. The other rows name a concurrency key.
             key_holder_rows.append(row)
         else:
             rows_by_semaphore[row.semaphore].append(row)
@@ -113,6 +113,7 @@ def archive_ready_and_delayed(expired: dict[int, datetime]) -> list[EndedJob]:
 
 def free_slots_and_archive_parked(expired: dict[int, datetime]) -> list[EndedJob]:
     """Free the slots of `expired`, and archive the parked ones. Locks: semaphore_slots, blocked_executions (skipping)."""
+    # `free()` returns the slots' concurrency keys. Parked jobs get any slot that the new jobs leave unused.
     promote_parked_after_commit(semaphore_slots.free(sorted(expired)))
     return _archive(sql.ARCHIVE_PARKED, expired)
 
@@ -130,7 +131,7 @@ def _archive(statement: Statement, expired: dict[int, datetime]) -> list[EndedJo
 
 
 def end_archived(archived: Sequence[EndedJob]) -> None:
-    """Let the features clean up after the archived jobs, and report each after the commit."""
+    """Let the features clean up after the archived jobs, and report each as expired after the commit."""
     end(archived)
     for job in archived:
         wake.once_committed(partial(_report_expired, job.id))

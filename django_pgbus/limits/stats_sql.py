@@ -79,7 +79,7 @@ STOPPED = Statement(
     """
 )
 
-# Count the halted keys and the paused keys, each up to `limit`.
+# Count the keys that a dead letter has halted, and those that an override of 0 has paused, each up to `limit`.
 COUNT_STOPPED = Statement(
     sql=f"""
     SELECT (SELECT count(*) FROM ({_HALTED}) AS halted) AS halted,

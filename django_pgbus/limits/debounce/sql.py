@@ -45,6 +45,9 @@ END"""
 #   job as new, and skips it.
 # - `due_at` is postponed. greatest() keeps a call that has waited for the lock from moving it back, and least()
 #   applies `at_most`. The subquery names the result `postponed`, because the payload needs it too.
+# - `payload` becomes that of the new call (`excluded`). If the job can expire, the wait that it stores is corrected.
+# - `first_call_at` keeps the time from which `at_most` counts.
+# - `debounce_key` gets the job's id appended once `at_most` has passed, so that later calls insert a new job.
 DEBOUNCE = Statement(
     sql=f"""
     WITH asked AS (

@@ -37,6 +37,7 @@ def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
     calls = [job.call for job in jobs if job.call]
 
     rule = merging_rule(calls[0].task)
+    # None tells the enqueue to insert the jobs as usual.
     if not isinstance(rule, Debounce):
         return None
     if first.due is not None:

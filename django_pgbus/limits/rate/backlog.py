@@ -91,7 +91,7 @@ class Backlog:
         if outdated_count > self._head_count + SPARE_HEAP_ENTRIES:
             # A sorted list is a valid heap.
             self._not_yet_due = sorted((head.due, head) for key_heads in self._heads.values() for head in key_heads)
-            self._due = {}
+            self._due = {}  # `_update_heaps()` moves the due heads here again.
 
     def next_due(self) -> float:
         """Return the monotonic time from which a job can be claimed: AT_ONCE (0) if one is due, NEVER if none waits."""
@@ -134,9 +134,8 @@ class Backlog:
             if level == job_level:
                 if head.id < job.id:  # Within a level, the older job goes first.
                     return True
-            elif (
-                self._claim_order(level) <= job_order
-            ):  # Between levels, age does not count. The parked job wins a tie.
+            # Between levels, age does not count. The parked job wins a tie.
+            elif self._claim_order(level) <= job_order:
                 return True
         return False
 

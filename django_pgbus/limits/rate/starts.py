@@ -275,7 +275,7 @@ class PacedJobs:
                 # Move the token to the purse that the key's jobs share. `Start` draws one when the job is to run.
                 purse = self.purses.setdefault((token.key, token.rate), _Purse())
                 start = Start(self, purse, delivery, token)
-                delivery.start = start
+                delivery.start = start  # The job's thread must pass this gate before it calls the task.
                 delivery.rate_token = None
                 purse.unstarted_jobs.add(start)
                 insort(purse.tokens, token)
@@ -290,12 +290,14 @@ class PacedJobs:
                 self._start_timer()
             self._changed.notify()  # A new job may be due before the one that the timer waits for.
 
+        # A job without a gate had no token, and is not held back.
         return [delivery for delivery in deliveries if delivery.start is None]
 
     def give_up_tokens(self, deliveries: Iterable[Delivery]) -> None:
         """Give up the tokens of claimed jobs that will not start now. Other jobs use them, or `give_back()` refunds them."""
         for delivery in deliveries:
-            if delivery.start is not None:  # `hold()` has already moved the job's token to its key's purse.
+            # `start` is the gate that `hold()` gives a job when it moves the job's token to the purse of its key.
+            if delivery.start is not None:
                 delivery.start.close()
             elif delivery.rate_token is not None:  # The job still has the token that it was claimed with.
                 self.unspent.append(delivery.rate_token)
@@ -319,7 +321,7 @@ class PacedJobs:
         return True
 
     def count_held(self, group: QueueGroup) -> int:
-        """Return how many jobs of `group` are held until their tokens are due. They count against its capacity."""
+        """Return how many jobs of `group` are held back until their tokens are due. They count against its capacity."""
         if not self._held_jobs:  # This is the usual case, and needs no lock.
             return 0
 
