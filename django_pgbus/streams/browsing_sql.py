@@ -38,8 +38,8 @@ POSITIONS_AFTER = LogStatement(
     """
 )
 
-# Finds the last entry that was appended in the second of `at` or earlier, or 0. It bisects the positions, because an index
-# on `appended_at` would slow down every append.
+# Finds the position of the last entry that was appended in the second of `at` or earlier, or 0 if there is none. It
+# bisects the positions, because an index on `appended_at` would slow down every append.
 #
 #   bounds   one row for each step. The entry at `low` is not later than `at`, and those above `high` are.
 #   entry    the first entry above the middle, which skips any gap. If it is not later than `at` (`is_reached`), it becomes

@@ -9,6 +9,8 @@ leaves a group awaited for days, retention stops keeping entries for it.
 
 In a `LogStatement`, `pgbus_stream_0` stands for the stream's table. `= ANY (ARRAY[...])` and `OFFSET 0` only steer the
 planner.
+
+A locking SELECT has an ORDER BY even for one row, because a test requires a lock order of every one that may wait.
 """
 
 from django_pgbus.postgres import Statement
@@ -32,7 +34,7 @@ GROUPS = Statement(
 #
 # `migrates` is true in `migrate`, and false in a worker. `migrate` makes a new group awaited, and keeps an awaited one
 # so. In every other case `awaited_at` becomes NULL. `is_new` means that the group has no cursor yet, so the caller must
-# add one.
+# add one. `excluded.awaited_at` is the value from the VALUES list, so it too is NULL in a worker.
 DECLARE_GROUP = Statement(
     sql="""
     INSERT INTO pgbus_stream_groups AS groups (stream_id, name, handler, keyed, routes, declared_at, awaited_at)
@@ -52,7 +54,8 @@ DECLARE_GROUP = Statement(
 
 # Declares, in one statement and without waiting, those of `groups` that need no change, and returns them.
 # - `unchanged`: the groups that are stored with these options and have a cursor.
-# - `confirmed`: sets their times as DECLARE_GROUP does. It skips a row that another transaction has locked.
+# - `confirmed`: renews their `declared_at`. Only in `migrate` (`migrates`) does an awaited group stay so. It skips a row
+#   that another transaction has locked.
 #
 # A skipped row keeps its old times. That matters only for an awaited group, which would still look as if no worker had
 # run it. Such a group is returned with `is_postponed`, and the caller declares it again.
@@ -87,6 +90,9 @@ CONFIRM_GROUPS = Statement(
 
 # Gives existing groups the options of the release in force. A sweep runs it, and passes those options in `groups`, with
 # names of the form STREAM/GROUP. A locked group is skipped, and left for the next sweep.
+#
+# `outdated` locks up to `limit` groups whose stored options differ. `keyed` and `routes` say whether a group has a `key`
+# and a `route_to`.
 SET_GROUP_OPTIONS = Statement(
     sql="""
     UPDATE pgbus_stream_groups AS groups
@@ -133,8 +139,8 @@ ADD_CURSOR = Statement(
     """
 )
 
-# Counts up to `limit` entries after a position, for the message about a new group. `first` is the position of the first
-# one.
+# Counts up to `limit` entries after the position `after`, to tell the user how many a new group will begin with. `first`
+# is the position of the first one, or NULL if there is none.
 BACKLOG = LogStatement(
     sql="""
     SELECT count(*) AS entries, min(position) AS first
@@ -144,6 +150,7 @@ BACKLOG = LogStatement(
     """
 )
 
+# A position above that of every entry.
 _MAX_BIGINT = 2**63 - 1
 # Finds the start for a group with `start=<datetime>`: the last visible position before the first entry appended at or
 # after `since`. Starting there includes any gaps between those two entries, which a running transaction may still fill.
@@ -162,7 +169,7 @@ LAST_BEFORE = LogStatement(
 )
 
 # Returns whether a rewind to `position` would make a relay resend an entry that is older than `age` seconds. It checks
-# the first entry that would be resent.
+# the first entry that would be resent. Receivers forget message ids after a while, and would store such an entry twice.
 #
 # `handler` is a pattern that matches the path of a relay's handler. There is no row if the group is not a relay, or has
 # claimed no entry after `position`.
@@ -193,9 +200,9 @@ LOCK_CURSOR = Statement(
 # For a rewind, takes the entries above `position` away from the workers that have leased them. A rewind runs DROP_LEASES,
 # DROP_KEYS and DROP_RETRY_ENTRIES in this order, which is the order in which their tables must be locked.
 # - `above`: the leases that reach above `position`. Leases wholly below it are unfinished work, and continue.
-# - `cut`: shortens a lease that spans `position` to end there. It also expires and gets a new token, so that any worker
-#   can take over its remaining entries. That takeover will add 1 to `reclaims`, which counts crashes, so 1 is subtracted
-#   here.
+# - `cut`: shortens a lease that spans `position` to end there. Its random id (`token`) is replaced, so that its worker
+#   can store nothing more, and it expires, so that any worker can take over its remaining entries. That takeover will add
+#   1 to `reclaims`, which counts crashes, so 1 is subtracted here. The count thus waits at -1 if it was 0.
 # - The DELETE removes the leases that are wholly above `position`.
 DROP_LEASES = Statement(
     sql="""
@@ -258,8 +265,9 @@ DROP_RETRY_ENTRIES = LogStatement(
     locks=("stream_exceptions",),
 )
 
-# Moves the cursor back to `position`. The change of `rewinds` makes RAISE_COMMITTED reject a value that was computed
-# before the rewind. `advanced_at` keeps the group from counting as stalled because of its new backlog.
+# Moves the cursor back to `position`. The change of `rewinds` makes RAISE_COMMITTED reject a value of `committed` that
+# was computed before the rewind. `advanced_at` keeps the group from counting as stalled because old entries are suddenly
+# unhandled again.
 REWIND = Statement(
     sql="""
     UPDATE pgbus_stream_cursors
@@ -294,6 +302,7 @@ SET_PAUSED = Statement(
 #
 # RAISE_COMMITTED writes the result. These must be two statements: a single one could wait for a claim's lock on the
 # cursor, and then see the new `claimed` but not the claim's new lease. It would move `committed` past that lease.
+# `rewinds` and `server` are passed on to it, so that it can reject a result from before a rewind or a failover.
 COMPUTE_COMMITTED = Statement(
     sql=f"""
     SELECT cursors.group_id, cursors.rewinds, cursors.committed, finished.committed AS new_committed,
@@ -320,12 +329,12 @@ COMPUTE_COMMITTED = Statement(
     """
 )
 
-# Writes the result of COMPUTE_COMMITTED. It never lowers `committed`, because another worker may have written a newer
-# result.
+# Stores the new `committed` that COMPUTE_COMMITTED has found for each group, passed as parallel arrays. It never lowers
+# `committed`, because another worker may have written a newer result.
 # - `known`: the cursors whose result is still valid, because the group was not rewound and the server has not changed in
 #   between. A locked cursor is left for the next time.
-# - `passed`: deletes the rows of pgbus_stream_routed that `committed` has passed. Such rows are left over when `route_to`
-#   is removed from a group.
+# - `passed`: deletes the rows of pgbus_stream_routed, which lists entries that workers must skip, once `committed` has
+#   passed them. Such rows are left over when `route_to` is removed from a group.
 RAISE_COMMITTED = Statement(
     sql=f"""
     WITH known AS MATERIALIZED (
@@ -355,7 +364,7 @@ RAISE_COMMITTED = Statement(
 # the current version of the rule for gaps (`fence`). `claimed` and `committed` do not change.
 #
 # `settled_head`, `pending_head` and `pending_xid` record which gaps can no longer be filled. They are reset, because they
-# refer to the transactions of the old cluster or sequence.
+# refer to the transactions of the old cluster or sequence. `advanced_at` keeps the halt from counting as a stall.
 REPAIR = Statement(
     sql="""
     UPDATE pgbus_stream_cursors AS cursors

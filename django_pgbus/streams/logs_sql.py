@@ -8,6 +8,8 @@ A *log* is the table of one stream, `pgbus_stream_<id>`. Its sequence is `<log>_
 `<log>_p<number>`. The parameter `log` is that table's name, `stream` is the id, and the alias `log` is the stream's row in
 pgbus_streams. In a `LogStatement`, `pgbus_stream_0` is a placeholder for the table's name. A stream's *head* is the last
 position that its sequence has issued.
+
+A locking SELECT has an ORDER BY even for one row, because a test requires a lock order of every one that may wait.
 """
 
 from __future__ import annotations
@@ -156,7 +158,7 @@ PARTITIONS = Statement(
     """
 )
 # Whether a partition is attached. It uses catalog functions instead of catalog tables, because the functions see the
-# current state even in a REPEATABLE READ transaction that began earlier.
+# current state even in a REPEATABLE READ transaction that began earlier. `is_there` is also true for a detached table.
 IS_ATTACHED = Statement(
     sql="""
     SELECT to_regclass(%(table)s::text) IS NOT NULL AS is_there,
@@ -181,7 +183,8 @@ CREATE_LOG = Statement(sql="SELECT pgbus_create_log(%(stream)s::bigint)")
 ATTACH_PARTITION = Statement(sql="SELECT pgbus_attach_partition(%(stream)s::bigint, %(number)s::bigint)")
 DETACH_PARTITION = Statement(sql="SELECT pgbus_detach_partition(%(stream)s::bigint, %(number)s::bigint)")
 DROP_PARTITION = Statement(sql="SELECT pgbus_drop_partition(%(stream)s::bigint, %(number)s::bigint)")
-# Partitions that have been detached but not yet dropped.
+# Lists the numbers of a stream's partitions that have been detached but not yet dropped. They are ordinary tables
+# (relkind 'r') on the search path that still have a partition's name.
 DETACHED = Statement(
     sql="""
     SELECT substring(detached.relname FROM '[0-9]+$')::bigint AS number
@@ -196,7 +199,8 @@ DETACHED = Statement(
 # Lists the stream tables without a row in pgbus_streams. `flush` leaves these behind, because it only knows of models.
 # A stream that is being created cannot match: its row and table are committed together and read here in one snapshot.
 # Attached partitions are not listed, because they are dropped with their parent. That leaves parents (relkind 'p') and
-# detached partitions ('r'). `stream` is the id in the table's name.
+# detached partitions ('r'). `stream` is the id in the table's name. `comment` names the stream and the partition size
+# for which the table was created, so that an unused table can be given to that stream again.
 ORPHANED_TABLES = Statement(
     sql="""
     SELECT left_behind.relname AS table_name, substring(left_behind.relname FROM '^pgbus_stream_([0-9]+)')::bigint AS stream,
@@ -269,7 +273,8 @@ FAULTS = Statement(
 )
 
 # Lists the streams whose tables an old release has created, and that `layout.py` must convert. Such a stream has a primary
-# key (`key`), or a partition whose column default depends on the sequence (the EXISTS in the WHERE clause).
+# key (`key`), or a partition whose column default depends on the sequence (the EXISTS in the WHERE clause). Either keeps
+# `pg_restore --clean` from dropping the stream's objects.
 #
 # - `is_owner`: the current role may alter the table.
 # - `is_referenced`: a view or foreign key of the project depends on the primary key or its index, so that the key cannot be
@@ -337,7 +342,8 @@ PUBLICATIONS = Statement(
     ORDER BY publication.pubname
     """
 )
-# Whether a partition has its unique index, and nobody has chosen its replica identity ('d' is the default).
+# Whether a partition's unique index should become its replica identity: the index exists, and nobody has chosen an
+# identity ('d' is the default). Without one, logical replication cannot publish the deletion of expired entries.
 LACKS_IDENTITY = Statement(
     sql="""
     SELECT relreplident = 'd' AND to_regclass(%(index)s::text) IS NOT NULL AS lacks_identity
@@ -392,6 +398,8 @@ HEAD = LogStatement(
 # - the position before its first leased range,
 # - the position before its first unfinished retry entry. One with a `payload` is a dead letter that is being retried. It has
 #   its own copy of the entry, and does not hold the group back.
+#
+# least() ignores the NULL of a group without such a range or entry. A group that has no cursor yet gets 0.
 COMMITTED = Statement(
     sql="""
     SELECT greatest(
@@ -449,11 +457,13 @@ PARTITION_HEADROOM = Statement(
 # Lists the streams that have a retention period, or only `stream` if that is not NULL.
 #
 # `handled` is the position up to which all of the stream's consumer groups have finished (their lowest `committed`). A group
-# that has not started counts as 0. `handled` is NULL if the stream has no groups, or if retention may drop unhandled
-# entries.
+# that has not started counts as 0. `handled` is NULL if the stream has no groups, or if an operator lets retention drop
+# unhandled entries (`drops_unhandled`). No group holds entries back then.
 #
 # `abandoned` has the ids of the groups that a failed deploy left behind, and that no worker has ever run. They do not count.
 # If a worker has started one since the caller made that list, its `awaited_at` differs from `declared_at`, and it counts.
+#
+# A stream is skipped if it has no table, or if the role may not read its sequence, which would fail the whole statement.
 RETAINED = Statement(
     sql="""
     SELECT log.id, log.partition_size, log.retention,
@@ -473,17 +483,19 @@ RETAINED = Statement(
     ORDER BY log.id
     """
 )
-# The next four statements use a stream's retention lock, an advisory lock that `partitions.py` describes.
+# The next four statements use a stream's retention lock, an advisory lock whose key is a hash of the stream's id. A sweep
+# holds it while it decides which entries have expired, and removes them.
 #
 # Takes the lock in shared mode, which keeps retention from removing the stream's entries until this transaction ends.
 KEEP_ENTRIES = Statement(
     sql="SELECT pg_advisory_xact_lock_shared(hashtextextended('pgbus retention', %(stream)s::bigint))"
 )
-# Takes the lock exclusively until the transaction ends, in order to remove entries. It does not wait.
+# Takes a stream's retention lock exclusively until the transaction ends, in order to remove entries. It does not wait.
 TRY_RETENTION_LOCK = Statement(
     sql="SELECT pg_try_advisory_xact_lock(hashtextextended('pgbus retention', %(stream)s::bigint)) AS is_locked"
 )
-# The same for a concurrent detach, which spans transactions. The session keeps the lock until it releases it.
+# Takes a stream's retention lock exclusively for a concurrent detach, which spans transactions. It does not wait, and the
+# session keeps the lock until it runs RELEASE_RETENTION_SESSION_LOCK.
 TRY_RETENTION_SESSION_LOCK = Statement(
     sql="SELECT pg_try_advisory_lock(hashtextextended('pgbus retention', %(stream)s::bigint)) AS is_locked"
 )

@@ -15,9 +15,10 @@ from django_pgbus.streams.logs_sql import LogStatement
 #
 # - With `is_moved`, it lists the cursors whose epoch differs from the current one.
 # - Without, it lists the other cursors, if their anchor is missing or behind `claimed`. The oldest anchors come first, so
-#   that calls with a `limit` reach every cursor in turn.
+#   that repeated sweeps with a `limit` reach every cursor in turn. A missing anchor counts as -1, below every `claimed`.
 #
-# Streams that the current role may not read are left out, because the statements that follow would fail for them.
+# `log.sequence` is the stream's sequence. Streams that the current role may not read are left out, because anchoring or
+# checking their cursors would fail. `fence` is the cursor's version of the rule that decides which gaps can be passed.
 STREAM_CURSORS = Statement(
     sql="""
     SELECT groups.id, groups.name, groups.stream_id, streams.name AS stream, cursors.fence
@@ -51,6 +52,9 @@ TRY_LOCK_CURSOR = Statement(
 # Anchors a cursor at the last entry that it has claimed, or that pgbus_stream_routed lists as dealt with beyond that. It
 # changes nothing if the stream has moved, because the old anchor is then needed to check the stream.
 #
+# The anchor is 0 if there is no such entry. `anchored_at` is read from the clock, so that it is later than the
+# `appended_at` of every entry that was seen. The subquery makes PostgreSQL read the clock once.
+#
 # The caller must have locked the cursor. If a statement waits for a row, PostgreSQL 18 can prune the wrong partition when it
 # evaluates the statement again (see `claiming_sql.CLAIM`).
 ANCHOR = LogStatement(
@@ -72,7 +76,8 @@ ANCHOR = LogStatement(
 #
 # - The cursor has an anchor, and either it had claimed no entry (0) or the stream has a retention that can remove entries.
 # - No entry is left up to the cursor, since retention removes the oldest entries first.
-# - The group needs none of them: it has no leased range, and no retry entry that lacks its own copy of the payload.
+# - The group needs none of them: it has no leased range, and no retry entry that lacks its own copy of the payload. The
+#   last subquery, with `IS NULL`, means NOT EXISTS.
 _IS_ANCHOR_EXPIRED = """(
                cursors.anchor IS NOT NULL
                AND (cursors.anchor = 0 OR streams.retention IS NOT NULL)
@@ -105,7 +110,8 @@ _IS_BEING_RESTORED = """EXISTS (
 # - `head`: the last position that the sequence has issued.
 # - `highest`: the position that the sequence must have reached, so that it issues none again.
 # - `is_other_cluster`: the stream is in another cluster, and not only in another sequence.
-# - `has_anchor`: the anchor's entry exists and is not newer than the anchor, or it is missing for a harmless reason.
+# - `has_anchor`: the anchor's entry exists and was appended before the anchor was recorded, so it is not another entry
+#   at a reissued position. It is also true if the entry is missing harmlessly, as when retention has removed it.
 # - `is_continued`: false if the anchor's entry is gone and a gap follows the cursor. That gap could be entries that were
 #   not copied.
 # - `is_being_copied`: a subscription or pg_restore may still write to the tables.
@@ -127,9 +133,12 @@ EVIDENCE = LogStatement(
     WHERE cursors.group_id = %(group)s::bigint
     """
 )
-# Whether an entry that the cursor has passed was appended after the last claim, so that the group would skip it. A
-# sequence that was not copied issues the first positions again, and one that was copied too early the last ones.
-# The statement therefore reads only the first and the last `limit` entries up to `passed`, the highest position passed.
+# Whether an entry that the cursor has passed was appended after the last claim (`anchored_at`), so that the group would
+# skip it. A sequence that was not copied issues the first positions again, and one that was copied too early the last
+# ones. The statement therefore reads only the first and the last `limit` entries up to `passed`.
+#
+# `passed` is the highest position that the group has dealt with. That is the anchor if an entry beyond the cursor was
+# routed into a queue, and otherwise `claimed`.
 HAS_REISSUED_POSITION = LogStatement(
     sql="""
     SELECT EXISTS (

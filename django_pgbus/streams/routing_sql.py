@@ -40,9 +40,11 @@ LOCK_TO_ROUTE = LogStatement(
 # - `marked`: the same entries with `is_routed`. Those that have a job lose their payload, so they do not count towards
 #   the byte limit.
 #
-# The payload is also NULL for an entry beyond the byte limit. The row with position 0 is not an entry. It carries what
-# the worker needs to tell when a gap is final: the last issued position, the oldest running transaction id, and this
-# transaction's id.
+# The payload is also NULL for an entry beyond the limit on the bytes that a process loads at once. `appended_at` is in
+# microseconds since 1970.
+#
+# The row with position 0 is not an entry. In place of a payload, it carries what the worker needs to tell when a gap is
+# final: the last issued position, the oldest running transaction id, and this transaction's id.
 UNROUTED = LogStatement(
     sql=f"""
     WITH visible AS (
@@ -111,10 +113,11 @@ _HAS_UNFINISHED_ENTRIES = """
 # Moves the cursor of a routing group to `claimed`.
 # - `committed`, the position up to which all entries are finished, moves too, because an entry is finished once it has a
 #   job. It stays while entries from before `route_to` was added have yet to be routed.
-# - `anchor` rises to the last entry that this transaction has routed, if there is one. By it, the group can tell after
-#   a restore whether its stream is intact.
-# - `settled_head`, `pending_head` and `pending_xid` tell other workers which gaps are final, and what the next ones wait
-#   for.
+# - `anchor` rises to the last entry that this transaction has routed. The parameter is NULL, which greatest() ignores, if
+#   it has routed none. By that entry and `anchored_at`, the group can tell after a restore whether its stream is intact.
+# - `advanced_at` records the progress, so that the group does not count as stalled.
+# - `settled_head` tells other workers up to which position all gaps are final. Those up to `pending_head` will be final
+#   once the appending transactions older than `pending_xid` have ended.
 ADVANCE_CURSOR = Statement(
     sql=f"""
     UPDATE pgbus_stream_cursors
@@ -134,7 +137,7 @@ ADVANCE_CURSOR = Statement(
 # Deletes the records of which entries already have jobs, once the group's cursor (`claimed`) has passed those entries.
 #
 # During a deployment, a worker without `route_to` may still hold a lease on a range below the cursor. The records for
-# that range are kept, so that the worker skips those entries.
+# that range are kept, so that the worker skips those entries. Without a lease, the subquery is NULL, which least() ignores.
 PURGE_ROUTED = Statement(
     sql="""
     DELETE FROM pgbus_stream_routed

@@ -7,6 +7,7 @@ statement that loads several for a consumer group or a browser returns no payloa
 
 from typing import Final
 
+# The usual limit on the total size of the payloads that one statement returns.
 MAX_BYTES: Final = 4 * 1024 * 1024
 # The limit is higher for very many entries, so that those up to this average size always fill a large `batch_size`.
 BYTES_PER_ENTRY: Final = 4 * 1024
@@ -26,6 +27,7 @@ def last_to_load(entries: str, *, max_bytes: str | None = None) -> str:
       the usual small entries, the result is NULL at once.
     - Otherwise `sized` keeps a running total in the order of the positions, and stops at the limit.
     """
+    # `count(*)` is evaluated in `total`, where it is the number of rows in `entries`.
     allowed = max_bytes or f"greatest({MAX_BYTES}, {BYTES_PER_ENTRY} * count(*))"
     return f"""(
             SELECT (

@@ -78,8 +78,8 @@ IS_SAME_GROUP = """EXISTS (
 # - The cursor's `epoch` names this cluster and the current file of the stream's sequence. A restore, for example, changes
 #   it.
 # - The server has not changed since the worker read the stream.
-# - The epoch is the one that the worker last read, if it has read one. Otherwise the worker has missed a restore and a
-#   repair, and what it knows about gaps belongs to the old stream.
+# - The epoch is the one that the worker last read. If it differs, the worker has missed a restore and a repair, and what
+#   it knows about gaps belongs to the old stream. `epoch` is NULL if it has read none, which `IS NOT TRUE` lets pass.
 IS_CURSOR_USABLE = f"""{IS_SAME_GROUP}
           AND cursors.fence = %(fence)s::smallint
           AND cursors.epoch = %(system)s::text || '/' || pg_relation_filenode('pgbus_stream_0_position')

@@ -1,7 +1,7 @@
 """
 The read-only statements behind `stats.py`. Each reads a bounded number of rows, except `RETRY_ENTRIES`.
 
-Entries are always looked up by position, so the primary key serves every query on a stream's table. The number of
+Entries are always looked up by position, so the index on it serves every query on a stream's table. The number of
 entries is estimated: from planner statistics for full partitions, and from the issued positions for the current one.
 
 - In a `LogStatement`, `pgbus_stream_0` stands for a stream's table, its *log*. `of_each()` joins one copy for each stream
@@ -21,14 +21,15 @@ from django_pgbus.streams.logs_sql import LogStatement
 _LOWER_BOUND = "substring(bounds.text FROM 'FROM \\(''?(\\d+)')::bigint"
 _UPPER_BOUND = "substring(bounds.text FROM 'TO \\(''?(\\d+)')::bigint"
 
-# Reads the statistics of the streams that pass the filters `text`, `id` and `names`.
+# Reads the statistics of the streams whose name contains `text`, which is in lower case. `id` and `names` narrow the
+# choice, unless they are NULL.
 #
 #   log    the stream's table and sequence, each NULL if it was never created or was dropped manually
 #   last   the last issued position, which is returned as `head`, or as 0 if there is none
-#   kept   the totals of the stream's partitions
+#   kept   the totals of the stream's partitions (`part`), each of which has the positions from `lower` to below `upper`
 #
 # For a full partition, `entries` counts the rows that ANALYZE found (`reltuples`, -1 if it never ran). For any other, it
-# counts every issued position. The caller lowers that estimate using the oldest stored entry.
+# counts every issued position. Positions start at 1. The caller lowers that estimate using the oldest stored entry.
 STREAMS = Statement(
     sql=f"""
     SELECT stream.id, stream.name, stream.retention, stream.drops_unhandled, stream.created_at,
@@ -80,6 +81,7 @@ STREAMS = Statement(
     """
 )
 
+# Finds a stream's id by its name.
 NAMED = Statement(
     sql="""
     SELECT stream.id
@@ -137,7 +139,8 @@ PARTITIONS = Statement(
     """
 )
 
-# The age of the newest entry in each given range of positions.
+# The age of the newest entry in each partition, which has the positions from `lower` to below `upper`. An empty partition
+# has no row.
 NEWEST = LogStatement(
     sql="""
     SELECT asked.lower, extract(epoch FROM statement_timestamp() - entry.appended_at)::float8 AS seconds
@@ -173,7 +176,7 @@ _CURRENT_COMMITTED = """greatest(
 
 
 def _count_with_status(status: str) -> str:
-    """Return a subquery that counts the failed entries of the row `groups` that have this status."""
+    """Return a subquery that counts the retry entries or dead letters of the row `groups` that have this status."""
     return f"""(
         SELECT count(*) AS number
         FROM (
@@ -195,7 +198,10 @@ def _count_with_status(status: str) -> str:
 #   lease     the lowest leased range, if any
 #   failed    the lowest unfinished retry entry, if any, found by an index however many dead letters exist. One with its
 #             own `payload` is a dead letter that an operator has retried, and does not hold back `committed`.
-#   leases, ready, running, dead   the numbers of leased ranges, and of failed entries with each status
+#   leases, ready, running, dead   the numbers of leased ranges, and of retry entries and dead letters by status
+#
+# `committed` is the position up to which the group has finished all entries now, which may be ahead of the stored one.
+# The `backoff_` columns describe the wait after a TryLater, and the `key_` columns the last failure of the key function.
 GROUPS = Statement(
     sql=f"""
     SELECT groups.id, groups.stream_id, groups.name, groups.handler, groups.keyed, groups.routes, groups.paused_at,
@@ -379,6 +385,8 @@ _COUNT_RETRYING = f"""
             LIMIT %(limit)s::int + 1
         ) AS counted
 """
+# For each of `groups`, counts the entries that have failed and will be retried, among at most `max_scanned` retry
+# entries.
 COUNT_RETRYING = Statement(
     sql=f"SELECT groups.id, ({_COUNT_RETRYING}) AS number FROM unnest(%(groups)s::bigint[]) AS groups (id)"
 )
@@ -405,6 +413,10 @@ _MAY_HOLD_ENTRIES = f"""stream.retention IS NOT NULL
 #   dead       the group's dead letters: their number, their commonest class of error, and whether there are other classes.
 #              Those older than `dead_within` are left out. IS NOT TRUE keeps all of them if that parameter is NULL.
 #   retrying   the entries that have failed and will be retried. A `max_scanned` of 0 skips this count.
+#
+# `may_hold_entries` is true if the stream's retention waits for the group, which is behind and which no worker runs. The
+# caller then checks whether the entries after `committed` have expired. The `key_` columns describe the last failure of
+# the group's key function. `log` is the stream's sequence.
 ALARMS = Statement(
     sql=f"""
     SELECT stream.name AS stream, groups.name AS "group", groups.paused_at IS NOT NULL AS is_paused,
@@ -448,6 +460,7 @@ ALARMS = Statement(
 # The oldest appender of each stream that has one. An appender is an open transaction that has taken a position, and
 # `WITH_APPENDERS` lists them from pg_locks. A prepared transaction has no session, so its details are in pg_prepared_xacts.
 # A role that may not see other sessions' activity still finds the transaction, but gets NULL for its age.
+# `gid` is the name of a prepared transaction, and '' for any other.
 OLDEST_APPENDERS = Statement(
     sql=f"""{WITH_APPENDERS}
     SELECT asked.stream, appender.xid, appender.pid, coalesce(prepared.gid, '') AS gid,
@@ -516,6 +529,8 @@ _IS_WAITING = f"exception.status IN ('ready', 'running') AND CASE WHEN NOT {HAS_
 # Lists one page of dead letters, then retrying entries, then those that wait. `page` picks the ids, and only their rows are
 # read in full. No index tells the last two sections apart, so this may read all retry entries of the groups, as
 # `CLAIM_RETRY_ENTRIES` does.
+#
+# `section` is 0, 1 or 2 for these three kinds, and the `start_` parameters say where the page begins.
 RETRY_ENTRIES = Statement(
     sql=f"""
     SELECT failed.id, failed.group_id, failed.position, failed.status, failed.attempts, failed.due_at, failed.until,
@@ -576,8 +591,8 @@ SELECTED_ENTRIES = Statement(
     """
 )
 
-# Reads the payload of a failed entry. A dead letter has its own copy. For other retry entries, the payload is read from
-# the stream.
+# Reads the payload of the retry entry or dead letter `id`, which is at `position`. A dead letter has its own copy, also
+# once it is retried. Otherwise the payload is read from the stream, and is NULL if the entry is no longer stored.
 CONTENT = LogStatement(
     sql="""
     SELECT coalesce(exception.payload, entry.payload)::text AS payload,
@@ -588,8 +603,11 @@ CONTENT = LogStatement(
     """
 )
 
-# Like CONTENT, for the rows of a list. A payload whose text exceeds `max_bytes` is NULL. pg_column_size() does not fetch
-# the value, so one that is too large even when compressed is never read.
+# Reads the payloads of the retry entries and dead letters `ids`, for a list. `found` is the row's own copy if it has one,
+# and otherwise the stream's.
+#
+# A payload whose text exceeds `max_bytes` is NULL. pg_column_size() does not fetch the value, so one that is too large
+# even when compressed is never read.
 PAYLOADS = LogStatement(
     sql="""
     SELECT exception.id,
@@ -608,7 +626,8 @@ PAYLOADS = LogStatement(
     """
 )
 
-# The entries that were already dead letters at `seen`, the time at which the operator loaded the page.
+# The entries that were already dead letters at `seen`, the time at which the operator loaded the page. An action on all
+# dead letters thus leaves out those that the operator has not seen. A row without `failed_at` counts from its creation.
 DEAD = Statement(
     sql="""
     SELECT exception.id
