@@ -3,9 +3,10 @@ Append entries to a stream with one statement in the caller's transaction.
 
 Appends normally do not wait for each other or for consumers. If the partition for its position is missing, an append
 creates the partition and tries again. Inside the caller's transaction the insert uses a savepoint, so that this failure
-does not abort the transaction. It skips the savepoint if the stream's `headroom` shows that the partition exists.
+does not abort the transaction. It skips the savepoint if the partition certainly exists. The stream's `headroom` decides
+that, from the positions that this process's appends record in it.
 
-After the commit, the append notifies the workers that consume the stream.
+After the commit, the append notifies the workers that consume the stream. A variable `log` identifies the stream's table.
 """
 
 from __future__ import annotations
@@ -103,6 +104,7 @@ def _insert_with_retries(stream: str, entries: int, insert: Callable[[StreamTabl
             else:
                 raise
         else:
+            # The insert has succeeded. Notify the stream's workers once the entries are committed.
             after_commit(log.id, log.headroom.position)
             return result
 
@@ -152,7 +154,8 @@ class _StreamWakeHook(CommitHook):
 
     def run(self) -> None:
         """Send the notifications."""
-        # Only a short transaction may skip its notification. As for jobs, a long one always sends it.
+        # After a recent notification, workers poll for a while, so a short transaction may skip its own (`coalesced`).
+        # As for jobs, a long one always sends it.
         is_short = time.monotonic() - self.began < wake.COALESCE_SECONDS
         _wake(self.streams, coalesced=is_short)
 
@@ -180,7 +183,7 @@ def after_commit(stream: int, position: int) -> None:
 
 def wake_for_retries(streams: Iterable[int]) -> None:
     """
-    Notify the workers of these streams after the commit that retry entries are due, as when dead letters are retried.
+    After the commit, tell the workers of these streams that retry entries are due, as when an operator retries some.
 
     Unlike the notification of an append, this one is never skipped.
     """
@@ -203,6 +206,7 @@ def _wake(streams: dict[int, int], *, coalesced: bool) -> None:
     """
     added = []
     for stream, position in sorted(streams.items()):
+        # `wake` remembers its recent notifications under this key. The workers receive only `notification`.
         coalescing_key = ("stream", stream)
         notification = ["stream", stream]
         added.append((coalescing_key, position, notification))

@@ -39,7 +39,9 @@ def after_migrate(using: str, *, is_flush: bool) -> None:
         return
 
     _declare_streams(using)
-    if not is_test_run():  # Each test creates the groups that it runs, whether or not a `flush` came before it.
+
+    # A test database gets no groups here. Each test creates those that it runs, whether or not a `flush` came before it.
+    if not is_test_run():
         groups.declare_for_migrate(using)
 
     # Record each group's last claimed entry, by which its stream can be checked after a later restore. Then let the groups
@@ -55,6 +57,7 @@ def _declare_streams(using: str) -> None:
     from django_pgbus.postgres.schema_changes import run_with_retries
     from django_pgbus.streams import declarations, stream
 
+    # `stream.streams` holds the streams that this code declares. Most are stored already, and need no transaction.
     for name in declarations.changed_streams(list(stream.streams), migrates=True):
         # Do not shorten the retention while another release, whose workers may still run, declares a longer one.
         keeps_retention = declarations.is_retained_longer(name, migrates=True)
@@ -71,6 +74,7 @@ def _convert_old_tables(using: str) -> None:
         run_step = partial(run_with_retries, connections[using], f"Converting the table pgbus_stream_{stream_id}")
 
         # convert() returns False while too much is left to index under its lock. Each round indexes one more partition.
+        # `run_step` retries a step that could not get its locks. With `concurrently`, the step runs outside a transaction.
         while not run_step(partial(layout.convert, stream_id)):
             run_step(partial(layout.build_index, stream_id), concurrently=True)
 
@@ -107,6 +111,8 @@ def _replace_stream(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> N
                 f"The stream {instance.name!r} with id {instance.pk} conflicts with the stream {other.name!r} with id "
                 f"{other.pk}, which is in use. Load into a freshly migrated database, or leave streams out of the fixture."
             )
+
+        # The other stream was never appended to, so nothing is lost. Remove its table, its cached id and its row.
         logs.drop(other.pk)
         logs.forget(other.name)
         other.delete()
@@ -163,4 +169,5 @@ def _continue_log(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> Non
 
     has_entries = bool(logs_sql.READ.of(stream_id).tuples(after=0, limit=1))
     if not has_entries:
+        # `claimed` is the last position that the group has taken, so the next entry gets a higher one.
         advance(f"{log_table(stream_id)}_position", instance.claimed)

@@ -38,7 +38,8 @@ def dead_by_error(groups: Iterable[int]) -> dict[str, DeadOfError]:
     """Count the first `MAX_COUNT` dead letters of these consumer groups by the path of their error's class."""
     rows = browsing_sql.DEAD_BY_ERROR.rows(groups=list(groups), limit=MAX_COUNT)
 
-    # If the query has stopped at its limit, the unread dead letters could belong to any of the classes.
+    # The query reads one dead letter more than its limit. If it has found that one, unread ones could belong to any of the
+    # classes, so every count is only a lower bound.
     is_incomplete = sum(row.number for row in rows) > MAX_COUNT
     return {
         row.exception: DeadOfError(number=Count.capped(row.number, more=is_incomplete), position=row.position)

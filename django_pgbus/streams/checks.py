@@ -27,6 +27,7 @@ def check_names() -> Iterator[CheckMessage]:
 def check_retention() -> Iterator[CheckMessage]:
     """Yield a warning for each stream whose retention seems to be given in days, such as `retention=30`."""
     for name, stream in sorted(streams.items()):
+        # `may_mean_days` says that the retention was given as a small bare number, which pgbus reads as seconds.
         if stream.may_mean_days and stream.retention is not None:
             number = format(stream.retention.total_seconds(), "g")
             yield Warning(

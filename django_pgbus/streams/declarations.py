@@ -8,7 +8,8 @@ release is *running* while a worker runs it, and *awaited* from its `migrate` un
 - A group gets the terms of the release that takes precedence, which is normally the one deployed last.
 - A stream gets the longest retention, because deleted entries do not come back.
 
-A parameter `migrates` is true if the caller is `migrate`.
+A `view` is what this process has read about the stored releases. Besides those in use, the releases *in force* include any
+that ran recently and has not been replaced. A parameter `migrates` is true if the caller is `migrate`.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ MAX_AWAITED: Final = timedelta(days=7)
 
 
 def terms_of(consumer: Consumer) -> Terms:
-    """Return the options that are stored with a consumer's group."""
+    """Return the options that are stored with a group: its handler's path, and whether it has `key` and `route_to`."""
     return {"handler": consumer.path, "keyed": consumer.key is not None, "routes": consumer.route_to is not None}
 
 
@@ -49,7 +50,7 @@ def _declared_streams() -> dict[str, Declaration]:
     """Return the streams for which this process specifies a retention. It is given in seconds, or as None for forever."""
     declared = {}
     for stream in list(streams.values()):  # Copy, because another thread may be declaring a stream.
-        if stream.retention is UNSET:
+        if stream.retention is UNSET:  # No `Stream()` gives one, so this code leaves the stored retention alone.
             continue
         seconds = None if stream.retention is None else stream.retention.total_seconds()
         declared[stream.name] = Declaration(stream.module, {"retention": seconds})
@@ -71,9 +72,10 @@ def newer_terms(kind: Kind, name: str) -> Terms | None:
         return None
 
     view = _view_of_worker()
+    # A fingerprint identifies a release, and `own` describes the code of this process.
     own_release = next((release for release in view.releases if release.fingerprint == own.fingerprint()), None)
     prevailing = _prevailing_declaration(view, kind, name)
-    if prevailing is None or own_release is None:
+    if prevailing is None or own_release is None:  # There is nothing to compare.
         return None
 
     is_newer = prevailing.release.deployed_at > own_release.deployed_at
@@ -109,6 +111,7 @@ def changed_streams(names: Collection[str], *, migrates: bool = False) -> list[s
         if name not in stored_retentions:  # The stream or its table is missing.
             return True
 
+        # UNSET means that this code specifies no retention, and so accepts the stored one.
         declared_retention = streams[name].retention if name in streams else UNSET
         if declared_retention is UNSET or declared_retention == stored_retentions[name]:
             return False
@@ -122,7 +125,7 @@ def changed_streams(names: Collection[str], *, migrates: bool = False) -> list[s
 def _view_of_worker() -> known.View:
     """Return the stored releases, including that of this worker."""
     # Another thread stores the worker's release, but it starts together with the stream loop and may not have done so yet.
-    if own.fingerprint() is None:
+    if own.fingerprint() is None:  # The release is not stored yet.
         own.store_for_worker(all_kinds())
     return known.view()
 
@@ -141,7 +144,8 @@ def terms_in_force(kind: Kind) -> dict[str, Terms]:
 
 def _prevailing_declaration(view: known.View, kind: Kind, name: str) -> known.Found | None:
     """Return the declaration of a stream or group whose terms apply, or None if no release in use declares it."""
-    # in_force() lists the declarations in order of precedence. Keep those of awaited and running releases.
+    # in_force() lists the declarations in order of precedence. Keep those of awaited and running releases (RUNNING is
+    # the only higher state).
     in_use = [found for found in view.in_force(kind.name, name) if found.release.state >= known.State.AWAITED]
     if not in_use:
         return None
@@ -165,11 +169,12 @@ def import_groups() -> None:
 
     `consumer_of()` imports only the handler's module, and would miss a group that is declared in another one.
     """
+    # DISCOVERED names the modules to import from each app. No signal is sent for one whose import fails.
     autodiscover(own.DISCOVERED, send_signal=False)
 
 
 def is_declared(stream: str, group: str, handler: str) -> bool:
-    """Return whether this process or a release in force declares a stored group."""
+    """Return whether this process or a release in force declares a stored group. `handler` is its handler's path."""
     if consumer_of(stream, group, handler) is not None:
         return True
     return bool(known.view().in_force(GROUPS.name, f"{stream}/{group}"))

@@ -8,6 +8,9 @@ properties of the table that the proof in docs/architecture/streams.md depends o
 Every append calls `find()`, which caches the table's id, and asks the table's `Headroom` whether it needs a savepoint.
 A table is *orphaned* if it has no row in pgbus_streams. Django's `flush` leaves such tables behind, because it only
 empties the tables of models. A parameter `stream` is a stream's id, and `size` its partition size.
+
+A statement's `count()` executes a write, and returns the number of rows that it has changed.
+In a worker, `bounded()` limits how long a transaction may stay idle, so that a frozen process does not keep its locks.
 """
 
 from __future__ import annotations
@@ -75,7 +78,7 @@ class Headroom:
         if now - self._position_seen_at > POSITION_TTL_SECONDS:
             return False
 
-        # Demand a wide margin for what they have appended meanwhile.
+        # Demand a wide margin for what other processes have appended meanwhile.
         needed = MIN_HEADROOM_POSITIONS + entries
 
         # If the known partitions fall short of it, see whether more have been created.
@@ -134,12 +137,13 @@ def find(name: str) -> StreamTable:
     if is_test_run():
         _forget_earlier_test(key)
 
+    # A stream that is not cached counts as expired.
     log, cached_until = _known.get(key, (None, 0.0))
     if log is not None and time.monotonic() < cached_until:
         return log
 
     row = logs_sql.FIND.row(name=name)
-    if row is None or not row.has_log:
+    if row is None or not row.has_log:  # The stream has no row, or no table.
         _known.pop(key, None)
         raise does_not_exist(name)
 
@@ -147,7 +151,7 @@ def find(name: str) -> StreamTable:
     if log is None or log.id != row.id:
         log = StreamTable(id=row.id, name=name, partition_size=row.partition_size)
 
-    # A stream that the current transaction has created may still be rolled back.
+    # Do not cache a stream that the current transaction has created, because it may still be rolled back.
     if row.is_committed:
         _known[key] = (log, time.monotonic() + CACHE_SECONDS)
     return log
@@ -208,7 +212,7 @@ def ensure(name: str, *, retention: timedelta | None = None, partition_size: int
     there is one, so a rollback undoes it. Locks: streams, if the row exists but the table does not.
     """
     existing = logs_sql.FIND.row(name=name)
-    if existing is not None and existing.has_log:
+    if existing is not None and existing.has_log:  # Both the row and the table exist.
         return False
 
     def transition() -> bool:
@@ -219,7 +223,7 @@ def ensure(name: str, *, retention: timedelta | None = None, partition_size: int
             row = logs_sql.INSERT_STREAM.row(name=name, retention=retention, partition_size=partition_size)
             if row is None:  # The name has a row already.
                 row = _lock_if_table_missing(name)
-                if row is None:
+                if row is None:  # It has its table too, or was just deleted.
                     return False
 
             _create(row.id, name, row.partition_size)
@@ -261,7 +265,7 @@ def set_retention(name: str, retention: timedelta | None) -> bool:
         return False
 
     # A sweep may be deleting entries by the previous, shorter retention. Wait for it, so that none are deleted by that
-    # value once the caller goes on.
+    # value once the caller goes on. keep_entries() does the waiting, by taking the lock that such a sweep holds.
     row = logs_sql.FIND.row(name=name)
     if row is not None:
         partitions.keep_entries(row.id)
@@ -308,7 +312,7 @@ def drop_orphaned_tables(wanted: Iterable[StreamSpec] = ()) -> int:
         # cached one, and would then use the table of a different stream.
         _skip_ids(orphans)
 
-    forget()
+    forget()  # The cache of find() may still hold the ids of the old streams.
     return len(tables_to_drop)
 
 
@@ -356,6 +360,7 @@ def _faults(row: Any) -> Iterable[str]:
     if row.cycle:
         yield f"The sequence {table}_position has CYCLE, so it could issue positions twice. Set NO CYCLE."
 
+    # The stream's table and each of its partitions need the trigger, because a program may insert into any of them.
     for name in row.tables_without_trigger:
         yield (
             f"The table {name} lacks the trigger {partitions.TRIGGER} (BEFORE INSERT, FOR EACH STATEMENT, ENABLE "
@@ -414,6 +419,7 @@ def index_statements(table: str) -> tuple[str, str]:
 
     `pg_restore --clean` cannot drop a primary key that partitions inherit (see `layout.py`).
     """
+    # Logical replication identifies rows by the primary key, unless REPLICA IDENTITY names another index.
     return (
         f"CREATE UNIQUE INDEX {table}_pkey ON {table} (position)",
         f"ALTER TABLE {table} REPLICA IDENTITY USING INDEX {table}_pkey",
@@ -428,6 +434,8 @@ def _reuse_table(stream: int, spec: StreamSpec) -> bool:
     """
     if not logs_sql.IS_UNUSED.of(stream).row().is_unused:
         return False
+
+    # The id names the table, so a row with the old id is all that it takes.
     return bool(logs_sql.INSERT_STREAM_WITH_ID.count(id=stream, **asdict(spec)))
 
 

@@ -2,6 +2,7 @@
 The metrics of streams and their consumer groups, which `read()` collects at each scrape.
 
 A metric's `value` gets a `stats.StreamState` or a `stats.GroupState`. `bounded` marks a count that stops at a limit.
+`readings.set_each()` records several metrics for one such object, with the label values that follow it.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ OF_GROUPS: Final = (
         "Entries that the consumer group will retry, that are snoozed, or that wait for an earlier entry.",
         GROUP_LABELS,
         bounded=True,
-        value=lambda group: group.ready + group.running,
+        value=lambda group: group.ready + group.running,  # the retry entries that wait, and those that are claimed
     ),
     Metric(
         "pgbus_stream_group_dead_letters",

@@ -6,7 +6,7 @@ advances the cursor and holds a `RangeLease`, with a `KeyLease` for each orderin
 must wait gets an `EntryException`, and is retried separately.
 
 A position is *final* once its transaction has ended, so that no new entry can appear there. docs/architecture/streams.md
-explains how a group finds that out.
+explains how a group finds that out. A *call* is one run of a group's handler, with one entry or one batch.
 """
 
 from __future__ import annotations
@@ -152,7 +152,8 @@ class RangeLease(models.Model):
     """One worker's lease on the entries at positions (low, high]. The lease expires at `until`."""
 
     id = models.BigAutoField(primary_key=True)
-    # The worker generates the token, so it can look the lease up if the reply to its claim is lost.
+    # The lease's random identity, which every write of an outcome must match. The worker generates it, so it can look the
+    # lease up if the reply to its claim is lost.
     token = models.UUIDField(unique=True)
     group = models.ForeignKey(ConsumerGroup, models.CASCADE, related_name="leases")
     # The range has the positions above `low`, up to and including `high`. `low` rises as the worker stores its progress.
@@ -209,7 +210,7 @@ class EntryException(models.Model):
     attempts = models.IntegerField(_("attempts"), db_default=0)
     due_at = models.DateTimeField(_("due at"), db_default=ClockTimestamp())
     key = models.TextField(_("key"), null=True)  # noqa: DJ001  (NULL means that the entry has no key)
-    # While the entry is running, `token` identifies the worker's lease on it, which expires at `until`.
+    # While the entry is running, `token` is the random identity of the worker's lease on it, which expires at `until`.
     token = models.UUIDField(null=True)
     until = models.DateTimeField(_("leased until"), null=True)
     # These three describe the last failed attempt.
@@ -223,7 +224,7 @@ class EntryException(models.Model):
     payload = JsonDocument(_("payload"), null=True)
     appended_at = models.DateTimeField(_("appended at"), null=True)
     # True if the entry was being handled with others when the process crashed. It may be the cause, so it is retried in
-    # isolation.
+    # isolation. A worker that runs several retry entries together sets this in advance, and clears it with their outcome.
     suspect = models.BooleanField(db_default=False)
     # Used only after a dead letter was redriven (made ready to run again). The first time that a worker claims the
     # redriven entry, it stores the group's `claimed` position here. Workers that leased entries below that position may

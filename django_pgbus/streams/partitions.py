@@ -13,6 +13,8 @@ A role that does not own the table does all this through SECURITY DEFINER functi
 The callers are the sweeps (`sweeps.py`), and appends that find no partition. Throughout, `stream` is a stream's id, `size`
 its partition size, and `number` the k of a partition. The *head* is the last position that the stream has issued. The
 *retention lock* is an advisory lock that a sweep holds while it decides which entries have expired and removes them.
+
+In a worker, `bounded()` limits how long a transaction may stay idle, so that a frozen process does not keep its locks.
 """
 
 from __future__ import annotations
@@ -98,6 +100,8 @@ def trigger_statements(table: str) -> tuple[str, str]:
 def run_ddl(statements: Iterable[str]) -> None:
     """Execute DDL statements one after another."""
     connection = connections[database()]
+
+    # In a project with a schema for each tenant, select the public schema, or new tables would be created in a tenant's.
     with outside_tenant(connection), connection.cursor() as cursor:
         for statement in statements:
             execute(cursor, statement)
@@ -142,6 +146,7 @@ def create_spare(stream: int, size: int) -> int:
             if is_own_transaction:
                 set_lock_timeout(LOCK_TIMEOUT)
             locked_row = logs_sql.TRY_LOCK_STREAM.row(stream=stream)
+            # No append is waiting, so no room is needed beyond the spare partitions.
             return _create_missing(locked_row, size, entries=0)
 
     return retrying(transition)
@@ -215,6 +220,8 @@ def attach(stream: int, size: int, number: int) -> bool:
     # Create the table first, because layout_statements() looks it up in the catalog.
     run_ddl([f"CREATE TABLE IF NOT EXISTS {name} (LIKE {parent} INCLUDING ALL)"])
 
+    # Before it is attached, give the table what it does not get from its parent: the default for its position, its replica
+    # identity, and the trigger that takes a transaction id before each insert.
     low = number * size
     upper = (number + 1) * size
     run_ddl(
@@ -255,6 +262,7 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
 
     Two processes may call this at the same time. Locks: streams (skipping).
     """
+    # If another role owns the table, this one can only alter it through that role's SQL functions.
     uses_functions = needs_functions(log_table(stream))
 
     def find_expired() -> list[Any]:
@@ -276,7 +284,8 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
             if locked_row is None:  # Another transaction is changing the partitions.
                 return 0
 
-            # Inside the caller's transaction, nothing has been detached yet.
+            # Inside the caller's transaction, nothing has been detached yet. If another session has the retention lock,
+            # leave that for the next call.
             if not is_own_transaction and try_retention_lock(stream):
                 _detach_plainly(stream, find_expired(), uses_functions=uses_functions)
 
@@ -324,7 +333,8 @@ def _detach_concurrently(stream: int, find_expired: Callable[[], list[Any]]) -> 
         if not has_lock:
             return
         for row in find_expired():
-            # An earlier detach of a pending partition was interrupted. Finishing it can block appends while it waits.
+            # `is_pending` means that an earlier detach was interrupted. Finishing that one can block appends while it
+            # waits, so it gets the short timeout.
             timeout = SHORT_LOCK_TIMEOUT if row.is_pending else LOCK_TIMEOUT
             with _session_lock_timeout(timeout):
                 _detach_as_owner(stream, row, option="CONCURRENTLY")
@@ -370,6 +380,7 @@ def _drop_detached(stream: int, number: int, *, uses_functions: bool) -> None:
 @contextmanager
 def _session_lock_timeout(timeout: str) -> Iterator[None]:
     """Set the session's lock_timeout inside this block, for statements that cannot run in a transaction."""
+    # The statement sets the new value, and returns the old one.
     previous_timeout = logs_sql.SET_LOCK_TIMEOUT.row(lock_timeout=timeout).lock_timeout
     try:
         yield

@@ -8,6 +8,9 @@ the workers then call `resume()`, which lets a group continue only if it would s
 The evidence is the cursor's *anchor*: the position of the last entry that the group has claimed, and the time of that
 claim. An intact stream still has that entry, and no entry up to it is newer than the claim. docs/architecture/streams.md
 lists all checks. The parameters `stream` and `group` are ids.
+
+A statement's `count()` executes a write, and returns the number of rows that it has changed.
+In a worker, `bounded()` limits how long a transaction may stay idle, so that a frozen process does not keep its locks.
 """
 
 from __future__ import annotations
@@ -39,7 +42,7 @@ def resume(group: int) -> bool:
     Locks: stream_cursors.
     """
     cursor = _moved_cursor(group)
-    if cursor is None:
+    if cursor is None:  # The stream has not moved.
         return False
 
     # A group also halts if another version of pgbus has written its cursor, or if the stream's sequence or triggers are
@@ -49,6 +52,8 @@ def resume(group: int) -> bool:
         return False
 
     evidence = _read_evidence(stream, group)
+
+    # Unless retention has removed it, the anchor's entry must exist, and must be no newer than the claim.
     if not evidence.has_anchor:
         return False
 
@@ -56,6 +61,8 @@ def resume(group: int) -> bool:
     # one cluster, a sequence that is behind was restarted, and the group stays halted.
     if evidence.is_other_cluster:
         advance(f"{log_table(stream)}_position", evidence.highest)
+
+    # Read the evidence again, because the sequence may just have been advanced.
     if not _is_intact(_read_evidence(stream, group)):
         return False
 
@@ -88,6 +95,7 @@ def _repair_if_intact(cursor: Any) -> bool:
 
 def resume_all() -> int:
     """Call `resume()` for each group whose stream has moved, and return how many go on. Locks: stream_cursors."""
+    # `group=None` selects all groups.
     moved_cursors = resuming_sql.STREAM_CURSORS.rows(group=None, is_moved=True, limit=MAX_CURSORS)
     return sum(resume(cursor.id) for cursor in moved_cursors)
 
@@ -100,6 +108,8 @@ def anchor_all() -> int:
     moved is left alone, because its old anchor is the evidence that `resume()` needs.
     """
     anchored = 0
+
+    # Of all groups (`group=None`) whose stream has not moved, this lists those whose anchor is missing or behind the cursor.
     for cursor in resuming_sql.STREAM_CURSORS.rows(group=None, is_moved=False, limit=MAX_CURSORS):
         with transaction.atomic(using=database()), bounded():
             # A cursor that a worker has locked is left for the next call.

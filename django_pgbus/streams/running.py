@@ -4,6 +4,7 @@ Run the job of a stream entry that was routed into a queue, by calling the handl
 A group with `route_to` makes one job of each entry. The job's task is the handler's path, its topic is the group's name
 (STREAM/GROUP), and its payload contains the entry. The engine loads the handler through `LOADERS`, and then runs the job
 like any other. In this module, a `Consumer` is one `@consume` declaration: a group, its handler and its options.
+A `Call` is the engine's record of one run of a job, and its `delivery` is the claimed job.
 """
 
 from __future__ import annotations
@@ -50,8 +51,9 @@ class RunnableEntry(Runnable):
             sensitive=consumer.sensitive,
             transactional=consumer.transactional,
         )
+
         # `route_to` excludes `batch_size` and `transactional`, but the group's declaration may have changed since the
-        # job was enqueued.
+        # job was enqueued. So both are honoured, here and in the policy above.
         self._takes_list = consumer.batch_size is not None
         self._group_name = consumer.name
 
@@ -70,6 +72,7 @@ class RunnableEntry(Runnable):
 
     def open(self, call: Call, worker: str) -> None:
         """Decode the stream entry stored in the job, and make it the handler's argument."""
+        # That field holds what the run is about: a task's result, an event, or here the entry.
         call.result_or_event = entry_in(call.delivery)
         if self._takes_list:  # The group has been given a `batch_size` since it routed this entry.
             call.args = ([call.result_or_event],)
@@ -79,6 +82,8 @@ class RunnableEntry(Runnable):
     def missing_code(self, call: Call, error: BaseException | None) -> Need | None:
         """Return the job's group if this code lacks it, because another release may have the options that apply."""
         topic = call.delivery.topic
+
+        # `for_topic()` has returned another group's variant only if this code does not declare the job's group.
         if not topic or topic == self._group_name:
             return None
 
@@ -116,6 +121,7 @@ def entry_in(delivery: Delivery) -> Entry:
     match payload.decode_value(delivery.payload):
         case {"position": int(position), "at": int(appended_at), "payload": body}:
             stream, _, _ = delivery.topic.partition("/")  # The topic is STREAM/GROUP.
+            # `appended_at` is in microseconds since 1970. The job's attempts are those of the entry.
             return Entry(stream, position, body, appended_at, delivery.attempts)
     raise InvalidPayload(
         'The job of a routed entry must have a payload of the form {"position": ..., "at": ..., "payload": ...}.'

@@ -11,6 +11,9 @@ Three positions describe how far a consumer group is:
 A group's progress is read in one snapshot. Counts stop at a limit, at most `MAX_COUNT`, and are then marked as
 incomplete. The number of entries in a stream is an estimate. Each function runs a bounded number of queries, however much
 data there is. A stream's *log* is its table of entries.
+
+"A row of `GROUPS`" comes from that statement in `stats_sql`. `of()` adapts a statement to a stream's table, and
+`of_each()` to several in one query. A *hold* is a lease, retry entry or gap that keeps `committed` from advancing.
 """
 
 from __future__ import annotations
@@ -435,6 +438,7 @@ def alarms(dead_within: timedelta | None = None, *, count_retrying: bool = False
         paused=tuple(_full_name(row) for row in rows if row.is_paused),
         dead=tuple(_dead_group(row) for row in most_dead_first if row.dead),
         backing_off=tuple(_full_name(row) for row in rows if row.backs_off),
+        # `may_hold_entries` marks a group that is behind and has no worker, and for which retention waits.
         holding_expired=_groups_holding_expired([row for row in rows if row.may_hold_entries]),
         stalled=tuple(stalls.values()),
         key_failures=tuple(failure for failure in key_failures if failure is not None),
@@ -446,7 +450,7 @@ def _alarm_rows(dead_within: timedelta | None, *, count_retrying: bool) -> list[
     """Return one row of `ALARMS` for each group. Without `count_retrying`, each row's `retrying` is 0."""
     return stats_sql.ALARMS.rows(
         dead_within=dead_within,
-        fence=FENCE_VERSION,
+        fence=FENCE_VERSION,  # A group is halted if another version of the rule for passing gaps has written its cursor.
         max_groups=MAX_WATCHED_GROUPS,
         limit=OVERVIEW_COUNT_LIMIT,
         max_scanned=MAX_SCANNED_PER_GROUP if count_retrying else 0,
@@ -599,6 +603,7 @@ def _estimate_entries(stream: StreamState, partition: Any) -> int:
 
 def pins(stream: StreamState, among: Sequence[PartitionState]) -> list[Pin]:
     """Return the groups that keep expired partitions `among` these from being dropped, furthest behind first."""
+    # Without a retention, `pinned_by` is empty, so the 0.0 has no effect.
     retention = stream.retention.total_seconds() if stream.retention else 0.0
 
     # A partition has expired once its newest entry has.
@@ -611,7 +616,7 @@ def _pin(group: GroupState, expired_partitions: Sequence[PartitionState]) -> Pin
     kept_entries = 0
     kept_partitions = 0
     for partition in expired_partitions:
-        if partition.upper is None:
+        if partition.upper is None:  # Its last position is unknown, as in a DEFAULT partition.
             continue
 
         last_position = partition.upper - 1
@@ -662,6 +667,7 @@ def _makes_others_wait(entry: FailedEntrySummary) -> bool:
     if entry.status == "dead":  # Later entries do not wait for a dead letter.
         return False
 
+    # Retrying a dead letter resets `attempts`, but leaves `failed_at`.
     was_tried = entry.attempts != 0 or entry.failed_at is not None
     return was_tried or entry.snoozed
 
@@ -699,7 +705,7 @@ def handled_again(stream: StreamState, group: GroupState, position: int, limit: 
     Above `limit`, the result is estimated from the stored positions and is marked as inexact.
     """
     counted = stats_sql.COUNT_ENTRIES.of(stream.id).row(after=position, to=group.claimed, limit=limit).number
-    if counted <= limit:
+    if counted <= limit:  # The statement counts up to `limit` + 1, so this number is exact.
         return Count(counted)
 
     # Assume an entry at every position up to the cursor, except those that retention has removed.
@@ -748,7 +754,7 @@ def _read_stream_states(
     states = []
     for row in stream_rows:
         groups = groups_by_stream[row.id]
-        entry_after = next_entries.get(row.id, {})
+        entry_after = next_entries.get(row.id, {})  # {position: the first entry after it}
         group_states = tuple(
             _group_state(
                 group,
@@ -756,11 +762,11 @@ def _read_stream_states(
                 count_limit=count_limit,
                 writer=writers.get(row.id),
                 stall=stalls.get(group.id),
-                unhandled=unhandled.get(group.id, Count(0)),
+                unhandled=unhandled.get(group.id, Count(0)),  # A group without work or table was not counted.
             )
             for group in groups[:max_groups]
         )
-        oldest_entry = entry_after.get(0)  # Positions start at 1.
+        oldest_entry = entry_after.get(0)  # Positions start at 1, so the entry after 0 is the stream's oldest.
         states.append(_stream_state(row, oldest_entry, group_states, more_groups=len(groups) > max_groups))
     return states
 
@@ -777,7 +783,7 @@ def _oldest_writers(stream_ids: list[int]) -> dict[int, Writer]:
 
 def _may_be_stalled(group: Any) -> bool:
     """Return whether a row of `GROUPS` is worth the queries of `find_stalls()`, which must not get a halted group."""
-    is_old_enough = group.age >= STALLED_AFTER
+    is_old_enough = group.age >= STALLED_AFTER  # A group that was created moments ago cannot have stalled yet.
     return _may_have_work(group) and is_old_enough and _halt_reason(group) is None
 
 
@@ -789,18 +795,21 @@ def _may_have_work(group: Any) -> bool:
 
 def _count_unhandled(groups_by_stream: dict[int, list[Any]]) -> dict[int, Count]:
     """Count the entries that these rows of `GROUPS` have still to handle, by group id. Idle groups are left out."""
-    busy = [group for groups in groups_by_stream.values() for group in groups if _may_have_work(group)]
-    if not busy:
+    groups_with_work = [group for groups in groups_by_stream.values() for group in groups if _may_have_work(group)]
+    if not groups_with_work:
         return {}
 
     # The groups share a budget of rows, so that the query stays quick when many of them are far behind.
-    limit = min(MAX_COUNT, UNHANDLED_ROW_BUDGET // len(busy))
-    statement = stats_sql.COUNT_UNHANDLED.of_each(sorted({group.stream_id for group in busy}))
+    limit = min(MAX_COUNT, UNHANDLED_ROW_BUDGET // len(groups_with_work))
+    statement = stats_sql.COUNT_UNHANDLED.of_each(sorted({group.stream_id for group in groups_with_work}))
     rows = statement.rows(
-        logs=[log_table(group.stream_id) for group in busy], groups=[group.id for group in busy], limit=limit
+        logs=[log_table(group.stream_id) for group in groups_with_work],
+        groups=[group.id for group in groups_with_work],
+        limit=limit,
     )
 
-    # Some of the scanned entries may turn out to be handled, so even a count below the limit can be incomplete.
+    # `in_log` counts the unhandled entries in the group's leased ranges and after its cursor, which excludes its retry
+    # entries. Some of the `scanned` entries may turn out to be handled, so even a count below the limit can be incomplete.
     return {row.group_id: Count.capped(row.in_log + row.retry_entries, limit, more=row.scanned > limit) for row in rows}
 
 
@@ -941,6 +950,7 @@ def _holds(row: Any, first_unclaimed: Any, writer: Writer | None) -> list[Hold]:
 
     # A group with `route_to` has finished an entry once its job is enqueued. Any leases and retry entries date from
     # before it had that option, and `GROUPS` leaves them out of `committed` too.
+    # The `lease_` columns describe the lowest leased range, and the `failed_` columns the lowest retry entry, if any.
     if row.lease_low is not None and not row.routes:
         lease = HeldByLease(
             low=row.lease_low,

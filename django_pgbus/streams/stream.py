@@ -116,7 +116,7 @@ class Stream:
         streams[name] = replace(
             declared,
             module=module,
-            # A system check warns of `retention=30`, which means seconds.
+            # `retention=30` means seconds, although days were probably meant. A system check warns of it.
             may_mean_days=earlier.may_mean_days or looks_like_days(retention),
             retention=_merge_option(name, "retention", earlier.retention, declared.retention),
             partition_size=_merge_option(name, "partition_size", earlier.partition_size, declared.partition_size),
@@ -162,6 +162,8 @@ class Stream:
         _check_number("limit", limit, 1, MAX_READ_ENTRIES)
 
         rows = self._query(logs_sql.READ, after=after, limit=limit)
+
+        # Each row has the payload as JSON text, and the time of the append in microseconds since 1970.
         return [
             Entry(self.name, position, decode_value(text), at=microseconds) for position, text, microseconds in rows
         ]
@@ -276,7 +278,7 @@ def declare_after_flush() -> int:
 
     `flush` only empties the tables of models, so the old stream tables are dropped here first. Locks: streams.
     """
-    logs.forget()
+    logs.forget()  # The cached ids belong to the rows that `flush` has deleted.
 
     # An old table that was never used is given back to its stream, which is faster than creating it again.
     wanted = (logs.StreamSpec(name=name, **_options(declared)) for name, declared in streams.items())
