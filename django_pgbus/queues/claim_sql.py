@@ -26,7 +26,7 @@ from django_pgbus.queues.fragments import (
 )
 from django_pgbus.queues.poll_rows import LEASE_EXPIRED, LEASED, READY
 
-# The start of every claim: it leases the jobs, and increments their delivery numbers and attempt counts.
+# The start of every claim's UPDATE: it leases the jobs, and increments their delivery numbers and attempt counts.
 #
 # A heartbeat usually sets `started`, which makes a crash count as an attempt. A suspect (a job whose previous worker crashed
 # or stopped responding) starts as soon as it is claimed, so the claim sets the flag. The suspect's attempt then counts even
@@ -40,7 +40,8 @@ _LEASE = """UPDATE pgbus_messages AS message
         worker = %(worker)s::uuid"""
 
 # The columns of a claimed job. Times are in microseconds since 1970, and `waited` is the seconds since it became ready.
-# Only an event's job gets the identity of the `server`. The cache of completed events is valid for one server only.
+# `server` identifies the database server, and is returned only for an event's job. A failover can lose the record that an
+# event was handled, so the worker trusts its cache of handled events only for jobs from the same server.
 # `claimed_at` and `server` are subqueries so that they are computed once, and not for each row.
 _RETURN_CLAIMED = f"""\
     RETURNING position, id, queue, priority, suspect, delivery,
@@ -57,6 +58,8 @@ _RETURN_CLAIMED = f"""\
 #
 # For each `level`, the subquery `ready` locks the first jobs above the floor that have no lease, and skips those that
 # another worker is claiming. The UPDATE finds the locked rows by their physical address (`ctid`), which needs no index.
+#
+# `_LEASE` is the head of that UPDATE, which sets the lease, and `_RETURN_CLAIMED` returns the jobs' columns.
 #
 # The statement locks only the rows that it returns: there is no sort above the inner LIMIT, and the outer LIMIT stops the
 # inner scans early.
@@ -124,6 +127,10 @@ def _lock_ready_jobs(pool: str, extra_condition: str = "") -> str:
     `*_skipped_not_inlined` is an array of the rest. The CASE hides both lists from the planner, so that the plan does not
     depend on which tasks were frequent at the last ANALYZE.
 
+    `level` has a row for each of the pool's levels, in claim order. For each, `ready` locks the first jobs above the floor
+    that have no lease, and skips those that another worker is claiming. The outer LIMIT caps the total over all levels.
+    `ctid` is a row's physical address, by which the claim's UPDATE finds it without an index.
+
     extra_condition: a further condition on the jobs, beginning with AND.
     """
     return f"""
@@ -171,7 +178,8 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     - `no_child` finds the first candidate that must stay in the queue: no child is free for it, and its task is not
       in `prefetch_tasks`. It returns the number of candidates before that one.
     - `for_children` has those candidates. If `no_child` is empty, the LIMIT is NULL, which means all of them.
-    - `for_threads` locks other jobs for the threads.
+    - `for_threads` locks jobs for the threads. It leaves out those in `for_children`, because both pools may claim a task
+      until the process knows where it runs.
     - `claimed` leases the jobs of both pools.
     - `ends` is a single row about the whole claim, to which the claimed jobs are joined.
 
@@ -215,8 +223,9 @@ def claim_for_pools(*, more_tables: str = "", is_marked: str = "NULL::boolean") 
     """
 
 
-# Leases ready jobs for the threads and the child processes of one queue group. Keep this SQL short: psycopg caches
-# only statements of up to 4,096 characters. This one nearly reaches that when settings are prepended for a pooler.
+# Leases ready jobs for the threads and the child processes of one queue group. Keep this SQL short: psycopg caches the
+# parsed form only of statements of up to 4,096 characters. This one nearly reaches that behind a connection pooler, where
+# the session's settings are sent in front of each statement.
 CLAIM_FOR_POOLS = Statement(sql=claim_for_pools(), locks=("messages",))
 
 
@@ -227,7 +236,7 @@ CLAIM_FOR_POOLS = Statement(sql=claim_for_pools(), locks=("messages",))
 #
 # `poll_rows.py` turns the rows into named values.
 
-# One row about the server:
+# The first query of the poll's UNION, which names the columns of all. It returns one row about the database server:
 #
 # - `queue_or_server` is its identity, which changes with a restart, a failover or crash recovery. It includes the OID of
 #   the sequence of queue positions, which changes when a dump is restored.
@@ -247,7 +256,9 @@ _SNAPSHOT_ROW = """\
            CASE WHEN %(take_xid)s::boolean THEN pg_current_xact_id()::text::bigint END AS position_or_xid,
            (SELECT last_value - CASE WHEN is_called THEN 0 ELSE 1 END FROM pgbus_position)::float8 AS number"""
 
-# Each level that is in use. `number` is 1 if its queue is paused, either until it is resumed (`paused_at`) or for a time.
+# A part of the poll: a row for each level that is in use. The last column is 1 if the level's queue is paused, either until
+# it is resumed (`paused_at`) or for a time. A queue that was never paused has no `state`, hence the LEFT JOIN. The NULLs
+# fill the columns that only the poll's other rows use.
 _LEVEL_ROWS = """\
     SELECT 'level', level.queue, level.priority, level.suspect, NULL, NULL,
            CASE WHEN paused_at IS NOT NULL OR paused_until > statement_timestamp() THEN 1 ELSE 0 END
@@ -259,7 +270,8 @@ _LEVEL_ROWS = """\
     ) AS level
     LEFT JOIN pgbus_queue_states AS state ON state.queue = level.queue"""
 
-# Each paused queue. This includes the queues that have no level, because they never held a job.
+# A part of the poll: a row for each queue that is paused, until it is resumed (`paused_at`) or for a time. The rows for the
+# levels are not enough, because a queue that never held a job has no level. The NULLs fill the poll's other columns.
 _PAUSED_ROWS = """\
     SELECT 'paused', queue, NULL, NULL, NULL, NULL, NULL
     FROM (
@@ -270,8 +282,8 @@ _PAUSED_ROWS = """\
         LIMIT 10000
     ) AS paused"""
 
-# Up to two rows for each of the worker's `queues`. `number` is the seconds until the queue's next delayed job is due, or
-# its next parked job that has a due time.
+# A part of the poll: up to two rows for each of the worker's `queues`, one for its next delayed job and one for its next
+# parked job that has a due time. The last column is the seconds until that job is due.
 _DUE_ROWS = """\
     SELECT 'due', mine.queue, NULL, NULL, NULL, NULL,
            extract(epoch FROM due_at - statement_timestamp())::float8
@@ -299,7 +311,7 @@ def _job_state(table: str) -> str:
 
 
 def _and_in_pool(table: str, *, for_pool: bool) -> str:
-    """Return the condition that leaves out the other pool's tasks, or nothing if the process has only one pool."""
+    """Return the condition that leaves out the other pool's tasks (`skipped`), or "" if the process has only one pool."""
     if not for_pool:
         return ""
     return f" AND {table}.task NOT IN (SELECT unnest(%(skipped)s::text[]))"
@@ -314,10 +326,13 @@ unnest(%(level_queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boole
 
 def _below_floor_rows(*, for_pool: bool) -> str:
     """
-    Return a query for the jobs between each level's base and floor, where claims do not look. `number` is the job's state.
+    Return a query for the jobs between each level's base and floor, where claims do not look.
 
-    A ready job there was missed by the claims, and a leased one must be watched in case its lease expires. The LIMIT must
-    match `claimer.MAX_RESCAN_ROWS`.
+    A ready job there was missed by the claims, and a leased one must be watched in case its lease expires. The last column
+    is the job's state: READY, LEASED or LEASE_EXPIRED. `level` has a row for each level to rescan, and so none in an
+    ordinary poll. The LIMIT must match `claimer.MAX_RESCAN_ROWS`, by which the worker tells that the scan stopped early.
+
+    for_pool: whether to leave out the tasks that run in the process's other pool.
     """
     return f"""\
     SELECT 'below_floor', level.queue, level.priority, level.suspect, job.id, job.position,
@@ -341,11 +356,16 @@ def _above_floor_rows(*, for_pool: bool) -> str:
     Return a query that reads the first 1,000 jobs above each level's floor, and returns those that matter to the worker.
 
     The innermost subquery numbers the jobs (`nth`). `scanned` numbers the ready jobs and the leased jobs separately
-    (`nth_of_kind`). The result has, with the job's state in `number`:
+    (`nth_of_kind`). The result has these jobs, each with its state in the last column:
 
     - the first ready job, which shows that the level has work;
     - each job whose lease has expired, which must be requeued;
     - the 1,000th job, which shows that ready jobs may follow unread.
+
+    A lease does not count as `expired` in the first lease period after PostgreSQL starts (`LEASES_CAN_EXPIRE`), because no
+    worker could renew it while the server was down.
+
+    for_pool: whether to leave out the tasks that run in the process's other pool.
     """
     return f"""\
     SELECT 'above_floor', level.queue, level.priority, level.suspect, job.id, job.position,
@@ -376,8 +396,9 @@ def _above_floor_rows(*, for_pool: bool) -> str:
     ) AS job"""
 
 
-# The jobs that were still leased when the base moved past them. No scan reaches them, so every poll reads them by id, to
-# see whether their leases have expired. `number` is the job's state.
+# A part of the poll: the jobs that were still leased when the base moved past them. No scan reaches them, so the worker
+# passes their ids as `below_base` in every poll, to see whether their leases have expired. The last column is the job's
+# state: READY, LEASED or LEASE_EXPIRED.
 _BELOW_BASE_ROWS = f"""\
     SELECT 'below_base', queue, priority, suspect, id, position,
            {_job_state("job")}
@@ -392,8 +413,8 @@ def _poll(*, for_pool: bool) -> str:
         _LEVEL_ROWS,
         _PAUSED_ROWS,
         _DUE_ROWS,
-        _row_if_any_parked("rate"),  # for a rate limit
-        _row_if_any_parked("feature"),  # for a worker with newer code
+        _row_if_any_parked("rate"),  # whether any job waits for a rate limit
+        _row_if_any_parked("feature"),  # whether any job waits for a worker with newer code
         _below_floor_rows(for_pool=for_pool),
         _above_floor_rows(for_pool=for_pool),
         _BELOW_BASE_ROWS,

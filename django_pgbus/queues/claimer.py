@@ -75,8 +75,8 @@ class Children(NamedTuple):
 
     # How many more jobs could start without waiting for a running job to end. A child may have to start up first.
     free: int
-    # How many could start at once, in children that have finished starting up. A claim writes start marks only if it
-    # takes no more jobs than this.
+    # How many could start at once, in children that have finished starting up. A claim records the starts of Celery tasks
+    # in advance (start marks) only if it takes no more jobs than this.
     free_and_up: int
     # The tasks whose jobs may be claimed although no child is free. Those jobs wait in the group's buffer.
     prefetch_tasks: Sequence[str] = ()
@@ -262,7 +262,8 @@ class Claimer:
         """
         Do nothing. If the database's reply to a claim is lost, the claimed jobs run once their leases have expired.
 
-        Only a `SplitClaimer` has to requeue such jobs, because its claims can write start marks for them.
+        Only a `SplitClaimer` has to requeue such jobs. Its claims can record in advance that a Celery task has started,
+        and a task that must not run twice would then never run.
         """
 
     def claim_for_pools(
@@ -283,6 +284,7 @@ class Claimer:
         levels, limit = wanted[Pool.THREADS]
         claimer = scan_from or self
         deliveries = claimer.claim(levels, limit, worker, lease)
+        # A claim that has reached its limit may have left ready jobs behind.
         return {Pool.THREADS: Claimed(deliveries, has_more=len(deliveries) >= limit)}
 
     def claim(self, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
@@ -298,6 +300,7 @@ class Claimer:
     def level_arrays(self, levels: Sequence[Level]) -> dict[str, Any]:
         """Return the parameters that tell a claim where to scan: arrays with one element for each level."""
         return {
+            # `texts()` and `numbers()` write SQL array literals. PostgreSQL reads 0 and 1 as booleans.
             "queues": texts([level.queue for level in levels]),
             "priorities": numbers([level.priority for level in levels]),
             "suspects": numbers([int(level.suspect) for level in levels]),
@@ -319,23 +322,23 @@ class Claimer:
                     row.position,
                     row.id,
                     level,
-                    row.delivery,
+                    row.delivery,  # the delivery number
                     row.attempts,
                     row.task,
                     row.backend,
                     row.payload,
                     row.errors,
                     from_microseconds(row.enqueued_at),
-                    began,  # confirmed_at
+                    began,  # confirmed_at: the lease counts from here, by this process's clock
                     row.claimed_at,
                     lease,
                     row.constraints,
                     row.batch_id,
                     row.event_id,
                     row.topic,
-                    row.server,
-                    began - row.waited,  # ready_at
-                    row.suspect,  # started: the claim marks a suspect as started
+                    row.server,  # the database server's identity, for an event's job only
+                    began - row.waited,  # ready_at: `waited` is the seconds since the job became ready
+                    row.suspect,  # started: a suspect's attempt counts from its claim, in case it crashes at once
                 )
             )
 
@@ -387,6 +390,7 @@ class Claimer:
                 levels={}, paused=set(), due_in={}, expired_leases=[], ready_levels=set(), new_server=True
             )
 
+        # Work out what the consumer needs to know. Then move the floors and bases, which depends on the ready levels.
         result = _summarize_poll(rows)
         self._update_scan_state(rows, rescan_up_to, result.ready_levels)
         if is_rescan:
@@ -437,11 +441,13 @@ class Claimer:
     def _schedule_rescan(self, last_duration: float) -> None:
         """Set the time of the next rescan. The longer the last one took, the longer the pause, which bounds their cost."""
         pause = max(MIN_RESCAN_PAUSE_SECONDS, RESCAN_PAUSE_FACTOR * last_duration)
+        # Vary the pause a little, so that workers that started together do not all rescan at the same moment.
         jitter = random.uniform(0.95, 1.05)  # noqa: S311
         self.next_rescan = time.monotonic() + pause * jitter
 
     def rescan_soon(self) -> None:
         """Make the next poll search all of this worker's queues for ready jobs and expired leases."""
+        # This monotonic time has always passed.
         self.next_rescan = 0.0
 
     def postpone_rescan(self, until: float) -> None:
@@ -498,6 +504,7 @@ class Claimer:
             jobs = rows.below_floor[level]
 
             # Later rescans may skip only positions at which no new job can appear, and which this rescan has read.
+            # For a level without a safe floor, nothing new is proven, so its base stays where it is.
             no_new_jobs_up_to = safe_floors.get(level, scan_starts.base)
             new_base = min(no_new_jobs_up_to, read_up_to)
             if len(jobs) >= MAX_RESCAN_ROWS:  # The rescan stopped early, at its row limit.
@@ -509,7 +516,7 @@ class Claimer:
                 self._keep_track_of(job)
 
             # If the level has no ready job, move the floor past the dead rows that other workers left. Move it only to the
-            # last position issued before the previous rescan, so that jobs committed since then are not skipped.
+            # last position issued before the previous rescan, since a job with a later position may not be committed yet.
             if level not in ready_levels:
                 scan_starts.start_claims_above(self._last_issued_position)
 

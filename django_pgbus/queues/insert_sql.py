@@ -20,7 +20,12 @@ SEND = Statement(
 
 
 def _insert_with_id(id: str) -> str:
-    """Return SQL like that of SEND for a job with constraints, whose id is the SQL expression `id`."""
+    """
+    Return SQL that inserts one ready job with its constraints, under the id that the SQL expression `id` gives.
+
+    `timestamptz_send()` returns the time in binary form, for the caller to decode. That costs the server less than
+    converting it to a number.
+    """
     return f"""
     INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, constraints)
     VALUES ({id}, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text,
@@ -29,7 +34,7 @@ def _insert_with_id(id: str) -> str:
     """
 
 
-# Like SEND, for a job that already has its id, and whose constraints only have to be stored with it.
+# Inserts one ready job that already has its id. Its constraints are stored with it, but are not checked here.
 SEND_WITH_ID = Statement(sql=_insert_with_id("%(id)s::bigint"))
 
 
@@ -50,8 +55,8 @@ def send_later_with_new_id(ctes: str) -> str:
     `ctes` is the text of a WITH clause. It must define `allocated`, which has one row with the column `id`. The due time is
     either the parameter `due_at`, or `due_in` from now by the database's clock.
 
-    `sent` is the new job. `ready` inserts it into its queue if it is already due, and `later` delays it otherwise. The
-    result is like that of SEND_LATER: `position` is NULL for a delayed job, and `due_in` is in seconds.
+    `sent` is the new job. `ready` inserts it into its queue if it is already due, and `later` delays it otherwise. In
+    the result, `position` is NULL for a delayed job, and `due_in` is the seconds until it is due.
     """
     columns = "id, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text, payload, constraints"
     return f"""
@@ -137,6 +142,8 @@ SEND_LATER = Statement(
 #   candidate   locks the earliest due jobs of one queue, and skips those that another process is moving
 #   due         deletes the candidates from the delayed table
 #
+# `job()` and `JOB` list the columns that a job keeps when it moves. The new row draws its position by default.
+#
 # The LIMIT over all queues has no ORDER BY, because the sort would read, and so lock, more rows than the LIMIT returns.
 MOVE_DUE = Statement(
     sql=f"""
@@ -170,6 +177,8 @@ MOVE_DUE = Statement(
 # Moves the delayed jobs `ids` to the messages table, whether or not they are due, as for an operator's "Run now".
 # `locked` locks the rows in order of id, so that two such statements cannot deadlock. If a worker is moving one of the
 # jobs, this waits for the row lock and then finds the row gone.
+# `deleted` removes the locked rows, and returns the columns that a job keeps when it moves (`JOB`). The INSERT gives the
+# jobs new queue positions, in order of their due time.
 RUN_NOW = Statement(
     sql=f"""
     WITH locked AS (

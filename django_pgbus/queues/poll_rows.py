@@ -26,7 +26,8 @@ class Snapshot(NamedTuple):
 
     server: str  # changes with a restart, a failover or a restored dump
     xmin: int  # all transactions with lower ids have ended
-    # A transaction id taken after the snapshot. A poll asks for one only if it is going to save its floors.
+    # A transaction id taken after the snapshot. It is None unless the poll saves its floors, which can become the
+    # bases once a later `xmin` has reached this id.
     xid: int | None
     last_position: int  # the last queue position that the sequence has issued
 

@@ -79,6 +79,7 @@ def register_directions(cls: type) -> None:
                 "LOCAL."
             )
 
+    # A field can have two directions, as a flag that both processes set does. It is then listed under both.
     names_by_direction = {}
     for direction in all_directions:
         names_by_direction[direction] = tuple(

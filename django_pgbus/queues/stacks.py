@@ -55,6 +55,7 @@ class StoredStack(RunState):
     They save a write while the stack stays the same, and go into the job's error if it is cancelled by force.
     """
 
+    # `LOCAL` means that changes are not sent to a child of the process pool.
     frames: Sequence[Frame] = field(default=(), metadata=LOCAL)
     worker: str = field(default="", metadata=LOCAL)
 
@@ -70,6 +71,7 @@ def store(frames_by_job: Mapping[Delivery, Sequence[Frame]], worker: str) -> Non
         return
 
     documents = [_as_json(frames_by_job[job]) for job in changed_jobs]
+    # `token_arrays()` gives each delivery's identity, so that a job that was claimed again does not get these frames.
     written_ids = {id for (id,) in lease_sql.STORE_STACKS.tuples(**token_arrays(changed_jobs), frames=documents)}
 
     # The statement skips a job whose row is locked. Remember only what it has written, so that the next call tries again.

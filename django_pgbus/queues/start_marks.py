@@ -25,7 +25,8 @@ FRESH_SECONDS: Final = 0.2
 class StartMark(RunState):
     """Attached to a job whose claim has checked that the job may start."""
 
-    is_stored: bool = field(default=False, metadata=WITH_JOB)  # whether the claim has also recorded the start
+    # Whether the claim has also recorded the start. `WITH_JOB` sends the value along with the job to its child process.
+    is_stored: bool = field(default=False, metadata=WITH_JOB)
 
 
 def note(job: Delivery, *, is_marked: bool | None) -> None:
@@ -48,7 +49,7 @@ def is_freshly_checked(job: Delivery) -> bool:
     """
     if not is_checked(job):
         return False
-    seconds_since_claim = time.monotonic() - job.held_since
+    seconds_since_claim = time.monotonic() - job.held_since  # `held_since` is when the claim was sent.
     return seconds_since_claim < FRESH_SECONDS
 
 

@@ -81,7 +81,7 @@ class QueueStats:
     dead: Count
     # The seconds for which the oldest ready job has waited, or None if no ready job was found.
     oldest_ready: float | None
-    # The seconds until the first delayed job is due (negative if it is overdue), or None if there is no delayed job.
+    # The seconds until the first delayed job is due (negative if that time has passed), or None if there is no delayed job.
     next_due: float | None
     paused_at: datetime | None  # None if the queue is not paused
     paused_by: str
@@ -154,7 +154,8 @@ def _queue_stats(row: Any, parked_for_later: int) -> QueueStats:
     """
     Convert a row of `stats_sql.QUEUES`, whose counts stop at a cap.
 
-    `parked_for_later` is how many of the queue's parked jobs are not due yet.
+    `parked_for_later` is how many of the queue's parked jobs are not due yet. It is counted only for a queue that has no
+    ready or running job, and is 0 for any other.
     """
     # Ready jobs are counted level by level. If a level had more than its cap (`more_ready`), report that cap as a lower
     # bound. Otherwise the sum over the levels is exact, and only the general maximum applies.
@@ -233,7 +234,8 @@ def ahead(queue: str, priority: int, suspect: bool, position: int) -> Count:  # 
 
 
 def interrupted_ids(ids: Iterable[int]) -> set[int]:
-    """Return those of the jobs whose workers have been asked to interrupt them."""
+    """Return those of the jobs that were cancelled by force, so that their workers have been asked to interrupt them."""
+    # The statement returns the jobs that have a cancel request, which the table calls a discard request.
     return {row.id for row in operation_sql.DISCARD_REQUESTS.rows(ids=list(ids)) if row.interrupt_requested}
 
 

@@ -37,7 +37,7 @@ def distinct_queues(name: str, table: str) -> str:
 #   known                    all of these, and the queues that were used recently (`pgbus_levels`) or were ever paused
 #                            (`pgbus_queue_states`)
 #
-# The LIMIT on each loose index scan is what stops its recursion early.
+# `_PARKED` defines `parked`, the queue of each parked job. The LIMIT on each loose index scan stops its recursion early.
 _KNOWN = f"""{_PARKED},
     {distinct_queues("delayed", "pgbus_delayed")},
     {distinct_queues("blocked", "parked")},
@@ -68,6 +68,7 @@ def _is_long(table: str, condition: str, order: str) -> str:
     """
     Return the SQL for whether more than `_MIN_SHARE` rows (or `limit`, if lower) of `table` meet `condition`.
 
+    The OFFSET skips that many rows, so a row is found only if there are more.
     `order` does not change the result. It names a column of the index that the planner should use.
     """
     min_share = f"least(%(limit)s::bigint, {_MIN_SHARE})"
@@ -98,8 +99,14 @@ def _share_of_budget(sharers: str) -> str:
 #   indexed   counts ready and running jobs in the index alone. The running ones do not count towards the cap.
 #
 # `more_ready` says that a level has more ready jobs than its cap. `more_running` says that a level's whole sample was
-# running, so that the jobs behind it may be running too. `oldest_ready` and `next_due` are in seconds from now.
-# The pause columns are as in PAUSES below.
+# running, so that the jobs behind it may be running too. `oldest_ready` is the seconds for which the oldest ready job has
+# waited, and `next_due` the seconds until the first delayed job is due.
+#
+# `delayed`, `parked` and `dead` each count up to one row more than `cap_per_queue`. Their ORDER BY only makes the planner
+# use an index.
+#
+# `state` is joined only while the queue is paused. `paused_at` is the start of that pause, timed or not, and `paused_until`
+# is the end of a timed one. If the queue has both kinds, the pause without an end time wins.
 QUEUES = Statement(
     sql=f"""
     WITH RECURSIVE queued AS (
@@ -211,7 +218,8 @@ QUEUES = Statement(
     """
 )
 
-# Lists the names of all known queues, up to `max_queues` of them.
+# Lists the names of up to `max_queues` queues. `queued` has those with ready or running jobs. `known`, which `_KNOWN`
+# defines, adds those that have delayed jobs, parked jobs or dead letters, were used recently, or were ever paused.
 NAMES = Statement(
     sql=f"""
     WITH RECURSIVE {distinct_queues("queued", "pgbus_messages")}, {_KNOWN}
@@ -372,6 +380,8 @@ _PAGE_END = "%(offset)s::int + %(limit)s::int"  # the number of jobs up to the e
 # each queue could read the whole table. The statement therefore first finds a *cutoff*, a due time by which the page must
 # end. The n-th earliest job of any sample is such a cutoff, since more jobs can only make the n-th one earlier.
 #
+# `_PAGE_END` is n, and `_IS_WITHIN_CUTOFF` is true for a job that sorts at or before the cutoff.
+#
 # For example, for a page that ends at job n = 1,000, with 10 queues (`in_delayed`):
 #
 # 1. `cutoffs` samples the first n / 10 + 1 = 101 jobs of each queue. If it finds at least 1,000, the due time of
@@ -482,7 +492,7 @@ DELAYS = Statement(
 # check, so the last condition leaves these jobs out:
 #
 # - The job waits for something other than a slot, a uniqueness key or a rate limit, such as new code.
-# - An operator has released the job's slot, and the job waits behind the jobs that were parked before it.
+# - An operator has released the job's slot (`released`), and the job waits behind the jobs that were parked before it.
 PARKED_FOR_LATER = Statement(
     sql="""
     SELECT wanted.queue, count(*) AS number

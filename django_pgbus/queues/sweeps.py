@@ -55,8 +55,9 @@ def find_levels() -> int:
 def move_overdue() -> int:
     """Make due jobs ready, including those in queues without a worker. Return the count. Locks: delayed (skipping)."""
     queues = [row.queue for row in level_sql.FIND_DELAYED_QUEUES.rows()]
+    # Workers move the due jobs of their own queues. This sweep covers every queue that has delayed jobs.
     moved = queue.move_due(queues, MAX_ROWS_PER_SWEEP)
-    wake.wake_for(moved)
+    wake.wake_for(moved)  # Notify the workers of the jobs that have become ready.
     return len(moved)
 
 
@@ -66,6 +67,7 @@ def delete_unused_levels() -> int:
 
     Locks: levels (skipping).
     """
+    # `count()` executes the DELETE, and returns the number of deleted rows.
     return level_sql.DELETE_UNUSED_LEVELS.count(limit=MAX_ROWS_PER_SWEEP)
 
 
@@ -81,7 +83,7 @@ def purge_archive(bookmark: Bookmark | None = None) -> int:
     """
     age = get_settings().ARCHIVE_RETENTION
     if bookmark is None:
-        bookmark = Bookmark()
+        bookmark = Bookmark()  # Start at the oldest row. A bookmark remembers how far the purge has come.
 
     count = _purge(retention_sql.PURGE_ARCHIVE, bookmark, age)
     if count == MAX_ROWS_PER_SWEEP:
@@ -102,8 +104,9 @@ def _purge_inside_series(bookmark: Bookmark, age: float) -> int:
 
     count = 0
     for _ in range(MAX_SERIES_BATCHES):
+        # One transaction keeps the jobs locked from the search until they are deleted.
         deleted_ids = atomically(lambda: _shorten_series(age))
-        _delete_related(deleted_ids)
+        _delete_related(deleted_ids)  # such as the jobs' workflow steps
         count += len(deleted_ids)
         if len(deleted_ids) < MAX_ROWS_PER_SWEEP:
             return count
@@ -125,6 +128,7 @@ def _shorten_series(age: float) -> list[int]:
 
     ids = [row.id for row in rows]
     if ids:
+        # `count()` executes the statement, which deletes the jobs and rewrites the results of those that point to them.
         retention_sql.SHORTEN_SERIES.count(ids=ids, kept=list(new_successors), successors=list(new_successors.values()))
     return ids
 
