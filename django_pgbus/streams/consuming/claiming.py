@@ -38,17 +38,20 @@ class StreamClaimer:
 
     def claim(self, runner: GroupRunner) -> bool:
         """Claim as many stream entries as the consumer group's handler can accept, and return whether any were found."""
+        # A routing group runs no handler here. It first routes what is left from before it had `route_to`, then new entries.
         if runner.consumer.route_to is not None:
             return self._route_claimed(runner) or self._route(runner)
 
-        # After calls have failed in this process, it gives the other processes a head start.
+        # After handler calls have failed in this process, it waits before a claim, so that other processes can claim first.
+        # `has_turn()` is False during that head start.
         has_work = runner.may_have_work or runner.has_expired_range or runner.retries_due_at <= time.monotonic()
         if not runner.standby.has_turn(time.monotonic(), has_work=has_work):
             return False
         if has_work:
-            runner.start_threads()
+            runner.start_threads()  # Do this before the claim, so that no entries are leased if a thread cannot start.
 
-        # Alternate between retries and ranges, so that entries which keep failing cannot starve new ones.
+        # Alternate between retries and ranges, so that entries which keep failing cannot starve new ones. `capacity` is the
+        # number of further leases that the handler thread can accept.
         has_claimed = False
         ranges_are_next = runner.claimed_retries_last and (runner.may_have_work or runner.has_expired_range)
         if runner.capacity and runner.retries_due_at <= time.monotonic() and not ranges_are_next:
@@ -64,8 +67,8 @@ class StreamClaimer:
             runner.claimed_retries_last = False
             has_claimed |= self._claim_range(runner)
 
-        # If calls have failed here, the others get a new head start once this process runs out of work. While they are seen
-        # at work (`claims_singly`), they get one after every claim.
+        # `end_turn()` makes the next claim wait for a new head start, if handler calls are failing here. That is due once
+        # this process runs out of work, and after every claim while other processes are seen at work (`claims_singly`).
         if runner.standby.claims_singly or not (has_claimed or runner.busy):
             runner.standby.step_back.end_turn()
         return has_claimed
@@ -85,7 +88,7 @@ class StreamClaimer:
         if finished_range is not None:
             finished_range.in_doubt = True
 
-        runner.prepare_claim()
+        runner.prepare_claim()  # If the last claim stopped at a gap, this decides whether the new one may pass it.
         token = uuid.uuid4()
         runner.pending_token = token  # It stays set after an error, so that `find_lost_claim()` can look for the lease.
         sent_at = time.monotonic()
@@ -93,7 +96,8 @@ class StreamClaimer:
         if runner.consumer.key is None:
             claim = self._send_claim(runner, token, finished_range)
         else:
-            # The keys are stored while the cursor is still locked, so the next claim sees them.
+            # The keys are stored while the cursor is still locked, so the next claim sees them. `bounded()` makes the
+            # server end the transaction if this process freezes with that lock.
             with transaction.atomic(using=database()), bounded():
                 claim = self._send_claim(runner, token, finished_range=None, is_first=True)
                 if claim.range is not None:
@@ -101,7 +105,8 @@ class StreamClaimer:
                     range_keys = (key for key in key_by_position.values() if key is not None)
                     keys.hold(runner.group, claim.range.lease, range_keys)
 
-                    # No heartbeat can see the lease before the commit, and a slow key function may have used it up.
+                    # No heartbeat can see the lease before the commit, and a slow key function may have used it up. So
+                    # renew it here if more than a heartbeat's interval has passed.
                     now = time.monotonic()
                     if now > sent_at + self._shared.plan.beat:
                         leases.renew(claim.range.holds, self._shared.plan.lease)
@@ -111,7 +116,8 @@ class StreamClaimer:
         if claim.freed:  # The statement has committed the finished range.
             self._shared.forget_lease(runner, runner.finished_ranges.popleft(), was_lost=False)
         elif finished_range is not None:
-            # The statement has not committed it. `ResultWriter.commit_finished_ranges()` finds out what has become of it.
+            # The reply shows that this statement has not committed it, so only an earlier doubt remains. The range stays in
+            # `finished_ranges`, for a later claim or for `ResultWriter.commit_finished_ranges()`.
             finished_range.in_doubt = was_in_doubt
 
         if claim.needs_probe:  # The cursor was not as expected, for example after a pause or a rewind.
@@ -136,9 +142,9 @@ class StreamClaimer:
         return leases.claim(
             runner.group,
             runner.fence,
-            runner.claimed,
+            runner.claimed,  # where this process last saw the cursor
             system=self._shared.system,
-            # While calls fail here and another process is at work, put only one entry at risk.
+            # If handler calls fail here while another process is at work, this one may be broken. Risk only one entry.
             limit=1 if runner.standby.claims_singly else runner.consumer.limit,
             worker=self._shared.worker,
             lease=self._shared.plan.lease,
@@ -149,12 +155,13 @@ class StreamClaimer:
 
     def find_lost_claim(self, runner: GroupRunner) -> None:
         """After the database's reply to a claim was lost, check whether the claim committed. If so, handle its entries."""
-        # A token is pending only while its claim has no reply.
+        # `pending_token` is the random token of the lease that a claim has asked for. It is None unless that claim has had
+        # no reply. `group` is None while the group has to be looked up again.
         if runner.pending_token is None or runner.group is None:
             return
 
         claimed_range = leases.find(runner.group, runner.pending_token)
-        if claimed_range is not None:
+        if claimed_range is not None:  # The claim has committed.
             # The time of the claim was not kept, so assume that half of the lease is used up.
             confirmed_at = time.monotonic() - self._shared.plan.lease / 2
             self._shared.take_over(runner, claimed_range, confirmed_at)
@@ -212,11 +219,11 @@ class StreamClaimer:
             return False
 
         assert runner.group is not None
-        runner.has_expired_range = False
+        runner.has_expired_range = False  # The next probe sets it again if another range has expired.
         has_routed = routing.route_claimed(
             runner.consumer, runner.group, worker=self._shared.worker, lease=self._shared.plan.lease
         )
-        if retries_are_due:
+        if retries_are_due:  # Look for them again after one poll interval.
             runner.on_retries_routed(found=has_routed, next_at=now + self._shared.plan.poll)
         if has_routed:
             self._shared.request_probe()  # It shows whether more such entries are left.
@@ -237,6 +244,8 @@ class StreamClaimer:
             return False
 
         runner.claimed = step.claimed
+
+        # Whichever process advances the group keeps it under light load, and the others stand by (`standby.py`).
         runner.standby.see_cursor(step.claimed, is_own_move=step.has_advanced)
         # If this process still stands by for another one, the step has found nothing to route. Wait before the next try.
         if runner.standby.is_standing_by:
@@ -271,7 +280,7 @@ class StreamLoopState:
 
     def request_probe(self) -> None:
         """Make the loop read the state of all groups at its next opportunity."""
-        self.next_probe = 0.0
+        self.next_probe = 0.0  # This monotonic time has always passed.
 
     def probe_by(self, deadline: float) -> None:
         """Make the loop read the state of all groups no later than at the monotonic time `deadline`."""
@@ -286,12 +295,14 @@ class StreamLoopState:
         lease.confirmed_at = sent_at
         lease.lasts = self.plan.lease
         lease.server = self.server
+        # The handler thread uses this to start no call while the server leaves the stream loop without a reply.
         lease.server_silence = self.server_silence
 
     def take_over(self, runner: GroupRunner, held: Range, confirmed_at: float) -> None:
         """Pass a range that was claimed before to the handler. If it keeps crashing workers, retry its entries singly."""
         self.start_lease(held, confirmed_at)
         try:
+            # The key function may be slow, so the heartbeat must renew the lease meanwhile.
             with runner.renewing(held):
                 key_by_position = keys.keys_of_range(runner.consumer, held) if runner.consumer.key is not None else {}
         except Exception:
@@ -300,7 +311,7 @@ class StreamLoopState:
             leases.requeue(held.token, held.low)
             raise
 
-        if held.reclaims >= SPLIT_AFTER_CLAIMS:
+        if held.reclaims >= SPLIT_AFTER_CLAIMS:  # Each reclaim stands for a worker that did not finish the range.
             # Turn each entry into a retry entry, so that only the one which crashes the worker uses up its attempts.
             keys_to_store = {position: key for position, key in key_by_position.items() if key is not None}
             count = leases.split(held, keys_to_store, reason="")
@@ -317,7 +328,7 @@ class StreamLoopState:
     def forget_lease(self, runner: GroupRunner, lease: Range | RetryEntry, *, was_lost: bool) -> None:
         """Stop tracking a lease that has ended. `was_lost` says that its outcome could not be stored."""
         if was_lost:
-            handling.release_lost(lease)
+            handling.release_lost(lease)  # After a failover or a rewind, part of the lease may still exist.
         runner.drop(lease)
 
         # Entries are handed back if the group had to wait (`recalled`), or if the byte limit kept them from being loaded.

@@ -39,13 +39,14 @@ class GroupDeclarer:
     def start(self, consumers: Iterable[Consumer]) -> None:
         """Make a round due for all of these consumers."""
         self._remaining = groups.Unconfirmed(changed=list(consumers), postponed=[])
-        self.due_at = 0.0
+        self.due_at = 0.0  # at once
 
     def run_round(self) -> None:
         """Declare the remaining groups. One that fails for another reason than a lock is reported and dropped."""
-        if self._attempt(self._confirm_unchanged):
+        if self._attempt(self._confirm_unchanged):  # False means that it has met a lock, which ends the round.
             self._declare_changed()
 
+        # Infinity means that no further round is needed.
         is_done = not self._remaining.changed and not self._remaining.postponed
         self.due_at = float("inf") if is_done else time.monotonic() + RETRY_SECONDS
 
@@ -64,7 +65,7 @@ class GroupDeclarer:
             if not self._attempt(lambda: groups.declare_one(changed[0], lock_timeout=LOCK_TIMEOUT)):
                 changed.append(changed.pop(0))  # The next round tries this group last, so that it holds up no other.
                 return
-            del changed[0]
+            del changed[0]  # The group is stored, or its error has been reported.
 
     def _attempt(self, step: Callable[[], None]) -> bool:
         """

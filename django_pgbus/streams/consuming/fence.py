@@ -64,15 +64,17 @@ class Fence:
         If the list is full, the new observation is dropped. The older ones are kept because the transactions that they wait
         for will end sooner.
         """
-        newest = self.observations[-1][0] if self.observations else self.settled
-        if head > newest and len(self.observations) < MAX_OBSERVATIONS:
+        # An observation is only of use if it reaches further than the earlier ones, and than what is already proven.
+        newest_head = self.observations[-1][0] if self.observations else self.settled
+        if head > newest_head and len(self.observations) < MAX_OBSERVATIONS:
             self.observations.append((head, xid))
 
     def prove(self, oldest: int, *stored: tuple[int, int | None]) -> None:
         """
         Advance `settled` over the observations that are proven if no appender has a lower id than `oldest`.
 
-        `stored` holds further (head, xid) observations, which any worker may have saved in the cursor.
+        `stored` holds further (head, xid) observations, which any worker may have saved in the cursor. Their xid is None if
+        the cursor holds no observation.
         """
         for head, xid in (*self.observations, *stored):
             if xid is not None and xid <= oldest and head > self.settled:
@@ -82,6 +84,8 @@ class Fence:
     def apply_probe(self, row: Any) -> None:
         """Learn what a group's row from `claiming_sql.PROBE` shows, without a further statement."""
         self.head = max(self.head, row.head)
+
+        # The cursor shares other workers' knowledge: what they have proven (`settled_head`), and one unproven observation.
         self.settled = max(self.settled, row.settled_head)
         self.prove(row.xmin, (row.pending_head, row.pending_xid))
 
@@ -100,7 +104,7 @@ class Fence:
         return None.
         """
         found = claiming_sql.APPENDERS.of(stream).row()
-        # After a failover, the new server's locks prove nothing about `head`.
+        # After a failover, the new server's locks prove nothing about `head`. A `server` of None accepts any server.
         if self.server not in {None, found.server}:
             return None
 
@@ -120,6 +124,7 @@ class Fence:
 
         Call this after `prove()` and before the claim. `claiming_sql.IS_REPARTITIONED` explains why.
         """
+        # `passable` is how far claims may skip gaps. It follows `settled` only after the check for such a partition.
         proven = self.settled
         if proven > self.passable and not claiming_sql.IS_REPARTITIONED.of(stream).row().exists:
             self.passable = proven
@@ -132,8 +137,8 @@ class Fence:
 
         Return False if `observations` is full.
         """
-        newest = self.observations[-1][0] if self.observations else self.settled
-        return self.head > newest and len(self.observations) < MAX_OBSERVATIONS
+        newest_head = self.observations[-1][0] if self.observations else self.settled
+        return self.head > newest_head and len(self.observations) < MAX_OBSERVATIONS
 
     def forget(self) -> None:
         """Discard what is known about the stream's positions, because the stream's table or the connection has changed."""
@@ -156,8 +161,8 @@ def check_session() -> str:
             "transaction. In tests, use django_pgbus.testing.consume_stream()."
         )
     session: Any = sql.SESSION.row()
-    if session.standby:
+    if session.standby:  # a PostgreSQL replica
         raise ConsumeRefused("A stream must be consumed on the primary, but this connection leads to a standby.")
-    if session.wrote:
+    if session.wrote:  # The transaction has an id already, which is older than any position that it could read now.
         raise ConsumeRefused("A stream cannot be consumed in a transaction that has already written to the database.")
     return str(session.system)

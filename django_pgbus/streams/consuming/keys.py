@@ -65,6 +65,7 @@ def keys_of_range(consumer: Consumer, held: Range) -> dict[int, str | None]:
     entry_keys = keys_of(consumer, held.rows)
     if entry_keys.last_failure is not None:
         position, exception = entry_keys.last_failure
+        # `count()` executes the statement, which writes the failure to the group's cursor.
         key_sql.RECORD_KEY_FAILURE.count(
             group=held.group.id, token=held.token, key=SHARED_KEY, position=position, exception=exception
         )
@@ -84,7 +85,7 @@ def keys_of(consumer: Consumer, rows: Sequence[Row]) -> EntryKeys:
     with savepoint_per_query(database()):
         for row in rows:
             position, _, _ = row
-            # The time that the transaction may stay idle starts again for each entry.
+            # The claim's transaction is ended if it stays idle for too long. That time starts again for each entry.
             idle_transactions.note_progress()
             entry_keys[position], error = _try_key_function(consumer, row)
             if error is not None:
@@ -118,7 +119,8 @@ class FailureReview:
     for which it last failed. If the producer was corrected instead, it must not have failed for `QUIET_PERIOD`, and work
     for the last claimed entry.
 
-    The unfinished entries of the shared key then get their own keys, in steps. The report ends when none is left.
+    The unfinished entries of the shared key then get their own keys, in steps. The record of the failure is
+    cleared when none is left.
     """
 
     def __init__(self) -> None:
@@ -150,9 +152,10 @@ class FailureReview:
             self._unfinished.add(consumer.name)  # This comes first, so that it also holds if a statement below fails.
             # A group whose `key` option was removed has no function to try, and only needs the record cleared.
             if consumer.key is None or _works_again(consumer, group):
+                # Give some entries their own keys. True means that at least one has got its key in this step.
                 if consumer.key is not None and self._replace_shared_key(consumer, group):
                     return  # More entries may have the shared key, so the review stays unfinished and due.
-                # This keeps the record if an entry of the shared key is still unfinished.
+                # Clear the record of the failure. The statement keeps it if an entry of the shared key is still unfinished.
                 key_sql.CLEAR_KEY_FAILURE.count(group=group.id, failed_at=failed_at, key=SHARED_KEY)
 
         self._unfinished.discard(consumer.name)
@@ -168,6 +171,7 @@ class FailureReview:
             self._continue_after.pop(consumer.name, None)
             return False
 
+        # One statement loads only so many bytes. `beyond_byte_limit` lists the positions that it has left out.
         rows, beyond_byte_limit = loaded(key_sql.READ_POSITIONS.of(group.stream).tuples(positions=list(id_by_position)))
         key_by_id = {}
         with savepoint_per_query(database()):
@@ -176,7 +180,7 @@ class FailureReview:
                 key, error = _try_key_function(consumer, row)
                 if error is None:  # Otherwise the entry keeps the shared key.
                     key_by_id[id_by_position[position]] = key
-        if key_by_id:
+        if key_by_id:  # Store the new keys. `count()` executes the statement.
             key_sql.REPLACE_SHARED_KEY.count(ids=list(key_by_id), keys=list(key_by_id.values()), key=SHARED_KEY)
 
         # The next step begins with the first entry that this one has not read.
@@ -207,6 +211,7 @@ def hold(group: GroupId, lease: int, keys: Iterable[str]) -> None:
 
     `lease` is the id of the range's lease. Call this in the transaction that claimed the range.
     """
+    # `count()` executes the write.
     key_sql.HOLD_KEYS.count(group=group.id, lease=lease, keys=sorted(set(keys)))
 
 

@@ -87,6 +87,7 @@ class Progress:
     def interim_checkpoint(self) -> Checkpoint | None:
         """Return what is not stored yet, or None if there is nothing or if the end of the lease is about to store it."""
         with self._lock:
+            # `close()` clears `is_open` when the handler's thread has finished with the lease.
             lease_is_ending = not self.is_open or len(self.settled) == len(self._positions)
             if lease_is_ending or not self._unstored:
                 return None
@@ -133,7 +134,7 @@ class Progress:
         """Return the position up to which every entry is settled or in `succeeding`. The caller holds the lock."""
         # If no entry is left, also pass the positions after the last one, which are gaps or need no handling.
         if len(self.settled) + len(succeeding) == len(self._positions):
-            return self._loaded_upto
+            return self._loaded_upto  # the lease's last position, unless the byte limit has left entries unread
 
         # Remember how far the settled entries reach, so that the next search need not begin at the first entry.
         while self._positions[self._first_unsettled] in self.settled:

@@ -69,6 +69,7 @@ def route(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system:
         raise ConsumeRefused(
             "Routing must start a new transaction, so it cannot run inside atomic() or with autocommit off."
         )
+    # `bounded()` makes the server end the transaction if this process freezes while it has locked the cursor.
     with transaction.atomic(using=database()), bounded():
         return route_in_transaction(consumer, group, fence, low, system=system)
 
@@ -80,6 +81,7 @@ def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, leas
     One call takes one range of entries whose lease has expired, and the entries that are due for a retry. Return
     whether any were found. Locks: stream_leases (skipping), stream_exceptions (skipping).
     """
+    # `bounded()` makes the server end the transaction if this process freezes while it has locked the leases.
     with transaction.atomic(using=database()), bounded():
         expired_range = leases.reclaim(group, worker=worker, lease=lease, token=uuid.uuid4())
         if expired_range is not None:
@@ -88,13 +90,13 @@ def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, leas
             if expired_range.loaded_upto < expired_range.high:
                 leases.requeue(expired_range.token, expired_range.loaded_upto)
             else:
-                leases.commit(expired_range.token)
+                leases.commit(expired_range.token)  # This deletes the lease, which marks its entries as handled.
 
         retries = retry_entries.claim(group, limit=MAX_ROUTED_ENTRIES, token=uuid.uuid4(), lease=lease)
         _enqueue_jobs(consumer, [retry.row for retry in retries if retry.row is not None])
         for retry in retries:
             if retry.row is not None:
-                retry_entries.done(retry)
+                retry_entries.done(retry)  # The job replaces the retry entry.
             else:  # The entry has been deleted from the stream, so there is nothing to enqueue.
                 retry_entries.dead_letter(
                     retry,
@@ -138,6 +140,7 @@ def route_in_transaction(
     fence.prove(xmin, (cursor.pending_head, cursor.pending_xid))
 
     # The cursor moves up to the first gap, or further if the gaps are final, but never beyond what this step has covered.
+    # `fence.passable` is the position up to which gaps may be skipped.
     visible = [position for position, _, _, _ in rows]
     to_route, covered_upto = _entries_to_route(rows, scan_bound)
     before_first_gap = _last_contiguous(old_cursor, visible, covered_upto)
@@ -146,7 +149,7 @@ def route_in_transaction(
 
     _enqueue_jobs(consumer, to_route)
     routed_above_cursor = [position for position, _, _ in to_route if position > new_cursor]
-    if routed_above_cursor:
+    if routed_above_cursor:  # Record that they have jobs, because the next step reads them again.
         routing_sql.RECORD_ROUTED.count(group=group.id, positions=routed_above_cursor)
 
     # Store an observation if a gap keeps the cursor from moving. Replace an earlier one only once it is proven or passed, or
@@ -173,9 +176,10 @@ def route_in_transaction(
             pending_head=pending_head,
             pending_xid=None if pending_xid is None else str(pending_xid),
         )
-    if has_moved:
+    if has_moved:  # The records of routed entries are not needed once the cursor has passed them.
         routing_sql.PURGE_ROUTED.count(group=group.id, claimed=new_cursor)
 
+    # Keep this step's observation in this process too, so that a later step can prove it.
     fence.observe(head, xid)
     fence.head = max(fence.head, current_head)
 
@@ -231,6 +235,7 @@ def _enqueue_jobs(consumer: Consumer, rows: Sequence[Row]) -> None:
         task=consumer.path,
         topic=consumer.name,
     )
+    # The statement returns the jobs' positions in their queues, not the entries' positions in the stream.
     wake.after_commit({Level(queue, priority): position for queue, priority, position in jobs})
 
 
