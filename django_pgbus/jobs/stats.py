@@ -72,7 +72,7 @@ class JobRow:
     reason: str
     waits_for: str
     key: str
-    constraints: str | None
+    constraints: str | None  # as JSON
     suspect: bool
     discard_requested: bool  # whether the job is running and has a cancel request
     leased_until: datetime | None
@@ -110,7 +110,7 @@ class JobDetails(JobRow):
     """
 
     backend: str
-    delivery: int
+    delivery: int  # the job's delivery number
     payload: str = field(repr=False)
     errors: str | None = field(repr=False)
     position: int  # the queue position; 0 unless the job is ready or running
@@ -165,6 +165,7 @@ def at_key(key: str, limit: int) -> KeyUsers:
 
     # A key may be stored as a hash, so search for both forms.
     key_forms = sorted({key, stored(key)})
+    # A "lock" is a uniqueness key that a job holds, and a "batch" one that a batch holds.
     ids_by_role: dict[str, list[int]] = {"parked": [], "slot": [], "lock": [], "batch": []}
     for role, id in sql.AT_KEYS.tuples(keys=key_forms, limit=limit):
         ids_by_role[role].append(id)
@@ -203,6 +204,7 @@ def last_id() -> int:
 def counts() -> JobCounts:
     """Return the number of jobs in each state."""
     queue_totals = queue_stats.totals(queue_stats.queues())
+    # Of each queue's delayed jobs, `delays.retrying` counts those that wait for a retry.
     retrying = sum((delays.retrying for delays in queue_stats.delays().values()), Count(0))
     row = sql.COUNTS.row(limit=MAX_COUNT)  # Parked and finished jobs are not counted by queue.
 
