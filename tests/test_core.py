@@ -311,6 +311,17 @@ def test_release_gives_the_slot_to_the_next_job_and_parks_the_holder(admin_clien
     assert runs() == ["slow", "second", "slow"]
 
 
+def test_release_of_a_uniqueness_key_admits_a_duplicate_and_keeps_the_holder(admin_client):
+    unique.enqueue("first")
+
+    row = locks_page.unique_rows(admin_client)["order"]
+    locks_page.confirm(admin_client, row["discard_url"])  # The button is labelled Release.
+    unique.enqueue("duplicate")
+
+    run_enqueued()
+    assert runs() == ["first", "duplicate"]
+
+
 def test_discard_drops_the_parked_jobs_and_keeps_the_holder(admin_client):
     first = one_at_a_time.enqueue("first")
     one_at_a_time.enqueue("second")
