@@ -394,10 +394,10 @@ HEAD = LogStatement(
 #
 # The cursor's stored `committed` can lag behind, so the statement also computes the current value. That is the lowest of:
 #
-# - the last position that the group has claimed,
-# - the position before its first leased range,
-# - the position before its first unfinished retry entry. One with a `payload` is a dead letter that is being retried. It has
-#   its own copy of the entry, and does not hold the group back.
+# - the last position that the group has claimed.
+# - the position before its first leased range. That is `low` itself, because a range covers (`low`, `high`].
+# - the position before its first unfinished retry entry, hence `position - 1`. One with a `payload` is a dead letter that is
+#   being retried. It has its own copy of the entry, and does not hold the group back.
 #
 # least() ignores the NULL of a group without such a range or entry. A group that has no cursor yet gets 0.
 COMMITTED = Statement(

@@ -237,7 +237,7 @@ class StreamClaimer:
             return False
 
         assert runner.group is not None
-        step = routing.route(runner.consumer, runner.group, runner.fence, runner.claimed, system=self._shared.system)
+        step = routing.route(runner.consumer, runner.group, runner.fence, system=self._shared.system)
         runner.may_have_work = False  # Each routing transaction needs a probe before it.
         if step is None:  # The cursor was not as expected, for example after a pause.
             self._shared.request_probe()

@@ -9,6 +9,9 @@ A *checkpoint* is one write of the entries that were settled since the previous 
 sends it, and calls `confirm()` once it is stored. Until then, the next checkpoint contains the same entries again. The
 stream loop writes *interim* checkpoints while the handler is still at work. A transactional handler's thread instead writes
 one in each call's transaction.
+
+That checkpoint includes the call's own entries, which are called `succeeding`. Their handler has returned, but they are not
+settled until the transaction has committed.
 """
 
 from __future__ import annotations
@@ -29,7 +32,8 @@ class Checkpoint:
     upto: int  # Every entry up to this position is settled.
     positions: list[int]
     failures: list[EntryFailure]  # The entries among `positions` that failed or were postponed.
-    # The positions that no earlier checkpoint had. The others may have been stored by a write whose reply was lost.
+    # Those of `positions` that cannot be stored yet. The others may be, by an earlier write whose reply was lost. Storing a
+    # retry entry ends the lease on its row, so only the rows of these positions can show whether the lease was lost.
     unsent: set[int]
 
     @property
@@ -118,8 +122,9 @@ class Progress:
         """Build a checkpoint of the unstored entries and of `succeeding`. The caller holds the lock."""
         positions = [*self._unstored, *succeeding]
 
-        # An entry that was sent before may be stored already, if only the reply was lost. That cannot be true of the running
-        # call's entries: if an earlier transaction has sent them, it was rolled back.
+        # `unsent` gets the entries that the database cannot have stored. One that was in an earlier checkpoint (`sent`) may
+        # be stored, if only the reply was lost. That cannot be true of `succeeding`, the entries of the call that is about
+        # to commit: if an earlier transaction has sent them, it was rolled back.
         unsent = set(self._unstored) - self.sent
         unsent.update(succeeding)
         self.sent.update(unsent)
@@ -131,7 +136,11 @@ class Progress:
         )
 
     def _settled_upto(self, succeeding: Sequence[int]) -> int:
-        """Return the position up to which every entry is settled or in `succeeding`. The caller holds the lock."""
+        """
+        Return the position up to which every entry is settled or in `succeeding`. The caller holds the lock.
+
+        `succeeding` has the entries of a call whose transaction is about to commit. They are not in `settled` yet.
+        """
         # If no entry is left, also pass the positions after the last one, which are gaps or need no handling.
         if len(self.settled) + len(succeeding) == len(self._positions):
             return self._loaded_upto  # the lease's last position, unless the byte limit has left entries unread

@@ -55,15 +55,21 @@ class RoutingStep(NamedTuple):
     has_advanced: bool  # This step has routed an entry or moved the cursor.
 
 
-def route(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system: str) -> RoutingStep | None:
+def route(consumer: Consumer, group: GroupId, fence: Fence, *, system: str) -> RoutingStep | None:
     """
     Enqueue jobs for the visible entries after the group's cursor, and advance the cursor.
 
     The cursor stops at a missing position that a running transaction may still commit. `system` is the cluster's system
-    identifier. `low` is not used, because the step reads the cursor under its lock.
+    identifier.
 
-    Return None if the group is paused, if its cursor does not match the stream, or if the server or the ids have
-    changed. Raises ConsumeRefused inside a transaction. Locks: stream_cursors, stream_routed.
+    Route nothing and return None if the group is paused, or if what the worker knows about it is out of date:
+
+    - The cursor's positions belong to another cluster or sequence, as after a restore.
+    - The server has restarted or failed over since `fence` was filled.
+    - The row ids in `group` no longer belong to the names of the group and its stream. A database that was restored or
+      created again can give them to others.
+
+    Raises ConsumeRefused inside a transaction. Locks: stream_cursors, stream_routed.
     """
     if not in_autocommit():
         raise ConsumeRefused(
@@ -71,7 +77,7 @@ def route(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system:
         )
     # `bounded()` makes the server end the transaction if this process freezes while it has locked the cursor.
     with transaction.atomic(using=database()), bounded():
-        return route_in_transaction(consumer, group, fence, low, system=system)
+        return route_in_transaction(consumer, group, fence, system=system)
 
 
 def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, lease: float) -> bool:
@@ -93,6 +99,7 @@ def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, leas
                 leases.commit(expired_range.token)  # This deletes the lease, which marks its entries as handled.
 
         retries = retry_entries.claim(group, limit=MAX_ROUTED_ENTRIES, token=uuid.uuid4(), lease=lease)
+        # A retry entry refers to its stream entry by position. `row` is that entry, or None if it has been deleted since.
         _enqueue_jobs(consumer, [retry.row for retry in retries if retry.row is not None])
         for retry in retries:
             if retry.row is not None:
@@ -106,9 +113,7 @@ def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, leas
     return expired_range is not None or bool(retries)
 
 
-def route_in_transaction(
-    consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system: str
-) -> RoutingStep | None:
+def route_in_transaction(consumer: Consumer, group: GroupId, fence: Fence, *, system: str) -> RoutingStep | None:
     """
     Like `route()`, but inside the caller's transaction.
 
@@ -122,7 +127,7 @@ def route_in_transaction(
     cursor = routing_sql.LOCK_TO_ROUTE.of(group.stream).row(
         **group.params, fence=FENCE_VERSION, system=system, server=fence.server, epoch=fence.epoch
     )
-    if cursor is None:  # The group is paused, or the cursor, the server or the ids are not the expected ones.
+    if cursor is None:  # The group is paused, or a restore or failover has made `group` or `fence` out of date.
         return None
     old_cursor = cursor.claimed
 

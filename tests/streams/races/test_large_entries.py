@@ -144,7 +144,7 @@ def test_routing_stops_at_the_limit():
     claimer = Claimer()
     for part in PARTS:
         claimer.look()
-        step = routing.route(consumer, claimer.group, claimer.fence, claimer.claimed, system=claimer.system)
+        step = routing.route(consumer, claimer.group, claimer.fence, system=claimer.system)
         assert (step.claimed, routed()) == (part[-1], ALL[: part[-1]])
 
 

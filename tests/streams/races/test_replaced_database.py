@@ -81,7 +81,7 @@ def next_of_key(claimer):
 
 def routed_entries(claimer):
     consume("ledger", group="router", route_to="mail")(takes)
-    return lambda: routing.route(consumers["ledger", "router"], claimer.group, claimer.fence, 0, system=claimer.system)
+    return lambda: routing.route(consumers["ledger", "router"], claimer.group, claimer.fence, system=claimer.system)
 
 
 @pytest.mark.parametrize("replace", [None, swap_streams, rename_group, move_group])

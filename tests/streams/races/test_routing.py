@@ -46,7 +46,7 @@ class Router(Claimer):
 
     def route(self) -> tuple[int, bool] | None:
         """Route without a look before."""
-        return routing.route(self.consumer, self.group, self.fence, self.claimed, system=self.system)
+        return routing.route(self.consumer, self.group, self.fence, system=self.system)
 
     def rounds(self, times: int = 3) -> None:
         for _ in range(times):

@@ -44,7 +44,7 @@ def takes(argument):
 def route(consumer: Consumer, how: Any = routing.route, router: Claimer | None = None) -> None:
     router = router or Claimer()
     router.look()
-    how(replace(consumer, route_to="@mail"), router.group, router.fence, router.claimed, system=router.system)
+    how(replace(consumer, route_to="@mail"), router.group, router.fence, system=router.system)
 
 
 def routed_above_a_late_entry(**options: Any) -> Consumer:
