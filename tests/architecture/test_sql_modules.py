@@ -1,4 +1,4 @@
-"""SQL is written in modules named `sql` or `*_sql`. CONTRIBUTING.md describes the exceptions."""
+"""SQL is written in modules named `sql` or `*_sql`. docs/contributing/sql.md describes the exceptions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every statement prepares against the schema, declares its locks and follows the SQL rules in CONTRIBUTING.md."""
+"""Every statement prepares against the schema, declares its locks and follows the rules in docs/contributing/sql.md."""
 
 from __future__ import annotations
 

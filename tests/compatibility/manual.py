@@ -4,7 +4,8 @@ import re
 
 CODE = re.compile(r"```.*?```|`[^`]+`", re.DOTALL)
 WORD = re.compile(r"\w+")
-NOT_IN_MANUAL = ("architecture", "changelog.md", "_build")  # These describe internals or history, or are build output.
+# These describe internals or history, or are build output.
+NOT_IN_MANUAL = ("architecture", "contributing", "changelog.md", "_build")
 
 
 def read_manual(checkout):
