@@ -5,7 +5,15 @@ An outcome is handed back only after every step that ended before it was handed 
 it ended has begun again. A new outcome comes after all stored ones.
 
 A step that nothing can call any more is skipped. Otherwise, time cannot tell a slow step from a removed one, so each step
-stores a hash of the workflow's code. While that is unchanged, a late step fails the attempt and is never skipped.
+stores a hash of the workflow's code. While that is unchanged, a late step normally fails the attempt instead:
+
+    Situation                                             What the replay does with a late step
+    the code is unchanged                                 waits for `patience.SECONDS`, then fails the attempt
+    the code has changed since the step was stored        takes it for removed after `GRACE_SECONDS`
+    the step began after an error that was not stored,    skips it after `GRACE_SECONDS`, because it may be unable to
+    or the other tasks only await locks or queues         come first
+    one task awaits a lock while another works on         skips it when the run's patience ends, because the work may be
+                                                          an endless background task
 """
 
 from __future__ import annotations

@@ -87,7 +87,7 @@ def test_an_idle_worker_makes_no_traces(project, tracer, pooled):
     def read(name):
         return (project.folder / name).read_text()
 
-    [block] = (one for one in blocks_of("reference/tracing.md") if one.mark == "file: mysite/datadog.py")
+    [block] = (one for one in blocks_of("guides/tracing.md") if one.mark == "file: mysite/datadog.py")
     files = {
         "documented.py": block.text,
         "notes.py": NOTES,

@@ -29,7 +29,7 @@ from tests.support.sessions import execute as execute_sql
 
 pytestmark = pytest.mark.django_db
 
-BLOCKS = {block.mark: block for page in ("guides/tracing.md", "reference/tracing.md") for block in blocks_of(page)}
+BLOCKS = {block.mark: block for block in blocks_of("guides/tracing.md")}
 
 
 @pytest.fixture(autouse=True)
@@ -79,7 +79,7 @@ def test_the_documented_custom_hook_works(capsys):
 
 @pytest.mark.parametrize(("name", "kind"), [("sending", tracing.Sending), ("running", tracing.Running)])
 def test_the_documented_hook_fields_match_the_code(name, kind):
-    table = text_of("reference/tracing.md").split(f"| `{name}` | |\n| --- | --- |\n")[1].split("\n\n")[0]
+    table = text_of("guides/tracing.md").split(f"| `{name}` | |\n| --- | --- |\n")[1].split("\n\n")[0]
     told = [field for row in table.splitlines() for field in re.findall(r"`(\w+)`", row.split("|")[1])]
     assert sorted(told) == sorted(field.name for field in fields(kind))
 
