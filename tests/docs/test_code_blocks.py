@@ -9,6 +9,7 @@ from types import ModuleType
 
 import pytest
 
+from django_pgbus import Stream
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Subscription
 from tests.schedules.rows import no_schedules_in_code
@@ -50,6 +51,10 @@ def test_marked_code_blocks_run(module: ModuleType) -> None:
         if block.language == "python" and block.mark == "run":
             code = compile("\n" * block.line + block.text, f"docs/{page}", "exec")
             exec(code, module.__dict__)
+            # The pages tell their readers to run `migrate` after declaring a stream, which creates its table.
+            for declared in vars(module).values():
+                if isinstance(declared, Stream):
+                    declared.ensure()
 
 
 @pytest.mark.parametrize("module", ["guides/schedules.md"], indirect=True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import shlex
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -26,6 +27,7 @@ from tests.support.pages import blocks_of
 from tests.support.queueing import COMMITTED
 from tests.support.running import a_worker, run_burst
 from tests.support.sessions import execute
+from tests.support.terminal import pgbus
 from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED
@@ -140,6 +142,32 @@ def test_webhooks_apply_once_and_in_order_despite_repeats_and_failures(webhooks,
     assert not failures
     for writes in committed.values():
         assert [status for _, status in sorted(writes)] == statuses
+
+
+@pytest.mark.parametrize(
+    ("verb", "expected"), [("retry", ["authorized", "paid", "refunded"]), ("cancel", ["paid", "refunded"])]
+)
+def test_the_commands_repair_a_blocked_key(webhooks, settings, verb, expected):
+    settings.PGBUS = {**getattr(settings, "PGBUS", {}), "BACKOFF_BASE": 300}
+    (block,) = (block for block in blocks_of("guides/streams.md") if block.mark == "need: repair")
+    (command,) = (line.partition(" pgbus ")[2] for line in block.text.splitlines() if f" pgbus {verb} " in line)
+    for status in ("authorized", "paid", "refunded"):
+        webhooks.accept_payment({"id": status, "order": 7, "status": status})
+    written = []
+
+    with a_stream_worker():
+        until(lambda: EntryException.objects.count() == 3)  # The order is missing: one has failed, and two wait.
+        until(lambda: "blocked by entry" in pgbus("status").out)
+        assert "DoesNotExist" in pgbus("errors", "--stream", "payments/status").out
+        webhooks.Order.objects.create(pk=7)
+
+        @receiver(models.signals.post_save, sender=webhooks.Order)
+        def record(instance, **kwargs):
+            written.append(instance.status)
+
+        assert pgbus(*shlex.split(command, comments=True), "--yes").code == 0
+        until(lambda: not EntryException.objects.exists())
+    assert written == expected
 
 
 @pytest.fixture
