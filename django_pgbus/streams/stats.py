@@ -8,6 +8,9 @@ Three positions describe how far a consumer group is:
 - `committed` is the position up to which all entries are finished. Here it is computed from the current leases and retry
   entries, so it can be ahead of the stored value.
 
+A group's *unhandled* entries are those that no worker has claimed, those of a leased range whose outcome is not stored yet,
+and its retry entries, including retried dead letters. Gaps, routed entries and other dead letters do not count.
+
 A group's progress is read in one snapshot. Counts stop at a limit, at most `MAX_COUNT`, and are then marked as
 incomplete. The number of entries in a stream is an estimate. Each function runs a bounded number of queries, however much
 data there is. A stream's *log* is its table of entries.

@@ -3,6 +3,8 @@ Store the jobs that `on_cancel()` registers, and enqueue them when their workflo
 
 A row describes its job completely, so enqueueing it imports no task. One transaction deletes the row and inserts the job,
 which therefore happens once, whichever process gets there first.
+
+If a step that is not atomic registers a job and then runs again, the first registration stays.
 """
 
 from __future__ import annotations

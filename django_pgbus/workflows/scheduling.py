@@ -8,6 +8,7 @@ Coordinate the async workflow calls of one run, so that concurrent code takes th
 - Concurrent waits end one at a time, in the order in which they became ready, so a race's loser takes no message.
 - A cancellation is a step's outcome like an error. A replay of that step waits until it is cancelled again.
   If an unstored error caused it, and that error does not recur, the cancellation is deleted and the job runs again.
+  The cancellation of an `agather()` is kept.
 - A thread cannot be cancelled. A step that finishes anyway returns its value, and the next `await` is cancelled instead.
 """
 

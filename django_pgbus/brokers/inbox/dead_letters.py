@@ -1,4 +1,8 @@
-"""Store refused messages as dead letters of the task in `redrive.py`."""
+"""
+Store refused messages as dead letters of the task in `redrive.py`.
+
+The body is masked unless it is valid, names a listed task without `sensitive` arguments, and has no middleware context.
+"""
 
 from __future__ import annotations
 

@@ -2,7 +2,8 @@
 Declare a worker's consumer groups, that is, store them and their streams in the database.
 
 The stream loop (`loop.py`) does this in the thread that claims entries for all groups, so it must not wait long for any one
-of them. If another transaction has locked a group's row, the group is left for a later round.
+of them. If another transaction has locked a group's row, the group is left for a later round. The other groups run
+meanwhile, but a burst does not exit before that group has run too.
 
 `groups.confirm()` deals with all unchanged groups at once, and returns two lists of those that remain. The *changed* ones
 are new or have other options, and each needs its own transaction. The *postponed* ones can already run, but their rows were
