@@ -4,6 +4,9 @@ Convert between the values that JSON has no type for and their stored form: a te
 The kinds are "uuid", "decimal", "date", "time", "datetime" and "timedelta", and for dict keys also "str", "int", "float",
 "bool" and "none". ISO 8601 cannot express a fold or the name of a time zone, so the kind of a time or datetime carries
 them, as in "datetime+fold@Europe/Berlin". These names are stored data: add new ones, but never change one.
+
+If the reader's time zone database differs from the writer's, a `datetime` still denotes the same instant, but its local time
+may differ. Where a type or time zone is unknown, `TaskResult` gives the value as its stored string.
 """
 
 from __future__ import annotations

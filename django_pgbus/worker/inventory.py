@@ -1,4 +1,9 @@
-"""Tell the operator what a starting worker has found in the project, and which of its queues nothing uses."""
+"""
+Tell the operator what a starting worker has found in the project, and which of its queues nothing uses.
+
+The inventory covers all the code that the worker has imported, whichever queues it serves. A queue is in use if it has had
+jobs recently, or if a task, handler, schedule, Celery setting or the backend's `QUEUES` names it.
+"""
 
 from __future__ import annotations
 
