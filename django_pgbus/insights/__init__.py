@@ -11,5 +11,6 @@ total for each task and queue. Older rows are merged into ten-minute rows and th
 eight days. Reading the statistics therefore takes a fixed number of queries and never reads the table of finished jobs.
 
 A run is counted once, when its outcome is recorded. A run whose process was killed is not counted, but the next attempt
-is. A killed process also loses the sums that it had not written yet.
+is. A killed process also loses the sums that it had not written yet. If the supervisor kills it because a run exceeded its
+timeout, that run is counted. A run belongs to the minute in which its sum is written, not the minute in which it started.
 """

@@ -4,6 +4,9 @@ Group dead letters, and jobs that wait for a retry, by task, exception class and
 No fingerprint is stored: PostgreSQL derives it from each job's last traceback when the groups are read. The message is
 not part of it, so messages that differ in an id share a group, and no count depends on a sensitive value.
 
+The failing line is the innermost one of the project's own code or, if there is none, the traceback's last frame. If the
+job's code cannot be imported, a group's message is masked, unless it is the worker's explanation of missing code or a crash.
+
 A scan is limited by time and rows. If it stops early, its counts cover only what it read, and its cursor continues it.
 """
 
