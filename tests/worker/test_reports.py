@@ -116,7 +116,7 @@ def test_a_hard_timeout_is_reported_with_or_without_its_limit():
 
 def test_the_timeout_of_a_stream_handler_names_no_job():
     state = ReportedState()
-    Reporter(SimpleNamespace(send=state.enter), None).timed_out(object())
+    Reporter(SimpleNamespace(send=state.record), None).timed_out(object())
     assert state.timed_out == TimedOut(0, None, 0.0, None)
 
 

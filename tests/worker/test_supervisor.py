@@ -459,7 +459,7 @@ def test_signals_within_two_seconds_count_as_one(monkeypatch):
     requests.ask(ShutdownStage.DRAIN)  # as by --time-limit, which is no signal
     for now in (100.0, 100.2, 101.9, 102.0, 103.9, 104.0):
         monkeypatch.setattr("django_pgbus.worker.shutdown.time", mock.Mock(monotonic=lambda now=now: now))
-        requests._on_supervisor_signal(signal.SIGTERM, None)
+        requests._on_signal_in_supervisor(signal.SIGTERM, None)
         levels.append(requests.stage)
     requests.close()
     assert levels == [1, 1, 1, 2, 2, 3]
