@@ -115,6 +115,22 @@ def is_for_one_job(connection: Any) -> bool:
     return connection.vendor != "postgresql" or state_of(session) is not None
 
 
+def should_stay_open(connection: Any, *, idle: bool) -> bool:
+    """
+    Return whether a session should stay open after a job, although Django would close it after a request.
+
+    With CONN_MAX_AGE = 0, Django closes even a healthy session, and the job that follows at once would have to reconnect.
+    `idle` says that no job follows. A pooled session never stays open, because closing only returns it to the pool.
+    """
+    settings = connection.settings_dict
+    return (
+        not idle
+        and settings["CONN_MAX_AGE"] == 0
+        and not connection.errors_occurred
+        and not settings["OPTIONS"].get("pool")
+    )
+
+
 def close_outdated() -> None:
     """
     Close this thread's sessions whose settings have changed, if a new request would get a new session.
