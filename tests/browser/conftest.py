@@ -7,14 +7,16 @@ Fixtures that drive Chromium with Playwright. The tests are skipped if Chromium 
 
 from __future__ import annotations
 
+import functools
 import os
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 from django.core.handlers.wsgi import WSGIHandler
+from django.db import connections
 
 from django_pgbus.models import StreamLog
 from tests.browser.batched import Batches, some_batches
@@ -46,33 +48,46 @@ def chromium() -> str | None:
     return os.environ.get("CHROMIUM") or next(filter(None, map(shutil.which, PROGRAMS)), None)
 
 
-@pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark the browser tests and run them last, because Playwright leaves an event loop running in this thread."""
-    ours = [item for item in items if HERE in item.path.parents]
-    items[:] = [item for item in items if HERE not in item.path.parents] + ours
-    for item in ours:
-        item.add_marker(pytest.mark.browser)
-        if not chromium():
-            item.add_marker(pytest.mark.skip(reason="no Chromium"))
+    for item in items:
+        if HERE in item.path.parents:
+            item.add_marker(pytest.mark.browser)
+            if not chromium():
+                item.add_marker(pytest.mark.skip(reason="no Chromium"))
 
 
-@pytest.fixture(scope="session", autouse=True)
-def _queries_beside_a_loop() -> None:
-    """Allow ORM queries in the thread that runs Playwright's event loop, including during database teardown."""
-    os.environ["DJANGO_ALLOW_ASYNC_UNSAFE"] = "true"
+@pytest.fixture(scope="package")
+def playwright() -> Iterator[Any]:
+    """
+    Run Playwright only during the tests of this folder. The plugin's own fixture lasts for the session.
+
+    Playwright keeps an event loop running in this thread, so a later test could not start one. Sorting the browser tests
+    last would not help, because an idle xdist worker takes tests from the others.
+    """
+    from playwright.sync_api import sync_playwright
+
+    with pytest.MonkeyPatch.context() as patch, sync_playwright() as started:
+        patch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "true")  # Otherwise Django refuses queries beside the loop.
+        yield started
+        connections.close_all()  # Django keeps separate connections while a loop is running.
 
 
-@pytest.fixture(scope="session")
-def browser_type_launch_args(browser_type_launch_args: dict[str, Any]) -> dict[str, Any]:
+@pytest.fixture(scope="package")
+def launch_browser(playwright: Any, browser_type_launch_args: dict[str, Any]) -> Callable[..., Any]:
     flags = [*FLAGS, "--no-sandbox"] if os.geteuid() == 0 else FLAGS
-    return {**browser_type_launch_args, "executable_path": chromium(), "args": flags}
+    options = {**browser_type_launch_args, "executable_path": chromium(), "args": flags}
+    return functools.partial(playwright.chromium.launch, **options)
+
+
+@pytest.fixture(scope="package")
+def browser(launch_browser: Callable[..., Any]) -> Iterator[Any]:
+    with launch_browser() as launched:
+        yield launched
 
 
 @pytest.fixture(scope="session")
-def browser_context_args(browser_context_args: dict[str, Any]) -> dict[str, Any]:
+def browser_context_args() -> dict[str, Any]:
     return {
-        **browser_context_args,
         "viewport": {"width": 1280, "height": 900},
         "locale": "en-GB",
         "timezone_id": "UTC",
