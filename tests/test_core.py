@@ -201,13 +201,13 @@ def two_at_a_time(name):
     work(name)
 
 
-@limits_concurrency(to=1, key="gateway", on_conflict="discard")
+@limits_concurrency(to=1, on_conflict="discard")
 @task
 def one_or_discarded(name):
     work(name)
 
 
-@limits_concurrency(to=1, key="gateway", on_conflict="raise")
+@limits_concurrency(to=1, on_conflict="raise")
 @task
 def one_or_refused(name):
     work(name)
