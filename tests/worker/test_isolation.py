@@ -417,7 +417,9 @@ def test_jobs_are_cleaned_up_without_asyncios_policies(monkeypatch):
     assert seen == [execute(SESSION)]
 
 
-def test_a_connection_of_an_initializer_is_replaced_only_with_a_warning(monkeypatch):
+def test_a_connection_of_an_initializer_is_replaced_only_with_a_warning(monkeypatch, configure):
+    # The initializer must open a new session. A pool could hand it one that an earlier test's job has used.
+    configure(OPTIONS={**connection.settings_dict["OPTIONS"], "pool": False})
     is_known = hasattr(ThreadPoolExecutor(), "_initializer")
     warnings = []
     internals._exists_or_warn.cache_clear()
