@@ -279,6 +279,20 @@ SCENARIOS_0_9_0 = {
     "key_failures_after": [],
     "lag_of_refunds": 0,
 }
+# What the dumps of 0.10.0 and later add, together with the above.
+JOBS_0_10_0 = {
+    **JOBS_0_9_0,
+    "label": job("SUCCESSFUL"),
+    "label again": job("SUCCESSFUL"),
+    "label once more": job("SUCCESSFUL"),
+}
+CALLS_0_10_0 = [*CALLS_0_9_0, "label"]
+SCENARIOS_0_10_0 = {
+    **SCENARIOS_0_9_0,
+    "label_rerun": {"original": "label again", "first": "label"},
+    "event_rerun": ["mailer", "notices.ready"],
+    "labels_to_rerun": 1,
+}
 
 
 def drained(release):
@@ -450,3 +464,24 @@ def test_data_written_by_0_9_0_is_migrated_and_drained():
     assert order("payout b2, attempt 7") < order("payout b3, attempt 1")
     assert order("refund a1") < order("refund a3") < order("refund a4")
     assert outcomes["scenarios"] == SCENARIOS_0_9_0
+
+
+def test_data_written_by_0_10_0_is_migrated_and_drained():
+    outcomes = drained("0.10.0")
+
+    assert_outcomes(
+        outcomes,
+        jobs=JOBS_0_10_0,
+        calls=CALLS_0_10_0,
+        rows={"Delayed": 3, "BlockedExecution": 2, "DeadLetter": 7, "Archived": 140, "Compensation": 0},
+        events=EVENTS_0_9_0,
+        claims=12,
+    )
+    assert outcomes["exit_code"] == 1
+    order = outcomes["calls"].index
+    assert order("has the reservation") < order("behind the reservation")
+    assert order("atomic a1") < order("atomic a3")
+    assert order("plain a1") < order("plain a3")
+    assert order("payout b2, attempt 7") < order("payout b3, attempt 1")
+    assert order("refund a1") < order("refund a3") < order("refund a4")
+    assert outcomes["scenarios"] == SCENARIOS_0_10_0

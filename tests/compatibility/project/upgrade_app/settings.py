@@ -42,3 +42,5 @@ if release >= (0, 8):
     INSTALLED_APPS += ["app_0_8_0"]
 if release >= (0, 9):
     INSTALLED_APPS += ["app_0_9_0"]
+if release >= (0, 10):
+    INSTALLED_APPS += ["app_0_10_0"]
