@@ -4,8 +4,8 @@ Measure every pgbus admin page on a large database.
     python tools/scale/run.py [--rows 1000000] [--compare] [--json] [--keep] [--again] [--only REGEX] [--slow]
 
 The tool starts PostgreSQL on disk, or uses DATABASE_URL, which must name a superuser. It creates and fills a database,
-visits each page as a superuser, and drops the database. The exit status is 1 if a page takes more than a second or 25
-queries, or returns an unexpected status. A job search may take, beside its 25 queries, 40 steps of five
+visits each page as a superuser, and drops the database. The exit status is 1 if a page takes more than a second or 27
+queries, or returns an unexpected status. A job search may take, beside its 27 queries, 40 steps of five
 queries. `--compare` first runs with a thousand rows, and also fails if any other page needs more queries on the large
 database.
 """
