@@ -16,6 +16,7 @@ pytestmark = pytest.mark.django_db(transaction=True, databases="__all__")
 
 SHOP = "f30ebb64-3715-4f0c-9c53-fd5a8c1e7b20"
 KEY = f"storefront-api:{SHOP}"
+LONG_ID = 1_234_567_890  # It widens the column of ids.
 IS_CUT = "element => element.scrollWidth > element.clientWidth"
 MISSING_PIXELS = """select => {
     const shown = select.offsetWidth;
@@ -29,8 +30,8 @@ def test_the_argument_after_a_uuid_is_visible(model: str, opened: Any, page: Any
     worker = WorkerFactory(name="worker-imports-7d9f8c6b5d-x2k4q:0").id
     call = {"queue": "integrations_storefront", "payload": payload(SHOP, "SKU-70001")}
     held_key(KEY, 1, running=1, worker=worker, parked=1)
-    BlockedExecutionFactory(key=KEY, **call)
-    RunningMessageFactory(worker=worker, **call)
+    BlockedExecutionFactory(id=LONG_ID, key=KEY, **call)
+    RunningMessageFactory(id=LONG_ID + 1, worker=worker, **call)
     DeadLetterFactory(id=1_234_567, **call)
 
     page.set_viewport_size({"width": 1440, "height": 900})
