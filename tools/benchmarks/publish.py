@@ -22,12 +22,12 @@ COPIED: Final = ("commit", "measured", "took", "environment", "settings", "ratio
 # Each panel shows one benchmark, because only figures of the same runs are comparable.
 PANELS: Final = {
     "drain": {
-        "pgqueuer": "PgQueuer",
         "pgbus": "django-pgbus",
+        "pgqueuer": "PgQueuer",
         "celery": "Celery with Redis",
         "djqueue": "dj-queue",
-        "ox": "django-ox",
         "procrastinate": "Procrastinate",
+        "ox": "django-ox",
         "djtasksdb": "django-tasks-db",
     },
     "pool": {
