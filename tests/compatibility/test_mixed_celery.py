@@ -16,7 +16,7 @@ pytestmark = pytest.mark.processes
 SETTINGS_OF = "0.3.0"  # the first release that runs Celery tasks
 OLDER = [
     pytest.param(release, marks=pytest.mark.release)
-    for release in ("0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0")
+    for release in ("0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0")
 ]
 TABLES = "CREATE TABLE app_holds (name text, source text); CREATE TABLE app_releases (pattern text)"
 ENDS = """

@@ -12,7 +12,7 @@ from tests.processes.support.stream_state import _nothing_is_remembered  # noqa:
 from tests.settings import WORKER_APPS
 from tests.support.previous_release import PREVIOUS, released  # noqa: F401
 
-OLDER = [pytest.param(release, marks=pytest.mark.release) for release in ("0.6.0", "0.7.0", "0.8.0")]
+OLDER = [pytest.param(release, marks=pytest.mark.release) for release in ("0.6.0", "0.7.0", "0.8.0", "0.9.0")]
 
 pytestmark = [
     pytest.mark.processes,

@@ -25,7 +25,7 @@ pytestmark = pytest.mark.processes
 SETTINGS_OF = "0.2.0"  # Every old worker can load this release's apps and settings.
 OLDER = [
     pytest.param(release, marks=pytest.mark.release)
-    for release in ("0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0")
+    for release in ("0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0")
 ]
 KINDS = ("slot", "key", "rate")
 AT_ONCE = {"slot": 2, "key": 1}
@@ -106,7 +106,7 @@ def test_a_worker_of_the_previous_release_runs_through_the_upgrade_and_shares_wo
 @pytest.mark.release
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize(
-    "released", ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", PREVIOUS], indirect=True
+    "released", ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", PREVIOUS], indirect=True
 )
 def test_parked_jobs_run_and_limits_hold_while_old_and_new_workers_run_together(database, released):
     def enqueue(source, queues):
