@@ -39,7 +39,7 @@ from django_pgbus.worker import console
 from django_pgbus.worker.config import WorkerPlan
 from django_pgbus.worker.migration_wait import wait_for_migrations
 from django_pgbus.worker.shutdown import STOP_SIGNALS, ShutdownRequests, ShutdownStage, shutdown_requests
-from django_pgbus.worker.supervisor.exit_codes import THREAD_FAILED, ExitReason
+from django_pgbus.worker.supervisor.exit_codes import RECYCLE, THREAD_FAILED, ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair
 from django_pgbus.worker.supervisor.worker_process import MAIN
 
@@ -186,7 +186,10 @@ def _work_as_child(plan: WorkerPlan, worker: uuid.UUID) -> int:
         if shutdown.stage == ShutdownStage.RUN:
             # `MAIN` is the main function of a worker process. The two Nones say that there is no supervisor.
             code = import_string(MAIN)(plan.process, worker, None, None, plan.name)
-            if code == THREAD_FAILED:  # Django's autoreloader would keep the process alive without a worker.
+            # Django's autoreloader would keep the process alive without a worker.
+            if code == RECYCLE:
+                console.exit_now(RELOAD_CODE)
+            if code == THREAD_FAILED:
                 console.exit_now(code)
 
     console.write_whole_lines()

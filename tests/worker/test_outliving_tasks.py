@@ -149,6 +149,10 @@ def test_a_run_ends_beside_a_reader_which_goes_on(pool, outcomes, reported, func
     if function is is_cancelled:
         job.hand_back = True
         pool.cancel(job)
+    if function is not returns:
+        until(lambda: job in thread_calls.overdue_runs())
+        assert outcomes == []
+        thread_calls.stop_waiting(job)  # as the worker does just before it exits
     until(lambda: outcomes, seconds=TIMEOUT_SECONDS / 2)
     assert (type(outcomes[0]) is Success) == (function is returns)
     assert reported == ["Client.receive() from Client.read()"]
@@ -164,14 +168,8 @@ async def returns_in_time(number):
     await client.connect()
 
 
-@pytest.mark.parametrize("function", [returns_in_time, times_out], ids=lambda function: function.name)
-def test_a_reader_holds_the_key_during_the_lease_but_does_not_get_the_process_replaced(
-    pool,  # noqa: F811
-    outcomes,  # noqa: F811
-    reported,
-    function,
-):
-    started(pool, function, lease=LONG_SECONDS)
+def test_the_reader_of_a_returned_run_holds_the_key_but_does_not_get_the_process_replaced(pool, outcomes, reported):  # noqa: F811
+    started(pool, returns_in_time, lease=LONG_SECONDS)
     assert client.is_reading.wait(TIMEOUT_SECONDS)
     watch = pool.executor._watch
     until(lambda: watch.next_deadline() > time.monotonic() + timeouts.HARD_MARGIN_SECONDS * 2)
@@ -185,9 +183,10 @@ def test_a_reader_holds_the_key_during_the_lease_but_does_not_get_the_process_re
 @pytest.mark.parametrize(("way", "holds_key"), [("to_thread", True), ("sync_to_async", True), ("sync_to_async", False)])
 def test_a_timeout_stops_the_earlier_call_of_a_child_at_its_next_query(pool, outcomes, reported, way, holds_key):  # noqa: F811
     client.way = way
-    started(pool, times_out, holds_key=holds_key, lease=LONG_SECONDS)
+    job = started(pool, times_out, holds_key=holds_key, lease=LONG_SECONDS)
     assert client.is_reading.wait(TIMEOUT_SECONDS)
-    until(lambda: pool.executor._watch.next_deadline() > time.monotonic() + timeouts.HARD_MARGIN_SECONDS * 2)
+    until(lambda: job in thread_calls._waiting_runs)
+    let_pass(pool, SHORT_SECONDS)
     client.messages.put(1)
     until(lambda: outcomes or client.received)
     client.messages.put(None)
@@ -235,7 +234,7 @@ def test_a_failed_run_keeps_its_key_while_a_child_is_between_calls(pool, outcome
 @pytest.mark.parametrize(
     ("ending", "lease", "idle_seconds", "warnings"),
     [
-        ("failure", SHORT_SECONDS, LONG_SECONDS, 1),
+        ("failure", SHORT_SECONDS, SHORT_SECONDS * 10, 1),  # An idle task does not make the run overdue.
         ("failure", LONG_SECONDS, SHORT_SECONDS, 1),
         ("return", LONG_SECONDS, LONG_SECONDS, 0),
     ],
@@ -268,7 +267,7 @@ async def cancels_its_task(number):
 def test_a_call_that_was_given_up_on_holds_the_key_until_it_ends(pool, outcomes, reported, function, way):  # noqa: F811
     client.way = way
     started(pool, function)
-    until(thread_calls.returned_runs)
+    until(thread_calls.lingering_runs)
     let_pass(pool, SHORT_SECONDS * 3)
     assert outcomes == []
     client.messages.put(None)

@@ -27,8 +27,8 @@ timed_out = []
 def _fresh(monkeypatch):
     for event in (inside, gate, awaited, timed_out):
         event.clear()
-    ended = thread_calls._wait_for_running
-    monkeypatch.setattr(thread_calls, "_wait_for_running", lambda run: (run.calls and awaited.set()) or ended(run))
+    ended = thread_calls._started_calls
+    monkeypatch.setattr(thread_calls, "_started_calls", lambda run: (run.calls and awaited.set()) or ended(run))
     yield
     gate.set()
     asyncio.run(sync_to_async(connections.close_all)())
