@@ -30,7 +30,7 @@ _current_failure: Final[ContextVar[_Failure | None]] = ContextVar("pgbus_logged_
 @contextlib.contextmanager
 def mailed_once(error: BaseException | None) -> Iterator[None]:
     """
-    Mail only the first record that the block logs about `error`. Other handlers get every record.
+    Let each mail handler send only the first record that the block logs about `error`. Other handlers get every record.
 
     For example, Django logs a task's final failure, and pgbus then logs the dead letter. Both records are errors.
     """
@@ -43,10 +43,17 @@ def mailed_once(error: BaseException | None) -> Iterator[None]:
 
 def destination_of(handler: logging.Handler) -> object:
     """Return a value that is equal for two handlers if they write to the same stream, or send the same mail."""
-    if isinstance(handler, AdminEmailHandler):
-        # A subclass may post to a chat instead. Django 6.1 added `using`, which names a mailer.
-        return type(handler), handler.email_backend, getattr(handler, "using", None)
+    if type(handler) is AdminEmailHandler:
+        return _mail_options(handler)
+    if isinstance(handler, AdminEmailHandler):  # A subclass may take its recipients, or a chat channel, as an option.
+        return id(handler)
     return id(getattr(handler, "stream", None) or handler)
+
+
+def _mail_options(handler: AdminEmailHandler) -> tuple[object, ...]:
+    """Return the options that decide what the handler's mail says and how it is sent. Filters only decide whether."""
+    mailer = getattr(handler, "using", None)  # Django 6.1 added this option.
+    return handler.email_backend, mailer, handler.include_html, handler.reporter_class, id(handler.formatter)
 
 
 class Repeats:

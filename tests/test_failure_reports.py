@@ -11,6 +11,7 @@ import django
 import pytest
 from django.db import connection
 from django.utils.log import AdminEmailHandler, RequireDebugFalse, RequireDebugTrue
+from django.views.debug import ExceptionReporter
 from sentry_sdk.integrations.logging import LoggingIntegration
 
 from django_pgbus import Batch, Stream, __version__, publish, run_command, signals
@@ -70,8 +71,8 @@ FAILURES = {
 KINDS = [pytest.param(fail, marks=[COMMITTED] if fail is a_stream_handler else []) for fail in FAILURES]
 
 
-def mail_handler(handler_class=AdminEmailHandler):
-    handler = handler_class()
+def mail_handler(handler_class=AdminEmailHandler, **options):
+    handler = handler_class(**options)
     handler.setLevel(logging.ERROR)
     return handler
 
@@ -194,6 +195,62 @@ def test_a_mail_handler_of_another_class_gets_the_failure_too(monkeypatch, admin
         a_task()
     assert (len(admin_mails), len(posts)) == (1, 1)
     assert "in raises" in posts[0]
+
+
+class Channel(AdminEmailHandler):
+    """A project's handler that posts to a chat."""
+
+    stream = "alerts"  # the chat's word for a channel, and not a file
+
+    def __init__(self):
+        super().__init__()
+        self.posts = []
+
+    def send_mail(self, subject, message, *args, **kwargs):
+        self.posts.append(message)
+
+
+@pytest.mark.parametrize("logger", ["django_pgbus", ""], ids=["ours", "root"])
+@pytest.mark.parametrize("fail", KINDS)
+def test_each_instance_of_a_subclass_gets_a_final_failure_once(fail, logger, monkeypatch, admin_mails):
+    channels = [mail_handler(Channel), mail_handler(Channel)]
+    with monkeypatch.context() as patch:
+        set_up_logging(patch, "default")
+        logging.getLogger(logger).handlers.extend(channels)
+        fail()
+    for channel in channels:
+        (post,) = channel.posts
+        assert f"in {FAILURES[fail][0]}" in post
+
+
+class Reporter(ExceptionReporter):
+    pass
+
+
+@pytest.mark.parametrize(
+    ("options", "formatter"),
+    [({"include_html": True}, None), ({"reporter_class": f"{__name__}.Reporter"}, None), ({}, logging.Formatter())],
+    ids=["include_html", "reporter_class", "formatter"],
+)
+def test_a_mail_handler_with_other_options_sends_its_own_mail(options, formatter, monkeypatch, admin_mails):
+    handler = mail_handler(**options)
+    handler.setFormatter(formatter)
+    with monkeypatch.context() as patch:
+        set_up_logging(patch, "guide")
+        logging.getLogger("django_pgbus").addHandler(handler)
+        a_task()
+    assert ["in raises" in mail.body for mail in admin_mails] == [True, True]
+
+
+@pytest.mark.parametrize("passes", [False, True])
+def test_equal_mail_handlers_send_one_mail_whatever_the_filter_of_the_first_says(passes, monkeypatch, admin_mails):
+    filtered = mail_handler()
+    filtered.addFilter(lambda record: passes)
+    with monkeypatch.context() as patch:
+        set_up_logging(patch, "guide")
+        logging.getLogger("django_pgbus").handlers.insert(0, filtered)
+        an_event_handler()
+    assert len(admin_mails) == 1
 
 
 @pytest.mark.parametrize("log_events", [False, True])
