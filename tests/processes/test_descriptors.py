@@ -1,4 +1,4 @@
-"""A process or child without free file descriptors is replaced, and other work keeps its attempts."""
+"""A process or child without free file descriptors is replaced, and later work keeps its attempts."""
 
 import socket
 from contextlib import closing
@@ -7,6 +7,7 @@ from http.client import HTTPConnection
 import pytest
 
 from django_pgbus import Stream
+from django_pgbus.execution import descriptors
 from tests.processes.support.harness import archived, execute, finished, row, until
 from tests.processes.support.leaking.handlers import connects, hoards, leaks, peaks
 from tests.processes.support.stream_state import _nothing_is_remembered as _nothing_is_remembered
@@ -34,17 +35,33 @@ def pid_of(job):
     return int(found["result"])
 
 
-@pytest.mark.parametrize("pool", ["thread", "process"])
-def test_a_process_or_child_that_has_leaked_its_descriptors_is_replaced(start, pool):
+def test_a_process_that_has_leaked_its_descriptors_is_replaced(start):
+    leak = leaks.enqueue()
+    worker = start("--threads=1")
+    until(lambda: descriptors.REASON in worker.log)
+    assert pid_of(connects.enqueue()) != pid_of(leak)
+
+
+def test_a_child_that_has_leaked_its_descriptors_is_replaced(start):
     leak, unrelated = leaks.enqueue(), connects.enqueue()
-    start(f"--pool={pool}", "--threads=1")
+    start("--pool=process", "--threads=1")
     assert pid_of(unrelated) != pid_of(leak)
 
 
-def test_a_warning_names_the_job_that_is_excused(start):
+@pytest.mark.parametrize("pool", ["thread", "process"])
+def test_a_job_that_opens_too_many_files_runs_once(start, pool):
     hoards.enqueue()
-    worker = start()
-    until(lambda: any("hoards" in line and "WARNING" in line for line in worker.log.splitlines()))
+    start(f"--pool={pool}", "--threads=1")
+    until(lambda: execute("SELECT FROM pgbus_dead_letters"))
+    assert execute("SELECT delivery, attempts FROM pgbus_dead_letters") == [(1, 1)]
+
+
+def test_a_stream_handler_that_opens_too_many_files_uses_its_attempt(start):
+    stream = Stream("files")
+    stream.ensure()
+    stream.append("hoard")
+    start()
+    until(lambda: execute("SELECT FROM pgbus_stream_exceptions WHERE status = 'dead'"))
 
 
 def test_a_stream_handler_keeps_its_attempts(start, tmp_path):

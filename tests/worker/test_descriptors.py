@@ -2,20 +2,29 @@
 
 import errno
 import socket
+import time
 from types import SimpleNamespace
 
 import pytest
 
+from django_pgbus import publish, task
+from django_pgbus.events import subscriptions
+from django_pgbus.events.handlers import subscribe
 from django_pgbus.exceptions import GiveUp
 from django_pgbus.execution import descriptors, shortages
 from django_pgbus.execution.shortages import Shortage
 from django_pgbus.isolation import kept_sessions, thread_health
+from django_pgbus.models import DeadLetter, Delayed
 from django_pgbus.worker.descriptor_health import DescriptorHealth
 from django_pgbus.worker.pools import throttle as throttling
 from django_pgbus.worker.supervisor.exit_codes import THREAD_FAILED
+from django_pgbus.workflows import step
 from tests import jobs
+from tests.support.consumer_groups import FOLLOW, _only_these, failed  # noqa: F401
+from tests.support.following import a_group, a_stream
 from tests.support.queueing import COMMITTED, state
-from tests.support.running import a_worker
+from tests.support.running import a_worker, run_burst
+from tests.support.sessions import execute
 from tests.support.waiting import until
 
 
@@ -57,6 +66,106 @@ def test_a_job_that_has_closed_its_files_again_is_not_excused():
 def test_a_job_is_excused_although_an_earlier_failure_has_freed_descriptors():
     shortages.announce(Shortage.NO_DESCRIPTORS, is_first=True)
     assert shortages.behind(refusal()) is Shortage.NO_DESCRIPTORS
+
+
+def test_a_lack_is_one_lack_for_as_long_as_descriptors_are_scarce(monkeypatch):
+    clock = SimpleNamespace(now=time.monotonic(), monotonic=lambda: clock.now)
+    monkeypatch.setattr(shortages, "time", clock)
+    monkeypatch.setattr(descriptors, "are_scarce", lambda min_free: True)
+    health = DescriptorHealth()
+    health.check()
+    started_at = clock.now + 0.5
+    for _ in range(5):
+        clock.now += 1
+        health.check()
+    shortages.announce(Shortage.NO_DESCRIPTORS, is_first=True)
+    assert shortages.excuses(Shortage.NO_DESCRIPTORS, started_at)
+
+
+def test_an_earlier_lack_excuses_no_run(monkeypatch):
+    monkeypatch.setattr(shortages, "WAITING_SECONDS", 0.0)
+    shortages.announce(Shortage.NO_DESCRIPTORS, is_first=True)
+    assert not shortages.excuses(Shortage.NO_DESCRIPTORS, started_at=time.monotonic())
+
+
+def lack(*args):
+    raise refusal()
+
+
+@task(max_attempts=1)
+def in_thread():
+    lack()
+
+
+@task(max_attempts=1)
+async def in_coroutine():
+    lack()
+
+
+@task(max_attempts=1, transactional=True)
+def in_transaction():
+    lack()
+
+
+@task(max_attempts=1)
+def in_step():
+    step("lack", lack)
+
+
+@task(max_attempts=1)
+def in_step_with_attempts():
+    step("lack", lack, max_attempts=1)
+
+
+def on_event(event):
+    lack()
+
+
+async def on_entry(entry):
+    lack()
+
+
+@COMMITTED
+class TestTheFirstRunUsesAnAttemptAndALaterOneIsExcused:
+    @pytest.fixture(autouse=True)
+    def _only_failures_show_the_lack(self, monkeypatch):
+        monkeypatch.setattr(descriptors, "are_scarce", lambda min_free=descriptors.MIN_FREE: min_free > 1)
+        monkeypatch.setattr(DescriptorHealth, "check", lambda self: False)
+        monkeypatch.setattr(shortages, "WAITING_SECONDS", 3600.0)
+        monkeypatch.setattr(shortages, "delay_after", lambda retry_number: 3600.0)
+
+    def dead_and_excused(self, queues="*"):
+        run_burst(queues)
+        return DeadLetter.objects.count(), Delayed.objects.filter(attempts=0).count()
+
+    @pytest.mark.parametrize("function", [in_thread, in_coroutine, in_transaction, in_step, in_step_with_attempts])
+    def test_a_task(self, function):
+        function.enqueue()
+        assert self.dead_and_excused() == (1, 0)
+        function.enqueue()
+        assert self.dead_and_excused() == (1, 1)
+
+    def test_a_warning_names_the_job_that_is_excused(self, caplog):
+        shortages.note_lack_of_descriptors()
+        in_thread.enqueue()
+        assert self.dead_and_excused() == (0, 1)
+        assert any("in_thread" in record.getMessage() for record in caplog.records if record.levelname == "WARNING")
+
+    def test_an_event_handler(self):
+        subscribe("files.opened", max_attempts=1)(on_event)
+        subscriptions.declare_at_start()
+        publish("files.opened")
+        assert self.dead_and_excused("@*") == (1, 0)
+        publish("files.opened")
+        assert self.dead_and_excused("@*") == (1, 1)
+
+    @pytest.mark.parametrize(("handler", "transactional"), [(on_event, False), (on_event, True), (on_entry, False)])
+    def test_a_stream_handler(self, handler, transactional):
+        a_stream(entries=2)
+        a_group(handler, max_attempts=1, transactional=transactional)
+        with a_worker(**FOLLOW):
+            until(lambda: execute("SELECT FROM pgbus_stream_groups WHERE backoff_since IS NOT NULL"))
+        assert [(entry.position, entry.status) for entry in failed()] == [(1, "dead")]
 
 
 @pytest.mark.parametrize(("running", "room"), [(100, -50), (1, None)])

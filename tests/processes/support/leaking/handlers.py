@@ -57,5 +57,7 @@ def hoards():
 def reader(entry):
     if entry.payload == "leak":
         open_all()
+    elif entry.payload == "hoard":
+        hoards.func()
     else:
         Path("read").touch()
