@@ -181,9 +181,9 @@ def after_commit(stream: int, position: int) -> None:
             signals.wake_failed.send_robust(sender=None, exception=error)
 
 
-def wake_for_retries(streams: Iterable[int]) -> None:
+def wake_for_change(streams: Iterable[int]) -> None:
     """
-    After the commit, tell the workers of these streams that retry entries are due, as when an operator retries some.
+    After the commit, make the workers of these streams probe their groups, as when an operator retries entries or pauses.
 
     Unlike the notification of an append, this one is never skipped.
     """
@@ -192,7 +192,7 @@ def wake_for_retries(streams: Iterable[int]) -> None:
     def notify() -> None:
         wake.notify(notifications)
 
-    # With autocommit off and outside atomic(), Django refuses on_commit(). Workers then find the entries by polling.
+    # With autocommit off and outside atomic(), Django refuses on_commit(). Workers then find the change by polling.
     connection = connections[database()]
     if notifications and (connection.in_atomic_block or connection.get_autocommit()):
         connection.on_commit(notify, robust=True)

@@ -281,7 +281,7 @@ REWIND = Statement(
 )
 
 # Pauses or resumes a group. It changes no row if the group is already in that state, or does not exist. `resumed_at`
-# keeps the pause from counting as time in which the group was stalled.
+# keeps the pause from counting as time in which the group was stalled. It returns the id of a changed group's stream.
 SET_PAUSED = Statement(
     sql="""
     UPDATE pgbus_stream_groups AS groups
@@ -292,6 +292,7 @@ SET_PAUSED = Statement(
       AND streams.name = %(stream)s::text
       AND groups.name = %(name)s::text
       AND (groups.paused_at IS NOT NULL) <> %(paused)s::boolean
+    RETURNING groups.stream_id
     """,
     locks=("stream_groups",),
 )

@@ -22,6 +22,7 @@ from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed,
 from django_pgbus.streams import groups
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import consume_stream, deliver_published
+from tests.support.consumer_groups import top
 from tests.support.following import a_group, a_stream, empty_registries
 from tests.support.pages import blocks_of
 from tests.support.queueing import COMMITTED
@@ -314,6 +315,29 @@ def test_erasing_events_covers_routed_entries(paste):
         until(lambda: DeadLetter.objects.count() == 2)
     assert shop.erase_events(is_anns) == 1
     assert BOB["email"] in DeadLetter.objects.get().payload
+
+
+@pytest.mark.parametrize("is_retry", [False, True])
+def test_erasing_waits_until_no_worker_holds_an_entry(paste, is_retry):
+    shop = paste("streams", "erase")
+    moves = a_stream("moves")
+    moves.append_many([BOB] if is_retry else [BOB, ANN])
+    has_begun, may_end = threading.Event(), threading.Event()
+
+    @top
+    def slow(entry):
+        assert entry.attempt > 1 or not is_retry
+        has_begun.set()
+        assert may_end.wait(TIMEOUT_SECONDS)
+
+    a_group(slow, stream="moves", backoff=0)
+    shop.time = SimpleNamespace(sleep=lambda seconds: may_end.set())  # The call ends only if the recipe waits for it.
+    with a_stream_worker():
+        until(has_begun.is_set)
+        groups.pause(moves, "totals")
+        shop.erase_entries(moves, is_anns)
+        assert may_end.is_set()
+    assert not tables_with(ANN)
 
 
 def test_groups_continue_and_replay_after_entries_are_erased(paste):

@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import threading
 import time
 
 import pytest
+from django.db import transaction
+from django.db.models.functions import Now
 
 from django_pgbus import signals
 from django_pgbus.models import Cursor, RangeLease
+from django_pgbus.queues import wake
 from django_pgbus.streams import groups
+from django_pgbus.streams.consuming import loop
+from django_pgbus.streams.consuming.group_runner import GroupRunner
 from tests.support.consumer_groups import (
     COMMITTED_WITH_AUTH,
     FOLLOW,
@@ -22,8 +28,10 @@ from tests.support.consumer_groups import _only_these as _only_these
 from tests.support.following import a_group, a_stream
 from tests.support.queueing import long_server_uptime  # noqa: F401
 from tests.support.running import a_worker
+from tests.support.sessions import execute
 from tests.support.signals import heard
-from tests.support.waiting import until
+from tests.support.terminal import pgbus
+from tests.support.waiting import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED_WITH_AUTH
 
@@ -53,6 +61,53 @@ def test_a_group_that_is_paused_claims_nothing_until_it_is_resumed():
         assert len(seen) == 4
     assert [(call["paused"], call["by"]) for call in calls] == [(True, "anna"), (False, ""), (True, "")]
     assert cursor()[0] == 4
+
+
+def pause_in_python():
+    groups.pause("ledger", "totals")
+
+
+def pause_by_command():
+    pgbus("pause", "--stream", "ledger/totals")
+
+
+@pytest.mark.parametrize("pause", [pause_in_python, transaction.atomic(pause_in_python), pause_by_command])
+def test_a_pause_reaches_a_worker_without_a_poll(pause, monkeypatch):
+    has_begun, may_end, was_told = threading.Event(), threading.Event(), threading.Event()
+    seen = []
+
+    @top
+    def handler(entry):
+        seen.append(entry.position)
+        has_begun.set()
+        assert may_end.wait(TIMEOUT_SECONDS)
+
+    a_stream(entries=5)
+    a_group(handler)
+    monkeypatch.setattr(loop.StreamLoop, "_seconds_until_work", lambda self: 3600.0)  # No timer leads to a probe.
+    monkeypatch.setattr(loop, "PAUSE_AFTER_CLAIM_SECONDS", 3600.0)
+    recall = GroupRunner.recall
+    monkeypatch.setattr(GroupRunner, "recall", lambda runner: (recall(runner), was_told.set()))
+    with a_worker(**FOLLOW):
+        until(lambda: has_begun.is_set() and execute("SELECT FROM pgbus_workers WHERE listening"))
+        pause()
+        until(was_told.is_set)
+        may_end.set()
+        until(lambda: not RangeLease.objects.filter(until__gt=Now()).exists())
+    assert seen == [1]
+
+
+@pytest.mark.parametrize("commits", [False, True])
+def test_a_pause_in_a_transaction_notifies_only_after_the_commit(commits, monkeypatch):
+    stream = a_stream()
+    a_group()
+    notifications = []
+    monkeypatch.setattr(wake, "notify", notifications.extend)
+    with transaction.atomic():
+        groups.pause("ledger", "totals")
+        assert notifications == []
+        transaction.set_rollback(not commits)
+    assert notifications == ([["stream", stream.id()]] if commits else [])
 
 
 def test_a_group_that_is_rewound_handles_again_what_comes_after():
