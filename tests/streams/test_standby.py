@@ -208,20 +208,46 @@ def test_a_snooze_is_no_failure(stream):
         first.until_handled(2)
 
 
-def test_a_process_stands_by_only_while_one_thread_is_enough(monkeypatch):
+@pytest.fixture
+def stands_by_at(monkeypatch):
+    """Return a function that shows a process ten seconds in which another one claims `rate` entries a second."""
     clock = SimpleNamespace(now=1000.0, monotonic=lambda: clock.now)
     monkeypatch.setattr(standby, "time", clock)
-    watching, positions = standby.Standby(), itertools.count()
-    for seconds in (3.0, 0.1):  # One call was slow because the host was busy.
-        watching.see_calls(succeeded=1, failed=0, seconds=seconds)
+    positions = itertools.count()
 
-    def stands_by_at(rate):
+    def stands_by_at(watching, rate):
         for _ in range(10 * rate):
             clock.now += 1 / rate
             watching.see_cursor(next(positions))
         return watching.is_standing_by
 
-    assert [stands_by_at(rate) for rate in (2, 12, 2)] == [True, False, True]
+    return stands_by_at
+
+
+def test_a_process_stands_by_only_while_one_thread_is_enough(stands_by_at):
+    watching = standby.Standby()
+    for seconds in (3.0, 0.1):  # One call was slow because the host was busy.
+        watching.see_calls(succeeded=1, failed=0, seconds=seconds)
+    assert [stands_by_at(watching, rate) for rate in (2, 12, 2)] == [True, False, True]
+
+
+def test_a_process_that_has_timed_no_range_joins_a_busy_group_until_it_finds_the_calls_quick(stands_by_at):
+    watching = standby.Standby()
+    assert [stands_by_at(watching, rate) for rate in (10, 35)] == [True, False]
+    watching.see_calls(succeeded=1, failed=0, seconds=0.001)
+    assert stands_by_at(watching, 35)
+
+
+def test_a_process_whose_calls_have_all_failed_does_not_join_to_time_a_range(stands_by_at):
+    watching = standby.Standby()
+    watching.see_calls(succeeded=0, failed=1, seconds=0.001)
+    assert stands_by_at(watching, 35)
+
+
+@pytest.mark.parametrize(("options", "stands_by"), [({}, False), ({"route_to": "mail"}, True)], ids=["plain", "routed"])
+def test_no_process_joins_a_routed_group_to_time_a_range(stream, stands_by_at, options, stands_by):
+    with followed(a_group(**options)) as worker:
+        assert stands_by_at(worker.runner.standby, 35) is stands_by
 
 
 def test_a_process_joins_a_group_that_two_others_work_on(stream):
