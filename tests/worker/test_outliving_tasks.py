@@ -137,26 +137,67 @@ async def is_cancelled(number):
     await asyncio.Event().wait()
 
 
-@COMMITTED
-@pytest.mark.parametrize(
-    ("way", "holds_key"), [("to_thread", True), ("executor", True), ("sync_to_async", True), ("executor", False)]
-)
-@pytest.mark.parametrize("function", [returns, raises, times_out, is_cancelled], ids=lambda function: function.name)
-def test_a_run_ends_beside_a_reader_which_goes_on(pool, outcomes, reported, function, way, holds_key):  # noqa: F811
+def fail_beside_reader(pool, function, way, holds_key):  # noqa: F811
     client.way = way
     job = started(pool, function, holds_key=holds_key)
     assert client.is_reading.wait(TIMEOUT_SECONDS)
     if function is is_cancelled:
         job.hand_back = True
         pool.cancel(job)
-    if function is not returns:
-        until(lambda: job in thread_calls.overdue_runs())
-        assert outcomes == []
-        thread_calls.stop_waiting(job)  # as the worker does just before it exits
+    until(lambda: job in thread_calls.overdue_runs())
+    return job
+
+
+WAYS = pytest.mark.parametrize(
+    ("way", "holds_key"), [("to_thread", True), ("executor", True), ("sync_to_async", True), ("executor", False)]
+)
+
+
+@COMMITTED
+@WAYS
+def test_a_returned_run_ends_beside_a_reader_which_goes_on(pool, outcomes, reported, way, holds_key):  # noqa: F811
+    client.way = way
+    started(pool, returns, holds_key=holds_key)
     until(lambda: outcomes, seconds=TIMEOUT_SECONDS / 2)
-    assert (type(outcomes[0]) is Success) == (function is returns)
+    assert type(outcomes[0]) is Success
     assert reported == ["Client.receive() from Client.read()"]
 
+    client.messages.put("no query")  # for the call that began before the run ended
+    client.messages.put(2)
+    until(lambda: len(client.received) == 2 or client.reader.done())
+    assert client.received == ["no query", 2]
+
+
+@COMMITTED
+@WAYS
+@pytest.mark.parametrize("function", [raises, times_out, is_cancelled], ids=lambda function: function.name)
+def test_a_failed_run_waits_for_a_reader_until_the_exit_and_then_aborts_its_call(
+    pool,  # noqa: F811
+    outcomes,  # noqa: F811
+    reported,
+    function,
+    way,
+    holds_key,
+):
+    job = fail_beside_reader(pool, function, way, holds_key)
+    assert outcomes == []
+
+    thread_calls.stop_waiting(job)  # as the worker does just before it exits
+    until(lambda: outcomes)
+    assert type(outcomes[0]) is not Success
+    assert reported == ["Client.receive() from Client.read()"]
+
+    client.messages.put("no query")
+    until(client.reader.done)
+    assert isinstance(client.reader.exception(), timeouts.Aborted)
+    assert client.received == []
+
+
+@COMMITTED
+@WAYS
+@pytest.mark.parametrize("function", [raises, times_out, is_cancelled], ids=lambda function: function.name)
+def test_the_later_calls_of_a_failed_runs_reader_are_not_refused(pool, outcomes, function, way, holds_key):  # noqa: F811
+    fail_beside_reader(pool, function, way, holds_key)
     client.messages.put("no query")  # for the call that began before the run ended
     client.messages.put(2)
     until(lambda: len(client.received) == 2 or client.reader.done())
