@@ -11,7 +11,7 @@ other context, which the operator does not have. A feature whose library has its
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -24,7 +24,7 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus import features
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
 from django_pgbus.actions.enqueue import masking_errors
-from django_pgbus.actions.jobs import Effect, HarmlessReason, JobAction, Outcome, Terms
+from django_pgbus.actions.jobs import Effect, HarmlessReason, JobAction, Outcome, Record, Tally, Terms
 from django_pgbus.conf import database
 from django_pgbus.events import reruns
 from django_pgbus.events.handlers import Handler
@@ -35,6 +35,7 @@ from django_pgbus.jobs import operations, stats
 from django_pgbus.jobs.outcomes import EXPIRED, Enqueued, NewJob
 from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.queues import wake
+from django_pgbus.queues.stats import MAX_COUNT
 from django_pgbus.reporting import duplicates, external
 from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.job import JobView
@@ -44,6 +45,7 @@ from django_pgbus.tasks import create, redriving
 from django_pgbus.tasks import reruns as task_reruns
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.lookup import task_at
+from django_pgbus.workflows import children
 
 _COMPLETED_BEFORE: Final = _("The handler has completed this event before, so its effects will happen again.")
 _NOT_COMPLETED: Final = _(
@@ -201,6 +203,12 @@ RERUN: Final = Rerun()
 NEVER_RAN: Final = HarmlessReason(_("it never ran"))
 SAME_PAIR: Final = HarmlessReason(_("its handler gets the same event from another rerun"))
 SAME_CALL: Final = HarmlessReason(_("another rerun makes the same call"))
+CREATED_AGAIN: Final = HarmlessReason(_("the rerun of its workflow creates it again"))
+BATCH_MEMBERS: Final = _(
+    "Some of these jobs belong to a batch. Their copies join no batch, so they do not trigger its callbacks. If you "
+    "also selected the job that created the batch, it will create a new one, and the selected members and callbacks will "
+    "run twice."
+)
 ENQUEUED: Final = Effect(
     "enqueued",
     _("Enqueued again."),
@@ -211,7 +219,9 @@ ENQUEUED: Final = Effect(
 def _leave_out(ids: Sequence[int], kept: Sequence[int], terms: Terms) -> Iterator[Outcome]:
     """Yield the finished jobs that a selection does not run again, and why."""
     restarted = operations.successors(ids)
-    event_jobs, task_jobs = [], []
+    event_jobs: list[JobDetails] = []
+    task_jobs: list[JobDetails] = []
+    refusals: list[tuple[JobDetails, str]] = []
     for job in stats.finished_jobs(ids):
         if terms.bulk and not _has_run(job):
             yield NEVER_RAN, [job.id]
@@ -220,16 +230,67 @@ def _leave_out(ids: Sequence[int], kept: Sequence[int], terms: Terms) -> Iterato
         elif job.id in restarted:
             yield gettext("a later job has continued its work"), [job.id]
         elif objection := _objection(job):
-            yield _as_reason(objection), [job.id]
+            refusals.append((job, _as_reason(objection)))
         elif job.event_id is not None:
             event_jobs.append(job)
         else:
             task_jobs.append(job)
 
+    # A workflow also creates a child whose stored call cannot be repeated, for example because its parameters have changed.
+    refused_jobs = [job for job, _reason in refusals]
+    child_ids = _created_again([*task_jobs, *refused_jobs], task_jobs, kept, terms)
+    yield CREATED_AGAIN, child_ids
+    for job, reason in refusals:
+        if job.id not in child_ids:
+            yield reason, [job.id]
+
+    task_jobs = [job for job in task_jobs if job.id not in child_ids]
     if event_jobs:
         yield SAME_PAIR, _repeated(event_jobs, reruns.pair_of, _covered_pairs(event_jobs, kept, terms))
     if task_jobs:
         yield SAME_CALL, _repeated(task_jobs, task_reruns.call_of, _covered_calls(task_jobs, kept, terms))
+
+
+def _created_again(
+    jobs: Sequence[JobDetails], repeatable: Sequence[JobDetails], kept: Sequence[int], terms: Terms
+) -> set[int]:
+    """Return the ids of the jobs with an ancestor that is in `repeatable` or `kept`, or whose call is covered already."""
+    lineages = _lineages(jobs)
+    if not lineages:
+        return set()
+    ancestors = list({ancestor.id: ancestor for lineage in lineages.values() for ancestor in lineage}.values())
+    kept_ancestors = [ancestor for ancestor in ancestors if _contains(kept, ancestor.id)]
+    calls = _calls([*repeatable, *kept_ancestors]) | _covered_calls(ancestors, kept, terms)
+    return _descendants(lineages, calls)
+
+
+def _lineages(jobs: Sequence[JobDetails]) -> dict[int, list[JobDetails]]:
+    """
+    Return the finished workflows above each job that has any, by the job's id. This takes two queries per level.
+
+    A rerun has no parent of its own, so it counts as a child of the workflow that made its call first.
+    """
+    lineages: dict[int, list[JobDetails]] = {}
+    # For each job, the call whose parent is looked up next.
+    calls = {job.id: task_reruns.call_of(job) for job in jobs if job.batch_id or document.rerun_in(job.payload)}
+    while calls:
+        parent_ids = {child: parent for child, parent in children.parents_of_ended(calls.values()).items() if parent}
+        parents = {parent.id: parent for parent in stats.finished_jobs(sorted(set(parent_ids.values())))}
+        calls = {id: parent_ids[call] for id, call in calls.items() if call in parent_ids}
+        for id, parent_id in calls.items():
+            if parent := parents.get(parent_id):  # A dead letter is no finished job, but its own parent may be one.
+                lineages.setdefault(id, []).append(parent)
+                calls[id] = task_reruns.call_of(parent)
+    return lineages
+
+
+def _descendants(lineages: dict[int, list[JobDetails]], calls: set[int]) -> set[int]:
+    """Return the ids of the jobs with an ancestor that makes one of these calls."""
+    return {id for id, lineage in lineages.items() if _calls(lineage) & calls}
+
+
+def _calls(jobs: Sequence[JobDetails]) -> set[int]:
+    return {task_reruns.call_of(job) for job in jobs}
 
 
 def _has_run(job: JobDetails) -> bool:
@@ -306,7 +367,41 @@ def _rerun(ids: list[int], state: str, terms: Terms) -> Iterator[Outcome]:
         yield ENQUEUED, ids
 
 
-RERUN_SELECTION: Final = JobAction(
+def _batch_notes(ids: Sequence[int], *, partial: bool = False) -> list[str]:
+    """Warn of the members of ordinary batches. They are never left out, because a batch does not record who created it."""
+    parents = children.parents_of_ended(ids[:MAX_COUNT])
+    return [str(BATCH_MEMBERS)] if None in parents.values() else []
+
+
+def take_back_children(tally: Tally) -> list[int]:
+    """
+    Remove the children that a preview has left out from its tally, and return their ids.
+
+    The caller passes them to `carry_out()` too, which enqueues them after all if their workflow is refused.
+    """
+    ids = [id for id, reason in tally.unchanged.items() if reason == str(CREATED_AGAIN)]
+    for id in ids:
+        del tally.unchanged[id]
+    tally.harmless -= len(ids)
+    return ids
+
+
+class RerunSelection(JobAction):
+    """Enqueue copies of the selected finished jobs."""
+
+    def carry_out(self, ids: Collection[int], terms: Terms, tally: Tally, record: Record | None = None) -> None:
+        """Enqueue workflows before deciding on their children, because a key or a limit may still refuse a workflow."""
+        jobs = stats.finished_jobs(list(ids))
+        lineages = _lineages(jobs)
+        remaining_ids = set(ids)
+        while remaining_ids:
+            remaining_calls = _calls([job for job in jobs if job.id in remaining_ids])
+            child_ids = _descendants(lineages, remaining_calls) & remaining_ids
+            super().carry_out(remaining_ids - child_ids, terms, tally, record)
+            remaining_ids = child_ids
+
+
+RERUN_SELECTION: Final = RerunSelection(
     name=RERUN.name,
     label=RERUN.label,
     permissions=dict.fromkeys(("succeeded", "discarded", "skipped"), "pgbus.rerun_job"),
@@ -319,6 +414,7 @@ RERUN_SELECTION: Final = JobAction(
         "are left out."
     ),
     apply=_rerun,
+    notes=_batch_notes,
     leave_out=_leave_out,
     oldest_first=True,
     # A rerun locks an event claim or a key. Holding those of many jobs, in the order of their ids, could deadlock a worker.

@@ -107,6 +107,11 @@ def abandoned(ids: Sequence[int]) -> dict[int, int]:
     return found
 
 
+def parents_of_ended(ids: Iterable[int]) -> dict[int, int | None]:
+    """Return {job: parent} for those of the ended jobs that are in a batch. The parent is None for an ordinary batch."""
+    return dict(children_sql.PARENTS_OF_ENDED.tuples(ids=list(ids)))
+
+
 def refuse_keys_of_ancestors(run: Delivery, jobs: Sequence[tuple[str, Constraints]], *, including_job: bool) -> None:
     """
     Raise WorkflowError if a workflow or batch that waits for `run` holds a uniqueness key or ordered key of a new job.

@@ -207,6 +207,21 @@ PARENTS = Statement(
     """
 )
 
+# The parent of each of these finished jobs and dead letters that is in a batch. It is NULL for an ordinary batch.
+PARENTS_OF_ENDED = Statement(
+    sql="""
+    SELECT job.id AS child,
+           (SELECT job_id FROM pgbus_steps WHERE batch_id = job.batch_id ORDER BY batch_id LIMIT 1) AS parent
+    FROM (
+        SELECT id, batch_id FROM pgbus_archive WHERE id = ANY (%(ids)s::bigint[])
+        UNION ALL
+        SELECT id, batch_id FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[])
+        OFFSET 0
+    ) AS job
+    WHERE job.batch_id IS NOT NULL
+    """
+)
+
 # The holder is a job or a batch. A `while_executing` key is free while its holder waits for children.
 KEY_HOLDERS = Statement(
     sql="""
