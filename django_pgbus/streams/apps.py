@@ -29,20 +29,24 @@ def ready() -> None:
     post_save.connect(_continue_log, sender=Cursor, dispatch_uid="pgbus.fixtures")
 
 
-def after_migrate(using: str, *, is_flush: bool) -> None:
-    """Create the declared streams and groups, update the streams of older releases, and resume those that have moved."""
+def after_migrate(using: str, *, is_flush: bool) -> list[str]:
+    """
+    Create the declared streams and groups, update the streams of older releases, and resume those that have moved.
+
+    Return a line for `migrate` to print about each new stream and group.
+    """
     from django_pgbus.streams import groups, resuming, stream
 
     # `flush` sends post_migrate too. It has deleted the rows of all streams, and left nothing to update or resume.
     if is_flush:
         stream.declare_after_flush()
-        return
+        return []
 
-    _declare_streams(using)
+    lines = [f"Created stream {name}." for name in _declare_streams(using)]
 
     # A test database gets no groups here. Each test creates those that it runs, whether or not a `flush` came before it.
     if not is_test_run():
-        groups.declare_for_migrate(using)
+        lines += [f"Created consumer group {name}." for name in groups.declare_for_migrate(using)]
 
     # Record each group's last claimed entry, by which its stream can be checked after a later restore. Then let the groups
     # continue that a restore has halted, if their streams are intact.
@@ -50,19 +54,24 @@ def after_migrate(using: str, *, is_flush: bool) -> None:
     resuming.resume_all()
 
     _convert_old_tables(using)
+    return lines
 
 
-def _declare_streams(using: str) -> None:
-    """Create the declared streams that are missing, and store each declared retention that has changed."""
+def _declare_streams(using: str) -> list[str]:
+    """Create the declared streams that are missing, and return their names. Store each retention that has changed."""
     from django_pgbus.postgres.schema_changes import run_with_retries
     from django_pgbus.streams import declarations, stream
 
+    new_names = []
     # `stream.streams` holds the streams that this code declares. Most are stored already, and need no transaction.
     for name in declarations.changed_streams(list(stream.streams), migrates=True):
         # Do not shorten the retention while another release, whose workers may still run, declares a longer one.
         keeps_retention = declarations.is_retained_longer(name, migrates=True)
         ensure = partial(stream.ensure, name, keeps_retention=keeps_retention)
-        run_with_retries(connections[using], f"Declaring the stream {name!r}", ensure)
+        was_created = run_with_retries(connections[using], f"Declaring the stream {name!r}", ensure)
+        if was_created:
+            new_names.append(name)
+    return new_names
 
 
 def _convert_old_tables(using: str) -> None:

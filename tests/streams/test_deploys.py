@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from io import StringIO
 from textwrap import dedent
 from unittest import mock
 
@@ -11,7 +12,7 @@ from django.core.management import call_command
 from django.core.management.sql import emit_post_migrate_signal
 from django.db.models import F
 
-from django_pgbus import consume
+from django_pgbus import Stream, consume
 from django_pgbus.models import ConsumerGroup, Cursor, Release, StreamLog, Worker
 from django_pgbus.plugins.findings import Grade
 from django_pgbus.reporting.health import health_report
@@ -166,6 +167,30 @@ def test_routed_job_of_a_renamed_function_runs_the_current_one(monkeypatch):
     consume(log, group="routed", route_to="entries")(renamed)
     deliver_published()
     assert seen == [("renamed", 1)]
+
+
+@pytest.mark.parametrize(("verbosity", "expected"), [(0, []), (1, ["ledger.", "ledger/totals."])])
+def test_migrate_names_each_stream_and_group_that_it_creates(verbosity, expected):
+    def names_in_output():
+        output = StringIO()
+        with mock.patch.object(apps, "is_test_run", return_value=False):
+            call_command("migrate", "pgbus", verbosity=verbosity, stdout=output)
+        return [word for word in output.getvalue().split() if "ledger" in word]
+
+    consume(Stream("ledger", retention=60), group="totals")(handle)
+    assert names_in_output() == expected
+    assert names_in_output() == []
+
+    StreamLog.objects.update(retention=timedelta(seconds=30))
+    ConsumerGroup.objects.update(handler="shop.streams.moved")
+    assert names_in_output() == []  # Both are stored again, but neither is new.
+
+
+def test_flush_does_not_name_the_streams_that_it_creates_again(capsys):
+    Stream("ledger")
+    emit_post_migrate_signal(1, False, "default")
+    assert StreamLog.objects.filter(name="ledger").exists()
+    assert "ledger" not in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(("start", "size"), [("beginning", "about 7 entries"), (5, "of 3 entries"), (7, "of 1 entry")])
