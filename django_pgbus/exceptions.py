@@ -126,7 +126,7 @@ class WorkerLost(PgbusError):
 
 
 class TaskTimeout(PgbusError):
-    """The task ran longer than its timeout."""
+    """The task ran longer than its timeout, or did not stop in time after `cancel(force=True)`."""
 
 
 class JobCancelled(PgbusError):

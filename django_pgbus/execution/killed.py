@@ -22,8 +22,13 @@ from django_pgbus.signals import send_safely
 
 def timeout_error(ran_for: float, *, was_forced: bool) -> TaskTimeout:
     """Return the error of a job whose worker process or child was killed after `ran_for` seconds."""
-    cause = "was cancelled by force and did not stop" if was_forced else "exceeded its hard time limit"
-    return TaskTimeout(f"The job {cause}; its process was killed after {ran_for:.1f} s.")
+    if was_forced:
+        # The task may have no timeout at all, so the message has to explain the class.
+        return TaskTimeout(
+            "The job was cancelled by force and did not stop in time, so its process was killed. What timed out was the "
+            f"wait for the job to stop. The job had run for {ran_for:.1f} s."
+        )
+    return TaskTimeout(f"The job exceeded its hard time limit; its process was killed after {ran_for:.1f} s.")
 
 
 def fail_timed_out(

@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from django_pgbus import JobCancelled, TaskTimeout, cancel
 from tests.processes.support import tasks
 from tests.processes.support.harness import alive, archived, dead, finished, is_archived, is_dead, runs, until
 from tests.processes.support.workers import reported
@@ -53,6 +54,17 @@ def test_a_job_that_ignores_its_timeout_ends_its_process_and_the_others_are_requ
     from tests.processes.support.harness import row
 
     assert (row(neighbour.id)["attempts"], row(neighbour.id)["errors"]) == (0, None)
+
+
+def test_the_error_of_a_thread_that_ignores_a_forced_cancellation_says_what_timed_out(runworker):
+    runworker("--threads=1", hard_margin=0.2)
+    job = tasks.holds.enqueue("blocked", 600)  # The task has no timeout.
+    until(lambda: runs("blocked", "began"))
+    cancel(job, force=True)
+    finished(job)
+    job.refresh()
+    assert [error.exception_class for error in job.errors] == [TaskTimeout, JobCancelled]
+    assert re.search("cancelled by force.* wait for the job to stop", job.errors[0].traceback)
 
 
 def test_the_neighbours_of_a_stuck_job_get_the_grace_period_while_the_queue_goes_on(runworker, holding):
