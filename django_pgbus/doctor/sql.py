@@ -458,7 +458,7 @@ APPLIED = Statement(
 
 # Read the settings and the last value of the pgbus sequences.
 # `last` is 0 for a sequence that was never used, and NULL for one that the role may not read. The privilege is tested
-# first because reading without it raises an error before PostgreSQL 17.
+# first because reading without it raises an error before PostgreSQL 18.
 SEQUENCES = Statement(
     sql="""
     SELECT ours.relname::text AS name,

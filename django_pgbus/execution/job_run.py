@@ -53,7 +53,7 @@ last two.
     cancel_seen        its code was told of the request `is_cancelled()`, a workflow  the executor, deciding.py,
                                                         step, a forced interrupt      workflows/
     draining           the process has begun to stop    the shutdown                  workflows/, the process pool
-    hand_back          the grace period is over         the shutdown                  `Delivery.stop`, workflows/
+    hand_back          the shutdown waits no longer     the shutdown                  `Delivery.stop`, workflows/
     at_most_once       it must not be repeated          contrib/celery/, the process  aborting.py, the heartbeat,
                                                         pool                          the shutdown
 

@@ -159,8 +159,8 @@ class SupervisedProcess:
         # process is alive, but not that its leases were renewed.
         if self.reported.state_report_count != state_reports_before:
             self.reported_at = time.monotonic()
-            database_is_unreachable = self.reported.state.get("database") is False
-            if not database_is_unreachable:
+            has_heartbeat_failed = self.reported.state.get("database") is False
+            if not has_heartbeat_failed:
                 self.heartbeat_at = self.reported_at
 
         new_bytes = self.reader.bytes_read - bytes_before
