@@ -8,7 +8,8 @@ DATABASE_ROUTERS = ["django_tenants.routers.TenantSyncRouter"]
 ALLOWED_HOSTS = [".localhost"]
 ROOT_URLCONF = "tests.site.routing.urls"
 MIDDLEWARE = ["django_tenants.middleware.main.TenantMainMiddleware"]
-SHARED_APPS = ["django_tenants", "tests.site.routing.customers", "django.contrib.contenttypes", *INSTALLED_APPS]
+OUR_APPS = ["django_pgbus.apps.PgbusConfig" if name == "django_pgbus" else name for name in INSTALLED_APPS]
+SHARED_APPS = ["django_tenants", "tests.site.routing.customers", "django.contrib.contenttypes", *OUR_APPS]
 TENANT_APPS = ["tests.site.routing.notes"]
 INSTALLED_APPS = SHARED_APPS + TENANT_APPS
 TENANT_MODEL = "customers.Client"
