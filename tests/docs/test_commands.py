@@ -1,0 +1,452 @@
+"""
+Each `pgbus` command in the core guides does what its page says, in the state that the page describes.
+
+The commands come from the pages, both from code blocks and from the text. A test names its commands with `@commands()`,
+and a command that no test names fails `test_every_command_has_a_test`.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+import sys
+from collections import defaultdict
+from contextlib import contextmanager
+from datetime import timedelta
+from fnmatch import fnmatchcase
+from types import ModuleType, SimpleNamespace
+from unittest import mock
+
+import pytest
+from django.utils import timezone
+
+from django_pgbus import JobNotUnique, publish
+from django_pgbus.events import subscriptions
+from django_pgbus.events.handlers import handlers
+from django_pgbus.execution import runnable
+from django_pgbus.models import Archived, DeadLetter, EntryException, Message, Slot, Subscription
+from django_pgbus.queues import operation_sql
+from django_pgbus.tasks import registry
+from tests.support import constrained
+from tests.support.factories import IdleWorkerFactory
+from tests.support.following import a_group, a_stream, empty_registries
+from tests.support.pages import blocks_of, text_of
+from tests.support.queueing import COMMITTED
+from tests.support.running import a_worker, run_burst
+from tests.support.scenes import let_pass
+from tests.support.terminal import Keyboard, document, pgbus
+from tests.support.waiting import until
+
+pytestmark = COMMITTED
+
+README = "../README.md"
+ADMIN = "guides/admin.md"
+TUTORIAL = "tutorial.md"
+COMMAND_LINE = "guides/command-line.md"
+EVENTS = "guides/events.md"
+JOB_CONTROL = "guides/job-control.md"
+LIMITS = "guides/uniqueness-and-limits.md"
+MONITORING = "guides/monitoring.md"
+STREAMS = "guides/streams.md"
+STUCK_JOBS = "guides/stuck-jobs.md"
+TASKS = "guides/tasks.md"
+WORKERS = "guides/workers.md"
+CORE_PAGES = [
+    README,
+    TUTORIAL,
+    ADMIN,
+    COMMAND_LINE,
+    EVENTS,
+    JOB_CONTROL,
+    LIMITS,
+    MONITORING,
+    STREAMS,
+    STUCK_JOBS,
+    TASKS,
+    WORKERS,
+]
+
+# The tasks that the guides to the command line and to stuck jobs mention, but do not show.
+SHOP_TASKS = """
+from django_pgbus import limits_concurrency, task
+
+expired_cards = set()
+
+
+@task(max_attempts=1)
+def charge(card):
+    if card in expired_cards:
+        raise ValueError("The card has expired.")
+
+
+@limits_concurrency(to=1, key=lambda order: f"order-{order}")
+@task
+def import_order(order): ...
+"""
+
+# --- Finding and running the commands -----------------------------------------------------------------
+
+FENCED_BLOCK = re.compile(r"^ *```.*?^ *```$", re.MULTILINE | re.DOTALL)
+CODE_SPAN = re.compile(r"`([^`]+)`")
+# The arguments end where the shell takes over, as in `pgbus status > /dev/null` or `pgbus cancel 7  # discards`.
+COMMAND = re.compile(r"(?:^|^\$ |manage\.py |django-admin )pgbus ([a-z].*?)(?: +[#>|&].*)?$")
+
+patterns_by_page = defaultdict(list)
+
+
+def commands_in(text):
+    """Return the arguments of each distinct `pgbus` command in a page's text."""
+    blocks = "\n".join(FENCED_BLOCK.findall(text))
+    block_lines = blocks.replace("\\\n", " ").splitlines()
+    spans = CODE_SPAN.findall(FENCED_BLOCK.sub("", text))
+    matches = (COMMAND.search(" ".join(code.split())) for code in block_lines + spans)
+    return sorted({match[1] for match in matches if match})
+
+
+def matching(page, pattern):
+    return [command for command in commands_in(text_of(page)) if fnmatchcase(command, pattern)]
+
+
+def commands(page, *patterns):
+    """Run the test once for each of the page's commands that matches a pattern, in which `*` stands for any text."""
+    patterns_by_page[page] += patterns
+    return pytest.mark.parametrize("command", [command for pattern in patterns for command in matching(page, pattern)])
+
+
+def run(command, placeholders=None, code=0):
+    """
+    Run a command at a terminal, answer its question with yes, and return its output.
+
+    `placeholders` replaces the words that a reader would replace, such as {"JOB_ID": 7}.
+    """
+    placeholders = placeholders or {}
+    arguments = [placeholders.get(word, word) for word in shlex.split(command)]
+    with mock.patch("sys.stdin", Keyboard("y\n")):
+        ran = pgbus(*arguments)
+    assert ran.code == code, ran
+    return ran.out + ran.err
+
+
+def test_commands_are_found_in_blocks_and_in_the_text():
+    text = (
+        "pgbus has `pgbus_doctor`, `pgbus.E001` and `manage.py pgbus`. Run `pgbus show\n1` or `manage.py pgbus locks`.\n"
+        "```console\n$ python manage.py pgbus retry \\\n  2  # again\n* * * * * ./manage.py pgbus status > /dev/null\n```\n"
+    )
+    assert commands_in(text) == ["locks", "retry 2", "show 1", "status"]
+
+
+@pytest.mark.parametrize("page", CORE_PAGES)
+def test_every_command_has_a_test(page):
+    patterns = patterns_by_page[page]
+    tested = {command for pattern in patterns for command in matching(page, pattern)}
+    assert set(commands_in(text_of(page))) == tested, "Add a test with @commands() for each new command."
+    assert [pattern for pattern in patterns if not matching(page, pattern)] == [], "The page has lost these commands."
+
+
+# --- The state that the pages describe ----------------------------------------------------------------
+
+
+@pytest.fixture
+def load(monkeypatch):
+    """Return a function that runs source code as the module with a given path. No other handler or stream is declared."""
+    Subscription.objects.all().delete()  # those of the example project
+
+    def load_module(path, source):
+        package, _, _ = path.partition(".")
+        if package not in sys.modules:
+            monkeypatch.setitem(sys.modules, package, ModuleType(package))
+        module = ModuleType(path)
+        monkeypatch.setitem(sys.modules, path, module)
+        exec(source, vars(module))
+        subscriptions.declare()
+        return module
+
+    rules = {option: dict(rules_by_task) for option, rules_by_task in registry.task_rules.items()}
+    with (
+        mock.patch.dict(handlers, clear=True),
+        mock.patch.dict(registry.task_modules),
+        mock.patch.dict(registry.task_rules, rules, clear=True),
+        mock.patch.dict(runnable._loaded, clear=True),  # The example project has some of the same paths.
+        empty_registries(),
+    ):
+        yield load_module
+
+
+def first_example(page, mark="run"):
+    return next(block.text for block in blocks_of(page) if block.mark == mark)
+
+
+@pytest.fixture
+def shop(load):
+    return load("shop.tasks", SHOP_TASKS)
+
+
+@pytest.fixture
+def dead_letter(shop):
+    """Return the id of a job of `charge` that has failed. Its cause has been fixed since."""
+    shop.expired_cards.add(42)
+    job_id = constrained.enqueue(shop.charge, 42)
+    run_burst()
+    shop.expired_cards.clear()
+    IdleWorkerFactory()
+    return job_id
+
+
+@pytest.fixture
+def stuck_key(shop):
+    """One job has held the only slot of order-4711 for over an hour, and three are parked."""
+    holder = constrained.enqueue(shop.import_order, 4711)
+    constrained.run()
+    parked = [constrained.enqueue(shop.import_order, 4711) for _ in range(3)]
+    let_pass(timedelta(minutes=73))
+    Message.objects.update(leased_until=timezone.now() + timedelta(hours=1))
+    Slot.objects.update(leased_until=timezone.now() + timedelta(hours=1))
+    IdleWorkerFactory()
+    assert constrained.parked() == parked
+    return SimpleNamespace(holder=holder, parked=parked)
+
+
+def set_status(entry):
+    if entry.payload in failing_payloads:
+        raise LookupError("The order is missing.")
+    handled_payloads.append(entry.payload)
+
+
+failing_payloads = set()
+handled_payloads = []
+
+
+@contextmanager
+def blocked_key(stream, group):
+    """Run a worker whose group has an entry that waits for a retry, and one that waits behind it. The cause is fixed."""
+    failing_payloads.add("paid")
+    handled_payloads.clear()
+    a_stream(stream).append_many(["paid", "refunded"])
+    a_group(set_status, stream=stream, group=group, key="order-7", backoff=3600)
+    with a_worker(streams=("*",)):
+        until(lambda: EntryException.objects.count() == 2)
+        failing_payloads.clear()
+        yield
+
+
+# --- Tutorial -----------------------------------------------------------------------------------------
+
+
+@commands(TUTORIAL, "show 3")
+def test_tutorial_shows_the_error_and_the_arguments(load, command):
+    letters = load("letters.tasks", first_example(TUTORIAL, "file: letters/tasks.py"))
+    job_id = constrained.enqueue(letters.post, "Bob")
+    with a_worker():
+        until(DeadLetter.objects.exists)
+    output = run(command, {"3": job_id})
+    assert "ConnectionError: no post office for Bob" in output
+    assert re.search("""['"]Bob['"]""", output)
+
+
+# --- Admin --------------------------------------------------------------------------------------------
+
+
+@commands(ADMIN, "enqueue *")
+def test_a_job_is_enqueued(shop, command):
+    run(command)
+    run_burst()
+    assert Archived.objects.get(task="shop.tasks.charge").outcome == "succeeded"
+
+
+# --- Command line -------------------------------------------------------------------------------------
+
+
+@commands(COMMAND_LINE, "status", "errors", "show 129")
+def test_a_failure_is_shown(dead_letter, command):
+    output = run(command, {"129": dead_letter})
+    assert "charge" in output
+    assert "ValueError" in output
+
+
+@commands(COMMAND_LINE, "retry 129", "retry --task *")
+def test_a_dead_letter_is_retried(dead_letter, command):
+    run(command, {"129": dead_letter})
+    run_burst()
+    assert Archived.objects.get(id=dead_letter).outcome == "succeeded"
+
+
+@commands(COMMAND_LINE, "rerun --task *")
+def test_a_finished_job_runs_again(shop, command):
+    shop.charge.enqueue(42)
+    run_burst()
+    run(command)
+    run_burst()
+    assert Archived.objects.filter(task="shop.tasks.charge", outcome="succeeded").count() == 2
+
+
+@commands(COMMAND_LINE, "jobs --search 4711")
+def test_jobs_are_found_by_an_argument(shop, command):
+    job_ids = {constrained.enqueue(shop.import_order, order) for order in (4711, 14711)}
+    shop.import_order.enqueue(12)
+    assert {job["id"] for job in document(*shlex.split(command))["jobs"]} == job_ids
+
+
+@commands(COMMAND_LINE, "show")
+def test_a_parked_job_names_its_key_and_holder(stuck_key, command):
+    output = run(f"{command} {stuck_key.parked[0]}")
+    assert "order-4711" in output
+    assert re.search(rf"\b{stuck_key.holder}\b", output)
+
+
+@commands(COMMAND_LINE, "retry --stream *")
+def test_a_retrying_entry_runs_at_once(load, command):
+    with blocked_key("ledger", "balances"):
+        run(command)
+        until(lambda: handled_payloads == ["paid", "refunded"])
+
+
+# --- Events -------------------------------------------------------------------------------------------
+
+
+@commands(EVENTS, "rerun JOB_ID", "rerun --task *")
+def test_one_handler_handles_an_event_again(load, capsys, command):
+    load("shop.handlers", first_example(EVENTS))
+    publish("orders.created", {"order": 42})
+    run_burst("@*")
+    reserved, audited = sorted(capsys.readouterr().out.splitlines())
+    assert reserved == "Reserving 42"
+
+    run(command, {"JOB_ID": Archived.objects.get(queue="@audit").id})
+    run_burst("@*")
+    assert capsys.readouterr().out.splitlines() == [audited]
+
+
+# --- Job control --------------------------------------------------------------------------------------
+
+
+@commands(JOB_CONTROL, "show 17 *", "show")
+def test_the_log_of_a_job_is_shown(load, command):
+    shop = load("shop.tasks", first_example(JOB_CONTROL))
+    job_id = constrained.enqueue(shop.export_orders, [1, 2, 3])
+    run_burst()
+    shop.logger.setLevel("NOTSET")
+    if command == "show":  # The text tells the reader to pass the id.
+        command = "show 17"
+    assert "Exporting order 3" in run(command, {"17": job_id})
+
+
+# --- Monitoring ---------------------------------------------------------------------------------------
+
+
+@commands(MONITORING, "status --check*")
+def test_the_check_fails_until_the_repair(dead_letter, command):
+    assert "ValueError" in run(command, code=1)
+    run(f"cancel {dead_letter}")
+    run(command)
+
+
+@commands(MONITORING, "status --check --ignore-dead-older-than *")
+def test_the_check_ignores_an_old_dead_letter(dead_letter, command):
+    DeadLetter.objects.update(died_at=timezone.now() - timedelta(days=2))
+    run("status --check", code=1)
+    run(command)
+
+
+# --- Streams ------------------------------------------------------------------------------------------
+
+
+@commands(STREAMS, "status")
+def test_a_blocked_group_is_shown(load, command):
+    with blocked_key("payments", "status"):
+        until(lambda: "blocked by entry" in run(command))
+
+
+@commands(STREAMS, "errors --stream *")
+def test_the_error_of_an_entry_is_shown(load, command):
+    with blocked_key("payments", "status"):
+        assert "The order is missing." in run(command)
+
+
+@commands(STREAMS, "retry --stream *")
+def test_a_retry_unblocks_a_key(load, command):
+    with blocked_key("payments", "status"):
+        run(command)
+        until(lambda: handled_payloads == ["paid", "refunded"])
+
+
+@commands(STREAMS, "cancel --stream *")
+def test_a_discard_unblocks_a_key(load, command):
+    with blocked_key("payments", "status"):
+        run(command)
+        until(lambda: handled_payloads == ["refunded"])
+
+
+# --- Stuck jobs, uniqueness and limits ----------------------------------------------------------------
+
+
+@commands(STUCK_JOBS, "status")
+def test_a_stuck_key_is_reported(stuck_key, command):
+    output = run(command)
+    assert "DEGRADED" in output
+    assert "order-4711" in output
+
+
+@commands(STUCK_JOBS, "locks --search 4711", "show 130")
+def test_the_holder_of_a_stuck_key_is_shown(stuck_key, command):
+    output = run(command, {"130": stuck_key.holder})
+    assert "shop.tasks.import_order" in output
+    assert re.search(rf"\b{stuck_key.holder}\b", output)
+
+
+@commands(STUCK_JOBS, "release order-4711")
+def test_a_release_passes_the_slot_on(stuck_key, command):
+    run(command)
+    assert list(constrained.slots()) == stuck_key.parked[:1]
+
+
+@commands(STUCK_JOBS, "release order-4711 --discard-parked")
+def test_a_discard_cancels_the_parked_jobs(stuck_key, command):
+    run(command)
+    assert sorted(Archived.objects.filter(outcome="discarded").values_list("id", flat=True)) == stuck_key.parked
+    assert list(constrained.slots()) == [stuck_key.holder]
+
+
+@commands(STUCK_JOBS, "limit * 2")
+def test_a_higher_limit_starts_a_parked_job(stuck_key, command):
+    run(command)
+    assert sorted(constrained.slots()) == [stuck_key.holder, stuck_key.parked[0]]
+
+
+@commands(STUCK_JOBS, "limit * restore")
+def test_the_declared_limit_is_restored(shop, stuck_key, command):
+    run("limit concurrency order-4711 5")
+    run(command)
+    job_id = constrained.enqueue(shop.import_order, 4711)
+    assert constrained.parked() == [job_id]
+
+
+@commands(STUCK_JOBS, "cancel 130 --force")
+def test_the_holder_is_cancelled_by_force(stuck_key, command):
+    run(command, {"130": stuck_key.holder})
+    assert operation_sql.DISCARD_REQUESTS.row(ids=[stuck_key.holder]).interrupt_requested
+
+
+@commands(STUCK_JOBS, "release KEY")
+def test_a_released_uniqueness_key_admits_a_duplicate(command):
+    constrained.unique.enqueue("report")
+    with pytest.raises(JobNotUnique) as refusal:
+        constrained.unique.enqueue("report")
+    run(command, {"KEY": refusal.value.key})
+    constrained.unique.enqueue("report")
+
+
+@commands(STUCK_JOBS, "jobs --search")
+def test_a_job_is_found_by_its_argument_or_event_id(load, shop, command):
+    load("shop.handlers", first_example(EVENTS))
+    shop.import_order.enqueue(4711)
+    publish("orders.paid", {}, event_id="order-42-paid")
+    for text in ("4711", "order-42-paid"):
+        assert len(document(*shlex.split(command), text)["jobs"]) == 1
+
+
+@commands(LIMITS, "locks")
+def test_each_key_is_listed_with_its_holder(stuck_key, command):
+    unique_holder = constrained.enqueue(constrained.unique, "report")
+    output = run(command)
+    assert re.search(rf"order-4711 .*\b{stuck_key.holder}\b", output)
+    assert re.search(rf"report .*\b{unique_holder}\b", output)
