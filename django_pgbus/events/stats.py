@@ -173,6 +173,12 @@ def subscriptions(text: str = "", most: int = MAX_SUBSCRIPTIONS) -> list[Subscri
     return [SubscriptionStats(**row._asdict()) for row in rows]
 
 
+def missing_handlers(handlers: Iterable[str], workers: Iterable[UUID]) -> set[str]:
+    """Return the names of the given handlers that the code of none of these workers declares."""
+    rows = stats_sql.MISSING_HANDLERS.tuples(handlers=list(handlers), workers=list(workers))
+    return {name for (name,) in rows}
+
+
 def handled(topics: Iterable[str]) -> set[str]:
     """Return the given topics that currently match at least one subscription."""
     topic_list = list(topics)

@@ -269,6 +269,30 @@ SUBSCRIPTIONS = Statement(
     """
 )
 
+# Return the given handlers that none of the given workers has. A worker whose release is unknown may have any handler.
+# `declarations -> 'handler'` is {name: [module, terms, first name, aliases]}, and a worker also runs the jobs of an alias.
+# A release with the same `core` that no worker has run is the same code, as `migrate` has seen it. It may list more
+# handlers, which a worker imports for their first job.
+MISSING_HANDLERS = Statement(
+    sql="""
+    WITH running AS (
+        SELECT DISTINCT release.fingerprint, release.core
+        FROM pgbus_workers AS worker
+        LEFT JOIN pgbus_releases AS release ON release.fingerprint = worker.release
+        WHERE worker.id = ANY (%(workers)s::uuid[])
+    )
+    SELECT handler.name
+    FROM unnest(%(handlers)s::text[]) AS handler (name)
+    WHERE NOT EXISTS (SELECT FROM running WHERE running.fingerprint IS NULL)
+    EXCEPT
+    SELECT jsonb_array_elements_text((declared.value -> 3) || to_jsonb(declared.key))
+    FROM running
+    JOIN pgbus_releases AS release
+      ON release.fingerprint = running.fingerprint OR (release.core = running.core AND release.worked_at IS NULL)
+    CROSS JOIN jsonb_each(release.declarations -> 'handler') AS declared
+    """
+)
+
 # Return the given topics that currently match a subscription. The matching is the same as in `sql.PUBLISH`.
 # `words` has the topic's words and both wildcards. A pattern with any other word cannot match, so its regex is skipped.
 HANDLED = Statement(

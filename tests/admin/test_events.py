@@ -36,7 +36,7 @@ from tests.admin.hostile import SHORT
 from tests.admin.job_lists import decide, found, states, told
 from tests.events import sample_handlers
 from tests.events.sample_handlers import ONCE
-from tests.support import rows
+from tests.support import rows, stored
 from tests.support.factories import (
     ArchivedFactory,
     BlockedExecutionFactory,
@@ -479,6 +479,73 @@ def test_subscriptions_say_whether_a_living_worker_drains_their_queue(admin_clie
         SubscriptionFactory(pattern=f"orders.{name[1:]}", queue=name)
     found = {row["queue"]: row["serving"]["state"] for row in shown(admin_client)["subscriptions"]["rows"]}
     assert found == {"@events": "served", "@paused": "paused", "@silent": "no worker"}
+
+
+def a_worker_of(release: str, **options: Any) -> Any:
+    stored.store(release, migrates=False, **options)
+    return WorkerFactory(queues="@events: 2", release=release)
+
+
+def subscription_states(client: Client) -> dict[str, str]:
+    return {row["pattern"]: row["serving"]["state"] for row in shown(client)["subscriptions"]["rows"]}
+
+
+def park_for_code(need: Need, number: int) -> list[int]:
+    key = need.key("@events")
+    parked_jobs = [
+        BlockedExecutionFactory(key=key, waits_for="feature", **rows.event(task=need.name)) for _ in range(number)
+    ]
+    return [job.pk for job in parked_jobs]
+
+
+def test_a_handler_is_served_only_while_a_running_worker_has_it(admin_client: Client) -> None:
+    SubscriptionFactory(pattern="old", handler="keeper")
+    SubscriptionFactory(pattern="new", handler="newcomer")
+    a_worker_of("old", handler=stored.declared("keeper"))
+    new_worker = a_worker_of("new", handler=stored.declared("keeper") | stored.declared("newcomer"))
+    assert subscription_states(admin_client) == {"old": "served", "new": "served"}
+
+    new_worker.delete()
+    assert subscription_states(admin_client) == {"old": "served", "new": "no worker has the handler"}
+
+
+def test_a_worker_has_the_aliases_of_its_handlers_and_those_that_only_its_migrate_imports(admin_client: Client) -> None:
+    SubscriptionFactory(pattern="renamed", handler="old_name")
+    SubscriptionFactory(pattern="lazy", handler=rows.HANDLER)
+    stored.migrate("migrate", core="same", handler=stored.declared(rows.HANDLER))
+    a_worker_of("worker", core="same", handler=stored.declared("new_name", aliases=["old_name"]))
+    assert subscription_states(admin_client) == {"renamed": "served", "lazy": "served"}
+
+
+def test_a_subscription_counts_and_links_to_the_jobs_that_wait_for_its_handler(
+    admin_client: Client, login: Login
+) -> None:
+    WorkerFactory(queues="@events: 2")
+    SubscriptionFactory(handler="newcomer")
+    waiting_ids = park_for_code(Need("handler", "newcomer"), 3)
+    other_ids = park_for_code(Need("handler", "other"), 1)
+    BlockedExecutionFactory(key=Need("task", rows.TASK).key("default"), waits_for="feature")
+
+    context = shown(admin_client)
+    (row,) = context["subscriptions"]["rows"]
+    assert row["serving"]["state"] == "waiting for new code"
+    assert row["waiting"].startswith("3 ")
+    assert sorted(listed_ids(admin_client, row["waiting_url"])) == waiting_ids
+    assert "Cancel all" in admin_client.get(row["waiting_url"]).text
+    (card,) = [card for card in context["cards"] if card["label"] == "waiting for new code"]
+    assert card["number"] == "4"
+    assert sorted(listed_ids(admin_client, card["url"])) == waiting_ids + other_ids
+
+    (row,) = shown(login("view_subscription"))["subscriptions"]["rows"]
+    assert row["waiting_url"] == ""
+
+
+def test_jobs_that_wait_for_a_new_pattern_leave_the_handlers_other_patterns_served(admin_client: Client) -> None:
+    WorkerFactory(queues="@events: 2")
+    SubscriptionFactory(pattern="orders.*")
+    SubscriptionFactory(pattern="refunds.*")
+    park_for_code(Need("handler", rows.HANDLER, "refunds.paid"), 1)
+    assert subscription_states(admin_client) == {"orders.*": "served", "refunds.*": "waiting for new code"}
 
 
 def test_the_index_names_queues_with_handlers_that_nobody_serves(admin_client: Client) -> None:
