@@ -4,7 +4,8 @@
  *
  * Refreshing stops while the tab is hidden or the user has paused it; the pause is remembered per tab. A region with
  * selected text is not replaced, and nothing is replaced while the user is choosing rows or an action.
- * A job's page (`data-pgbus-follows`) follows the job to its new URL, and stops refreshing once the job has ended.
+ * A job's page (`data-pgbus-follows`) follows the job to its new URL. Refreshing ends once the server leaves out the
+ * controls, as it does when a job has ended or when a list has become too costly to read.
  * If the user prefers reduced motion, refreshing starts paused.
  */
 (() => {
@@ -106,6 +107,7 @@
         take(fresh);
         say("");
         if (isJob) follow(fresh, response.url);
+        if (isFinal(fresh)) end();
       }
     } catch {
       if (late || !mine.signal.aborted) say(bar.dataset.failed);
@@ -134,8 +136,16 @@
       const [shown, next] = [document, fresh].map((page) => page.querySelector(selector));
       if (shown && next && !next.isEqualNode(shown)) replace(shown, next);
     }
+  }
+
+  /* Return whether the fetched page no longer refreshes itself. A page without regions is not ours, but a proxy's. */
+  function isFinal(fresh) {
+    return Boolean(fresh.querySelector("[data-pgbus-region]")) && !fresh.querySelector("[data-pgbus-refresh]");
+  }
+
+  function end() {
     // Selected text keeps a region from being replaced, so keep refreshing until the final state is shown.
-    ended = !fresh.querySelector("[data-pgbus-refresh]") && getSelection().isCollapsed;
+    ended = getSelection().isCollapsed;
     if (ended) bar.remove();
   }
 
