@@ -21,6 +21,7 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.operations import PurgedBatch, QueueContents
+from django_pgbus.limits.held_slots import held_slots
 from django_pgbus.queues import queue, stats
 from django_pgbus.queues.stats import Count, QueuePause
 from django_pgbus.reporting import formatting, inputs
@@ -83,6 +84,7 @@ class Pause(QueueAction):
             stands=_counts(operations.queue_contents(found)),
             aside=text % {"pause": _described(before)} if before else "",
             button=_("Pause queue"),
+            context={"notes": _slot_notes(found)},
         )
 
     def carry_out(self, found: str, data: Data, log: Operator) -> Result:
@@ -108,8 +110,13 @@ class Pause(QueueAction):
             text = gettext("Queue %(queue)s is paused.")
         replaced = gettext("This replaces the earlier pause (%(pause)s).")
         notes = [replaced % {"pause": _described(before)}] if before and changed else []
+        notes += _slot_notes(found)
         document = {"queue": found, "paused": True, "was_paused": before is not None, "paused_until": after.until}
         return Result(text % named, changed, notes, document, idempotent=True)
+
+
+def _slot_notes(name: str) -> list[str]:
+    return [slots.explain_pause() for slots in held_slots([name]).values()]
 
 
 def _described(pause: QueuePause) -> str:

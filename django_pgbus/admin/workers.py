@@ -18,7 +18,7 @@ from django_pgbus.reporting.formatting import path_html, status_html
 from django_pgbus.reporting.job_status import SystemSnapshot, Text
 from django_pgbus.reporting.workers import NO_JOBS, Recovery, WorkerJobs, recovery, running_jobs
 from django_pgbus.worker import stats
-from django_pgbus.worker.stats import Health, WorkerStats
+from django_pgbus.worker.stats import Health, WorkerStats, mark_gone
 
 HEALTH_LABELS: Final[dict[Health, tuple[str, Text, Text]]] = {
     Health.BEATING: ("ready", _("healthy"), ""),
@@ -45,7 +45,7 @@ class WorkerAdmin(SinglePageAdmin, WorkerEntry):
         """Return the context for the list of workers."""
         now, held = job_status.read_snapshot(), running_jobs()
         jobs_url = self.link(request, Message)
-        rows = [_row(worker, held.get(worker.id, NO_JOBS), now, jobs_url) for worker in now.workers]
+        rows = [_row(worker, held.get(worker.id, NO_JOBS), now, jobs_url) for worker in mark_gone(now.workers)]
         return {
             "title": _("Workers"),
             "now": formatting.timestamp(now.pauses.now),
@@ -62,7 +62,7 @@ def worker_row(worker: WorkerStats, most_characters: int | None = None) -> dict[
         "name": formatting.printable(worker.label),
         "host": host,
         "process": gettext("process %(pid)s on %(host)s") % {"pid": worker.pid, "host": host},
-        "kind": kind,
+        "kind": "quiet" if worker.is_gone else kind,
         "state": state,
         "detail": detail,
         "dispatcher": worker.dispatcher,

@@ -1,5 +1,5 @@
 """
-The read-only statements behind `stats.py`. Each reads a bounded number of rows.
+The read-only statements behind `stats.py` and `held_slots.py`. Each reads a bounded number of rows.
 
 The parameter `keys` is either an array of keys, or NULL for all keys up to a limit. Each case has its own branch of a
 UNION ALL, of which only one returns rows, so that each can use an index in its own way.
@@ -87,5 +87,25 @@ COUNT_STOPPED = Statement(
                SELECT count(*)
                FROM (SELECT FROM pgbus_limit_overrides WHERE value = 0 ORDER BY kind, key LIMIT %(limit)s::int) AS paused
            ) AS paused
+    """
+)
+
+# Finds those of these queues whose jobs hold concurrency slots, and whether all or some of those jobs are ordered. A slot
+# does not name its queue, so the jobs of at most `reach` slots are looked up.
+SLOTS_BY_QUEUE = Statement(
+    sql="""
+    WITH held AS MATERIALIZED (
+        SELECT slot.ordered,
+               coalesce(
+                   (SELECT queue FROM pgbus_messages WHERE id = slot.message_id),
+                   (SELECT queue FROM pgbus_delayed WHERE id = slot.message_id),
+                   (SELECT queue FROM pgbus_blocked_executions WHERE id = slot.message_id)
+               ) AS queue
+        FROM (SELECT message_id, ordered FROM pgbus_semaphore_slots ORDER BY message_id LIMIT %(reach)s::int) AS slot
+    )
+    SELECT queue, bool_or(ordered) AS has_ordered, bool_or(NOT ordered) AS has_releasable
+    FROM held
+    WHERE queue = ANY (%(queues)s::text[])
+    GROUP BY queue
     """
 )

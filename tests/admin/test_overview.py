@@ -314,10 +314,10 @@ def test_without_an_alarm_the_headline_leads_to_marked_rows(
 
 def test_without_a_worker_the_page_shows_when_the_last_was_seen(admin_client: Client) -> None:
     assert alerts(admin_client, "no_workers")
-    gone = WorkerFactory(beat_at=rows.now() - timedelta(minutes=5))
+    gone = WorkerFactory(beat_at=rows.now() - timedelta(minutes=4))
     (none,), (silent,) = alerts(admin_client, "no_workers"), alerts(admin_client, "unresponsive_workers")
     assert gone.name in silent["text"]
-    assert "5 min" in silent["text"]
+    assert "4 min" in silent["text"]
     assert none["url"] == silent["url"] == listed("worker")
 
 

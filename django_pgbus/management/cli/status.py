@@ -91,7 +91,11 @@ def _read(dead_within: timedelta | None) -> Document:
         "now": now,
         "health": report.status.value,
         "reasons": list(report.reasons),
-        "notes": [*(long_job_notes() if totals and totals.running else ()), *(retry_notes() if report.parked else ())],
+        "notes": [
+            *(long_job_notes() if totals and totals.running else ()),
+            *(retry_notes() if report.parked else ()),
+            *report.notes,
+        ],
         "workers": sum(worker.takes_jobs for worker in workers),
         "unresponsive_workers": sum(worker.health is Health.SILENT for worker in workers),
         "ready": totals and totals.ready,
