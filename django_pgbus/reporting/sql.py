@@ -548,6 +548,20 @@ BY_WORKER = Statement(
     """
 )
 
+# Reads what is needed to tell how many attempts these delayed or parked jobs have left. A job's own options, such as its
+# `max_attempts`, stand at the start of its payload.
+ATTEMPTS = Statement(
+    sql="""
+    SELECT id, task, topic, event_id, attempts, left(payload::text, 2000) AS payload_start
+    FROM pgbus_delayed
+    WHERE id = ANY (%(ids)s::bigint[])
+    UNION ALL
+    SELECT id, task, topic, event_id, attempts, left(payload::text, 2000)
+    FROM pgbus_blocked_executions
+    WHERE id = ANY (%(ids)s::bigint[])
+    """
+)
+
 # Name the optional features that have no rows, each by the model of its admin page.
 EMPTY_FEATURES = Statement(
     sql="""
