@@ -3,24 +3,29 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import Any, Final
 
 from django.http import HttpRequest
 from django.utils.translation import gettext
 
 from django_pgbus.actions.base import Action
+from django_pgbus.actions.jobs import CANCEL
 from django_pgbus.actions.keys import DISCARD_LOCK, DISCARD_PARKED, RELEASE, VIEW_LIMITED, VIEW_UNIQUE
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.search_form import JobSearch
+from django_pgbus.admin.jobs.selection import permitted_states
 from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import Semaphore
 from django_pgbus.jobs.constraints import texts_for
 from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.limits import concurrency_stats
+from django_pgbus.queues import requirements
 from django_pgbus.queues.models import BlockedExecution
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting.awaited_code import need_of
 from django_pgbus.reporting.holders import Stuck, describe_holders, longest_first, stuck_for
 from django_pgbus.reporting.holders_sql import HELD_KEYS
 from django_pgbus.reporting.job_status import SystemSnapshot
@@ -63,17 +68,35 @@ class ParkedList:
             "rows": [self._row(job, row) for job, row in zip(self.jobs, rows, strict=True)],
             "key_buttons": buttons,
             "discards_key": any(button.get("destroys") for button in buttons),
+            "cancel_awaiting_url": self._cancel_awaiting_url(search),
         }
+
+    def _cancel_awaiting_url(self, search: JobSearch) -> str:
+        """If the page's jobs all wait for newer code, return the search for such jobs only. Later pages may have others."""
+        all_await_code = {job.waits_for for job in self.jobs} == {requirements.WAITS_FOR}
+        if all_await_code and "parked" in permitted_states(self.page, self.request, CANCEL):
+            return search.query_string(waits_for=requirements.WAITS_FOR)
+        return ""
 
     def _row(self, job: ListedJob, row: dict[str, Any]) -> dict[str, Any]:
         repeats_state = row["why"] == texts_for(job.waits_for).before_key
         has_holder = job.waits_for in self.kinds
         return row | {
-            "key_url": self.page.link(self.request, BlockedExecution, waits_for=job.waits_for, key=_reference(job)),
+            **self._key_cell(job),
             "why": "" if repeats_state else row["why"],
             "holder": self._holder(job) if has_holder else None,
             "stuck": stuck_for(self.stuck.seconds(job.waits_for, job.key)) if has_holder else "",
         }
+
+    def _key_cell(self, job: ListedJob) -> dict[str, str]:
+        """Link to the jobs with the same key. The key of a job that waits for code is internal, so name the code instead."""
+        link = partial(self.page.link, self.request, BlockedExecution, waits_for=job.waits_for)
+        if need := need_of(job.waits_for, job.key):
+            return {
+                "key": formatting.shortened(need.name, job_labels.MAX_KEY_CHARACTERS),
+                "key_url": link(task=job.task),
+            }
+        return {"key_url": link(key=_reference(job))}
 
     def _holder(self, job: ListedJob) -> dict[str, Any]:
         """Return the cell of the key's holder. Its task and status are shown only to a user who may view its page."""
