@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import Stream, publish
-from tests.processes.support.harness import alive, count, execute, is_dead, runs, until, value
+from tests.processes.support import tasks as plain
+from tests.processes.support.harness import alive, archived, count, execute, is_archived, is_dead, runs, until, value
 from tests.processes.support.overdue import tasks as overdue
 from tests.processes.support.returning import tasks
 from tests.processes.support.stream_state import _nothing_is_remembered as _nothing_is_remembered
@@ -105,3 +106,21 @@ def test_a_reloading_worker_goes_on_after_it_was_recycled(runworker):
     overdue.coroutine.enqueue()
     until(lambda: runs("coroutine") == 2)
     assert value("SELECT count(DISTINCT pid) FROM process_test_runs") == 2
+
+
+def test_a_burst_fails_if_a_job_stores_its_error_just_before_the_exit(runworker):
+    overdue.coroutine.enqueue()
+    assert runworker("--burst", settings=OVERDUE, pgbus=SHORT_LEASE).wait() == 1
+
+
+def test_the_reader_of_a_failed_job_with_a_timeout_interrupts_no_other_job(runworker, holding):
+    worker = runworker("--grace=0", settings={**OVERDUE, "OVERDUE_TIMEOUT": 3}, hard_margin=2)
+    (first,) = worker.ready()
+    with holding("long"):
+        long_job = plain.holds_alone.enqueue("long", 0)
+        until(lambda: runs("long"))
+        failed_job = overdue.coroutine.enqueue()
+        until(lambda: value("SELECT count(*) FROM pgbus_workers") == 2)  # The replacement has started.
+        assert alive(first)
+    until(lambda: is_archived(long_job.id) and is_dead(failed_job.id))
+    assert archived(long_job.id)["delivery"] == 1

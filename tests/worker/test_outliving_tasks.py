@@ -341,6 +341,19 @@ def test_a_loop_of_the_runs_own_closes_without_the_readers_call(pool, reported):
     assert len(reported) == 1
 
 
+def test_outside_a_worker_a_failed_run_stops_waiting_for_a_reader(pool, reported):  # noqa: F811
+    pool.event_loop.start()
+
+    async def run():
+        async with thread_calls.with_its_calls(a_job(), None):
+            await client.connect()
+            raise LookupError
+
+    with ThreadPoolExecutor(1) as test_thread, pytest.raises(LookupError):
+        test_thread.submit(async_to_sync(run)).result(TIMEOUT_SECONDS / 2)
+    assert len(reported) == 1
+
+
 @pytest.mark.parametrize("holds_key", [True, False])
 def test_a_task_that_outlives_a_stream_handler_can_still_call_sync_to_async(pool, holds_key):  # noqa: F811
     has_ended = asyncio.Event()
