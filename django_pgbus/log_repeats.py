@@ -11,9 +11,12 @@ import logging
 from collections.abc import Iterator
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from logging.handlers import SMTPHandler
 from typing import Final
 
 from django.utils.log import AdminEmailHandler
+
+MAIL_HANDLERS: Final = (AdminEmailHandler, SMTPHandler)
 
 
 @dataclass
@@ -45,7 +48,7 @@ def destination_of(handler: logging.Handler) -> object:
     """Return a value that is equal for two handlers if they write to the same stream, or send the same mail."""
     if type(handler) is AdminEmailHandler:
         return _mail_options(handler)
-    if isinstance(handler, AdminEmailHandler):  # A subclass may take its recipients, or a chat channel, as an option.
+    if isinstance(handler, MAIL_HANDLERS):  # It may take its recipients, or a chat channel, as an option.
         return id(handler)
     return id(getattr(handler, "stream", None) or handler)
 
@@ -65,13 +68,13 @@ class Repeats:
 
     def would_repeat(self, handler: logging.Handler) -> bool:
         """Return whether the handler's destination already has this line, or a mail about the same failure."""
-        if isinstance(handler, AdminEmailHandler):
+        if isinstance(handler, MAIL_HANDLERS):
             return destination_of(handler) in self._mailed_to
         return _is_from_basic_config(handler) and destination_of(handler) in self._written_to
 
     def add(self, handler: logging.Handler) -> None:
         """Remember that the handler has written or mailed the record."""
-        destinations = self._mailed_to if isinstance(handler, AdminEmailHandler) else self._written_to
+        destinations = self._mailed_to if isinstance(handler, MAIL_HANDLERS) else self._written_to
         destinations.add(destination_of(handler))
 
 

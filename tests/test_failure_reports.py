@@ -6,6 +6,7 @@ import io
 import json
 import logging
 import sys
+from logging.handlers import SMTPHandler
 
 import django
 import pytest
@@ -221,6 +222,19 @@ def test_each_instance_of_a_subclass_gets_a_final_failure_once(fail, logger, mon
     for channel in channels:
         (post,) = channel.posts
         assert f"in {FAILURES[fail][0]}" in post
+
+
+@pytest.mark.parametrize("fail", KINDS)
+def test_an_smtp_handler_gets_a_final_failure_once(fail, monkeypatch, admin_mails):
+    handler = mail_handler(SMTPHandler, mailhost="127.0.0.1", fromaddr="", toaddrs=[], subject="")
+    mails = []
+    handler.emit = lambda record: mails.append(handler.format(record))
+    with monkeypatch.context() as patch:
+        set_up_logging(patch, "default")
+        logging.getLogger().addHandler(handler)
+        fail()
+    (mail,) = mails
+    assert f"in {FAILURES[fail][0]}" in mail
 
 
 class Reporter(ExceptionReporter):
