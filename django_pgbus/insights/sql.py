@@ -230,7 +230,7 @@ SERIES = Statement(
         WHERE counted.resolution IN ('raw', 'minute', 'ten_minutes', 'hour')
           AND counted.bucket >= date_bin(%(step)s::interval, statement_timestamp(), 'epoch'::timestamptz)
                                 - %(window)s::interval + %(step)s::interval
-          AND (%(task)s::text = '' OR counted.task = %(task)s::text)
+          AND (%(task)s::text IN ('', counted.task) OR counted.task = ANY (%(other_names)s::text[]))
           AND (%(queue)s::text = '' OR counted.queue = %(queue)s::text)
         GROUP BY 1
     ) AS summed ON summed.at = point.at

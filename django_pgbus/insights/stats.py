@@ -234,9 +234,9 @@ def by_queue(window: Window, most: int = 100, task: str = "", queue: str = "") -
     return _grouped(window, by_queue=True, task=task, queue=queue, order="number", most=most)
 
 
-def series(window: Window, task: str = "", queue: str = "") -> list[Point]:
-    """Return one `Point` for each step of a window, oldest first, optionally filtered by `task` and `queue`."""
-    rows = sql.SERIES.rows(**_span(window), task=task, queue=queue)
+def series(window: Window, task: str = "", queue: str = "", *, other_names: Sequence[str] = ()) -> list[Point]:
+    """Return one `Point` for each step of a window, oldest first. The runs of `other_names` count as those of `task`."""
+    rows = sql.SERIES.rows(**_span(window), task=task, other_names=list(other_names), queue=queue)
     return [
         Point(
             at=row.at,

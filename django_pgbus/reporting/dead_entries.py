@@ -18,6 +18,7 @@ from django_pgbus.reporting.errors import JOB_STATES, GroupState, message_in
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.masking import MAX_PREVIEWED_BYTES, Code, Contents, exception_class
 from django_pgbus.reporting.streams import sensitive_keys
+from django_pgbus.reporting.task_names import stored_names
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
 
@@ -67,6 +68,7 @@ def entry_groups(filter: JobFilter, stream: str = "", *, deadline: float = math.
     ):
         return [], True
     groups: dict[str, EntryGroup] = {}
+    handlers = stored_names(filter.task)
     below = MAX_JOB_ID
     while True:
         rows = sql.ENTRY_GROUPS.rows(
@@ -74,7 +76,7 @@ def entry_groups(filter: JobFilter, stream: str = "", *, deadline: float = math.
             limit=ROWS_PER_STATEMENT,
             states=states,
             stream=stream,
-            handler=filter.task,
+            handlers=handlers,
             exception=filter.exception,
             since=filter.since,
             until=filter.until,

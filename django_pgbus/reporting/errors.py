@@ -26,6 +26,7 @@ from django_pgbus.postgres.values import first_missing
 from django_pgbus.reporting import sql
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.masking import Codes, Contents, exception_class
+from django_pgbus.reporting.task_names import stored_names
 
 GroupState = Literal["dead", "retrying"]
 
@@ -128,7 +129,7 @@ class TableScan:
             ids=None if among is None else list(among),
             reach=MAX_READ_ROWS if among is None else len(among),
             most=most,
-            task=filter.task,
+            tasks=stored_names(filter.task),
             queue=filter.queue,
             exception=filter.exception,
             worker=None if filter.worker is None else str(filter.worker),

@@ -22,7 +22,8 @@ class JobFilter:
     The conditions that a job must all meet. Empty fields match every job. Raises ValueError for invalid values.
 
     states: any of `jobs.stats.STATES`.
-    task, queue: the exact task path and queue name.
+    task: a task's dotted path, or a handler's name or path. It also selects the jobs under that handler's other names.
+    queue: the exact queue name.
     exception: the class of the last failed attempt, as a dotted path or a bare class name.
     worker: the id of the worker that runs the job or that ended it.
     since, until: when the job entered its state; `since` is inclusive and `until` exclusive. For a delayed job this is

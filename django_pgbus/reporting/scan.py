@@ -28,6 +28,7 @@ from django_pgbus.queues import stats as queue_stats
 from django_pgbus.reporting import errors, external, sql
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.search_text import Matcher
+from django_pgbus.reporting.task_names import stored_names
 
 FIRST_STEP_ROWS: Final = 2_000
 MAX_STEP_ROWS: Final = 100_000
@@ -97,6 +98,7 @@ class Scan:
         exact = filter.task + filter.queue + filter.exception + filter.name + filter.error_group
         exact += filter.reason + filter.waits_for + filter.key
         self.complete = self._impossible = not self.places or first_missing(exact) is not None
+        self._tasks = stored_names(filter.task)
         self._reach = FIRST_STEP_ROWS
         self._among: dict[str, list[int]] | None = None  # by table, the only ids that can match, in ascending order
         self._among_at: datetime | None = None
@@ -192,7 +194,7 @@ class Scan:
             states=self.states,
             low=low,
             before=before,
-            task=filter.task,
+            tasks=self._tasks,
             queue=filter.queue,
             worker=filter.worker,
             since=filter.since,

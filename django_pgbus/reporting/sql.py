@@ -241,7 +241,7 @@ CANDIDATES = Statement(
               AND job.id >= %(low)s::bigint AND job.id < %(before)s::bigint
               AND (job.among IS NULL OR job.id = ANY (job.among))
               AND job.state = ANY (%(states)s::text[])
-              AND (%(task)s::text = '' OR job.task = %(task)s::text)
+              AND (%(tasks)s::text[] = '{}' OR job.task = ANY (%(tasks)s::text[]))
               AND (%(queue)s::text = '' OR job.queue = %(queue)s::text)
               AND (%(worker)s::uuid IS NULL OR job.worker = %(worker)s::uuid)
               AND (%(reason)s::text = '' OR job.reason = ANY (array_remove(string_to_array(%(reason)s::text, ','), '')))
@@ -372,7 +372,8 @@ GROUPS = Statement(
         SELECT id, at, n, final, wanted
         FROM (
             SELECT id, at, row_number() OVER w AS n, lead(id) OVER w IS NULL AS final,
-                   candidate AND %(task)s::text IN ('', task) AND %(queue)s::text IN ('', queue) AS wanted
+                   candidate AND (%(tasks)s::text[] = '{{}}' OR task = ANY (%(tasks)s::text[]))
+                   AND %(queue)s::text IN ('', queue) AS wanted
             FROM (
                 (
                     SELECT * FROM letters WHERE at = %(at)s::timestamptz AND id < %(below)s::bigint
@@ -480,7 +481,7 @@ ENTRY_GROUPS = Statement(
         LEFT JOIN LATERAL ({_LOCATION.format(traceback="page.traceback", code="groups.handler")}) AS frame ON true
         WHERE page.state = ANY (%(states)s::text[])
           AND %(stream)s::text IN ('', log.name, log.name || '/' || groups.name)
-          AND %(handler)s::text IN ('', groups.handler)
+          AND (%(handlers)s::text[] = '{{}}' OR groups.handler = ANY (%(handlers)s::text[]))
           AND %(exception)s::text IN ('', page.exception, split_part(page.exception, '.', -1))
           AND at >= coalesce(%(since)s::timestamptz, '-infinity') AND at < coalesce(%(until)s::timestamptz, 'infinity')
         GROUP BY log.name, groups.name, groups.handler, page.state, page.exception, location

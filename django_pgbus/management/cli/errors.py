@@ -32,10 +32,11 @@ def _run(terminal: Terminal, options: Options) -> None:
     limit, deadline = shared.limit(options), shared.deadline(options)
     if dead_entries.are_selected(options):
         states = shared.chosen_states(options, (*STATES, "retrying")) or STATES
-        entries = _entries(dead_entries.matching(options, states), stream_or_group(options), limit, deadline)
+        filter = dead_entries.matching(options, states)
+        entries = _entries(filter, stream_or_group(options), limit, deadline)
         terminal.result({"breakers": [], "groups": [], "scanned": 0, "cursor": None, **entries}, _render)
         if entries["streams_complete"] and not (entries["streams"] or terminal.as_json):
-            terminal.note("No matching failed entries of streams.")
+            terminal.note(f"No matching failed entries of streams. {dead_entries.handler_hint(filter)}".strip())
         return
     filter = shared.job_filter(options, allowed=STATES)
     try:

@@ -38,7 +38,12 @@ def add_filters(parser: ArgumentParser, *, states: Sequence[str], default: str, 
         action="append",
         help=f"Only jobs in these states, separated by commas: {', '.join(states)}. Defaults to {default}.",
     )
-    add("--task", metavar="PATH", help="Only jobs of the task or handler with exactly this dotted path.")
+    add(
+        "--task",
+        metavar="NAME",
+        help="Only jobs of the task with this dotted path, or of the handler with this name or dotted path. This includes "
+        "a handler's jobs from before it was renamed.",
+    )
     add("--queue", help="Only jobs in this queue.")
     add(
         "--since",
@@ -80,10 +85,16 @@ def deadline(options: Options) -> float:
 def explain_no_match(terminal: Terminal, filter: JobFilter) -> None:
     """Say that no job matches, and name the likely cause if there is one."""
     states = f" in state {' or '.join(filter.states)}" if filter.states else ""
-    hint = inputs.corrected(filter)[1]
-    if not hint and filter.task and "." not in filter.task:
-        hint = "--task expects the whole dotted path."
-    terminal.note(f"No matching jobs{states}. {hint}".strip())
+    terminal.note(f"No matching jobs{states}. {spelling_hint(filter)}".strip())
+
+
+def spelling_hint(filter: JobFilter) -> str:
+    """Return the nearest names for a filter that matched nothing, or else what --task accepts, or "" if neither helps."""
+    if hint := inputs.corrected(filter)[1]:
+        return hint
+    if inputs.is_unknown_short_name(filter.task):
+        return "--task expects the whole dotted path, or a handler's name."
+    return ""
 
 
 def has_filter(options: Options) -> bool:

@@ -25,6 +25,10 @@ def _storable(text: str) -> str:
 
 
 Text = Annotated[str, AfterValidator(_storable), Field(max_length=MAX_INPUT_CHARACTERS)]
+Task = Annotated[
+    Text,
+    Field(description="Only this task's dotted path, or this handler's name or dotted path, with its earlier names."),
+]
 Limit = Annotated[int, Field(ge=1, le=MAX_ROWS, description="The maximum number of results.")]
 Id = Annotated[int | str, Field(description="The job id, as in logs and the admin (42 or '42'), or a Celery id.")]
 Before = Annotated[int | str | None, Field(description="To get the next page, pass `next` from the previous response.")]

@@ -68,7 +68,7 @@ class ErrorGroupList:
 
 def pgbus_errors(
     *,
-    task: Exact = "",
+    task: inputs.Task = "",
     queue: Exact = "",
     exception: ExceptionClass = "",
     state: GroupedState = None,

@@ -11,6 +11,7 @@ from pydantic import Field
 from django_pgbus.insights import stats
 from django_pgbus.insights.stats import Runs, Window
 from django_pgbus.observability.mcp import formatting, inputs
+from django_pgbus.reporting.task_names import stored_names
 
 Grouping = Literal["tasks", "queues"]
 Order = Literal["run_seconds", "slowest", "failures", "number"]
@@ -76,7 +77,12 @@ def pgbus_throughput(
     order: Annotated[
         Order, Field(description="Sort tasks by total run time, 95th percentile run time, failures or number of runs.")
     ] = "run_seconds",
-    task: Annotated[inputs.Text, Field(description="Limit the time series to this task path. Empty for all.")] = "",
+    task: Annotated[
+        inputs.Text,
+        Field(
+            description="Limit the time series to this task path, or to the handler with this name or path. Empty for all."
+        ),
+    ] = "",
     queue: Annotated[inputs.Text, Field(description="Limit the time series to this queue. Empty for all.")] = "",
     limit: inputs.Limit = 20,
 ) -> Throughput:
@@ -103,7 +109,7 @@ def pgbus_throughput(
                 run_p95_seconds=formatting.rounded(point.run_p95),
                 wait_p95_seconds=formatting.rounded(point.wait_p95),
             )
-            for point in stats.series(span, task, queue)
+            for point in stats.series(span, task, queue, other_names=stored_names(task))
         ],
     )
 

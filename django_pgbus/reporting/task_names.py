@@ -1,0 +1,89 @@
+"""
+Find the names under which jobs are stored, given a name that an operator knows.
+
+A task's jobs are stored under its dotted path. An event handler's jobs are stored under the name that it had when the event
+was published, and a stream handler's under the path that it had when the entry was routed.
+
+The operator's text is only compared with declared names. It is never imported.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from django_pgbus.events import names as handler_names
+from django_pgbus.events.declarations import HANDLERS, path_of
+from django_pgbus.releases import known
+from django_pgbus.releases.kinds import Declaration, Kind
+from django_pgbus.streams.declarations import GROUPS
+from django_pgbus.tasks.lookup import autodiscover
+from django_pgbus.tasks.registry import task_modules
+
+Paths = Mapping[str, str]  # The dotted paths in one version of the code, by handler name or by "STREAM/GROUP".
+
+
+def stored_names(text: str) -> list[str]:
+    """Return `text` and, if it is a handler's name or path, that handler's other names. Return [] for an empty text."""
+    if not text:
+        return []
+    if text in task_modules:
+        return [text]
+    autodiscover(send_signal=False)
+    view = known.view()
+    return sorted({text} | _event_handler_names(text, view) | _stream_handler_paths(text, view))
+
+
+def declared_names() -> set[str]:
+    """Return the paths of the tasks and handlers, and the handlers' names, in this process and in the stored releases."""
+    autodiscover(send_signal=False)
+    view = known.view()
+    names = {*task_modules, *view.names("task")}
+    for paths in _event_handlers(view):
+        names.update(paths.keys(), paths.values())
+    for paths in _stream_handlers(view):
+        names.update(paths.values())
+    return names
+
+
+def _event_handler_names(text: str, view: known.View) -> set[str]:
+    """Return all names of the event handler that has this name or path, in the most current code that has one."""
+    first_names = handler_names.first_names(view)
+    for paths in _event_handlers(view):
+        # A handler that has moved may keep its old path as its name, while another handler now has that path.
+        name = text if text in paths else next((name for name, path in paths.items() if path == text), None)
+        if name is None:
+            continue
+        first_name = first_names.get(name, name)
+        other_names = {other for other, first in first_names.items() if first == first_name}
+        # Before the handler had a name, its jobs were stored under its path. Another handler may have taken an old name.
+        return {name} | ({paths[name], *other_names} - paths.keys())
+    return set()
+
+
+def _stream_handler_paths(text: str, view: known.View) -> set[str]:
+    """Return the paths that the handler of the same consumer groups has had, apart from those of other handlers."""
+    versions = _stream_handlers(view)
+    for paths in versions:
+        if groups := {group for group, path in paths.items() if path == text}:
+            all_paths = {version[group] for version in versions for group in groups & version.keys()}
+            return all_paths - set(paths.values())
+    return set()
+
+
+def _event_handlers(view: known.View) -> list[Paths]:
+    return [
+        {name: path_of(name, declaration) for name, declaration in declarations.items()}
+        for declarations in _versions(HANDLERS, view)
+    ]
+
+
+def _stream_handlers(view: known.View) -> list[Paths]:
+    return [
+        {group: declaration.terms["handler"] for group, declaration in declarations.items()}
+        for declarations in _versions(GROUPS, view)
+    ]
+
+
+def _versions(kind: Kind, view: known.View) -> Sequence[Mapping[str, Declaration]]:
+    """Return what this process declares, followed by what each stored release does, the most current first."""
+    return [kind.declared(), *(release.declarations.get(kind.name, {}) for release in view.releases)]
