@@ -16,17 +16,27 @@ def ready() -> None:
     pre_save.connect(_replace_subscription, sender=Subscription, dispatch_uid="pgbus.fixtures")
 
 
-def after_migrate(using: str, *, is_flush: bool) -> None:
-    """Store the declared subscriptions, so that publishing works before any worker has started."""
+def after_migrate(using: str, *, is_flush: bool) -> list[str]:
+    """
+    Store the declared subscriptions, so that publishing works before any worker has started.
+
+    Return a line for `migrate` to print about each new subscription.
+    """
     from django_pgbus.events import moves, subscriptions
     from django_pgbus.postgres.schema_changes import run_with_retries
 
     if is_flush:  # The `flush` command also sends `post_migrate`, but stores no release. Use the loaded handlers.
         subscriptions.declare()
-    else:
-        for warning in moves.warnings():
-            sys.stderr.write(f"{warning}\n")
-        run_with_retries(connections[using], "Storing the subscriptions", subscriptions.declare_for_migrate)
+        return []
+
+    for warning in moves.warnings():
+        sys.stderr.write(f"{warning}\n")
+
+    stored_pairs = Subscription.objects.using(using).values_list("handler", "pattern")
+    old_pairs = set(stored_pairs.all())
+    run_with_retries(connections[using], "Storing the subscriptions", subscriptions.declare_for_migrate)
+    new_pairs = set(stored_pairs.all()) - old_pairs
+    return [f"Subscribed handler {handler} to {pattern!r}." for handler, pattern in sorted(new_pairs)]
 
 
 def delete_declarations(using: str) -> None:

@@ -219,6 +219,14 @@ def only_the_examples(monkeypatch):
 
 
 @pytest.mark.usefixtures("only_the_examples")
+def test_migrate_names_each_new_subscription_once(capsys):
+    call_command("migrate", "pgbus")
+    assert "examples.note.#" in capsys.readouterr().out
+    call_command("migrate", "pgbus")
+    assert "examples.note.#" not in capsys.readouterr().out
+
+
+@pytest.mark.usefixtures("only_the_examples")
 def test_migrate_stores_the_subscriptions():
     call_command("migrate", "pgbus", verbosity=0)
     assert (path_of(examples.note), "examples.note.#") in table()
