@@ -13,12 +13,13 @@ from typing import Final
 
 from django_pgbus.jobs.stats import MAX_JOB_ID
 from django_pgbus.postgres.values import first_missing
-from django_pgbus.reporting import sql
-from django_pgbus.reporting.errors import JOB_STATES, GroupState, message_in
+from django_pgbus.reporting import dead_entries_sql
+from django_pgbus.reporting.errors import JOB_STATES, GroupState
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.masking import MAX_PREVIEWED_BYTES, Code, Contents, exception_class
 from django_pgbus.reporting.streams import sensitive_keys
 from django_pgbus.reporting.task_names import stored_names
+from django_pgbus.reporting.tracebacks import message_in
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
 
@@ -49,7 +50,7 @@ def is_group_id(text: str) -> bool:
 
 def stream_names() -> set[str]:
     """Return the names of all streams, and of their consumer groups as "stream/group"."""
-    return {row.name for row in sql.STREAM_NAMES.rows()}
+    return {row.name for row in dead_entries_sql.STREAM_NAMES.rows()}
 
 
 def entry_groups(filter: JobFilter, stream: str = "", *, deadline: float = math.inf) -> tuple[list[EntryGroup], bool]:
@@ -71,7 +72,7 @@ def entry_groups(filter: JobFilter, stream: str = "", *, deadline: float = math.
     handlers = stored_names(filter.task)
     below = MAX_JOB_ID
     while True:
-        rows = sql.ENTRY_GROUPS.rows(
+        rows = dead_entries_sql.ENTRY_GROUPS.rows(
             below=below,
             limit=ROWS_PER_STATEMENT,
             states=states,
@@ -112,7 +113,7 @@ def entry_groups(filter: JobFilter, stream: str = "", *, deadline: float = math.
 
 def sample_of(group: EntryGroup) -> tuple[int | None, str]:
     """Return the position and the masked message of the entry that failed last, or (None, "") if it is gone."""
-    row = sql.ENTRY_SAMPLE.row(id=group.sample_id)
+    row = dead_entries_sql.ENTRY_SAMPLE.row(id=group.sample_id)
     if row is None:
         return None, ""
     shared_keys = sensitive_keys(group.stream)

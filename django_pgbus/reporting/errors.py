@@ -23,15 +23,15 @@ from typing import Any, Final, Literal
 
 from django_pgbus.jobs.stats import MAX_JOB_ID
 from django_pgbus.postgres.values import first_missing
-from django_pgbus.reporting import sql
+from django_pgbus.reporting import errors_sql
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.masking import Codes, Contents, exception_class
 from django_pgbus.reporting.task_names import stored_names
+from django_pgbus.reporting.tracebacks import message_in
 
 GroupState = Literal["dead", "retrying"]
 
 MAX_GROUPS: Final = 1_000  # The most groups that one call returns.
-MAX_MESSAGE_CHARACTERS: Final = 300
 MAX_ROUNDS: Final = 3  # The most statements per table in one scan.
 MAX_READ_ROWS: Final = 50_000  # The most rows that one statement reads.
 MAX_PARSED_ROWS: Final = 30_000  # The most tracebacks that one statement parses.
@@ -122,7 +122,7 @@ class TableScan:
     def advance(self, filter: JobFilter, most: int, among: Sequence[int] | None = None) -> None:
         """Read the next rows with one statement, and parse at most `most` tracebacks."""
         started = time.monotonic()
-        rows = sql.GROUPS.rows(
+        rows = errors_sql.GROUPS.rows(
             dead=self.state == "dead",
             below=self.below,
             at=None if self.micros is None else EPOCH + timedelta(microseconds=self.micros),
@@ -222,11 +222,11 @@ def with_messages(groups: Sequence[ErrorGroup]) -> list[ErrorGroup]:
     Workers mask a traceback before they store it, but an argument may have been declared sensitive since.
     """
     samples = {state: [group.sample_id for group in groups if group.state == state] for state in JOB_STATES}
-    jobs = [job for job in sql.SAMPLES.rows(**samples) if job.traceback] if groups else []
+    jobs = [job for job in errors_sql.SAMPLES.rows(**samples) if job.traceback] if groups else []
     codes = Codes()
     code_of = {job.id: codes.of(job.task, job.topic, job.event_id) for job in jobs}
     sensitive = [id for id, code in code_of.items() if code.sensitive]
-    payloads = dict(sql.ERROR_PAYLOADS.tuples(ids=sensitive)) if sensitive else {}
+    payloads = dict(errors_sql.ERROR_PAYLOADS.tuples(ids=sensitive)) if sensitive else {}
     masked = {job.id: Contents(code_of[job.id], payloads.get(job.id)).text(job.traceback) for job in jobs}
     return [replace(group, message=message_in(masked.get(group.sample_id, ""), group.exception)) for group in groups]
 
@@ -292,17 +292,3 @@ def _combined(parts: Iterable[ErrorGroup]) -> list[ErrorGroup]:
             newer = part if part.last > known.last else known
             groups[part.id] = replace(newer, count=known.count + part.count, first=min(known.first, part.first))
     return sorted(groups.values(), key=lambda group: (-group.count, group.id))
-
-
-def message_in(traceback: str, exception: str) -> str:
-    """Return the first line of the exception's message, or the last line of a text that does not name the exception."""
-    name = exception.rpartition(".")[2]
-    # The lines of an exception group start with "|".
-    lines = [text for line in traceback.splitlines() if (text := line.strip().removeprefix("| "))]
-    message = lines[-1] if lines else ""
-    for line in reversed(lines):
-        head, _, rest = line.partition(":")
-        if name and head.rpartition(".")[2] == name and " " not in head:
-            message = rest.strip()
-            break
-    return message if len(message) <= MAX_MESSAGE_CHARACTERS else f"{message[:MAX_MESSAGE_CHARACTERS]}…"

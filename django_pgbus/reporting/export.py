@@ -14,11 +14,11 @@ from typing import Any, Final
 
 from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import ListedJob
-from django_pgbus.reporting.errors import message_in
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.masking import Contents, exception_class, listed_contents
 from django_pgbus.reporting.search import matching_ids
+from django_pgbus.reporting.tracebacks import message_in
 from django_pgbus.reprs import escaped
 
 FIELDS: Final = (

@@ -21,9 +21,9 @@ from django_pgbus.limits import concurrency_stats
 from django_pgbus.limits.concurrency_stats import KeyStats, Lease, SlotHolder, SlotStats
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import formatting, health, job_status, notes
+from django_pgbus.reporting.holders_sql import STUCK_KEYS
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot
 from django_pgbus.reporting.masking import exception_class
-from django_pgbus.reporting.sql import STUCK_KEYS
 from django_pgbus.uniqueness.stats import LockStats
 
 UNUSUALLY_LONG: Final = _("unusually long")

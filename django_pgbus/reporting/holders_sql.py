@@ -1,4 +1,4 @@
-"""The read-only statement that finds which keys of parked jobs are held."""
+"""The read-only statements that find which keys of parked jobs are held, and which are stuck."""
 
 from django_pgbus.postgres import Statement
 
@@ -23,5 +23,69 @@ HELD_KEYS = Statement(
     SELECT 'key', key, message_id, 1, false, strategy = 'until_finished'
     FROM pgbus_uniqueness_keys
     WHERE key = ANY(%(keys)s::text[])
+    """
+)
+
+# Finds the keys behind which due jobs are parked, and that no job has taken for `age`. A key that passes from job to job
+# is not listed, however long its backlog. Nor is one that was held for less than three average runs of the waiting task,
+# or whose holder is a dead letter, or that was paused. At most `reach` slots and waiters for uniqueness keys are read.
+# The averages are looked up in a map, because the planner expects few keys and would join each one to every task.
+STUCK_KEYS = Statement(
+    sql="""
+    WITH held AS (
+        SELECT 'semaphore' AS waits_for, key, max(taken_at) AS since, min(message_id) AS holder
+        FROM (
+            SELECT key, taken_at, message_id FROM pgbus_semaphore_slots ORDER BY key, ordinal LIMIT %(reach)s::int
+        ) AS slot
+        GROUP BY key
+        UNION ALL
+        SELECT 'key', awaited.key, taken.created_at, NULL
+        FROM (
+            SELECT key
+            FROM (
+                SELECT key FROM pgbus_blocked_executions WHERE waits_for = 'key'
+                ORDER BY key, due_at, priority DESC, id LIMIT %(reach)s::int
+            ) AS waiter
+            GROUP BY key
+        ) AS awaited
+        CROSS JOIN LATERAL (SELECT created_at FROM pgbus_uniqueness_keys WHERE key = awaited.key OFFSET 0) AS taken
+    ), blocking AS MATERIALIZED (
+        SELECT held.*, waiter.id AS waiter, waiter.task,
+               extract(epoch FROM statement_timestamp() - greatest(held.since, waiter.parked_at))::float8 AS seconds
+        FROM held
+        CROSS JOIN LATERAL (
+            SELECT id, task, parked_at
+            FROM (
+                SELECT id, task, parked_at
+                FROM pgbus_blocked_executions
+                WHERE waits_for = held.waits_for AND key = held.key AND due_at IS NULL
+                ORDER BY due_at, priority DESC, id
+                LIMIT 20
+            ) AS front
+            ORDER BY parked_at
+            LIMIT 1
+        ) AS waiter
+        WHERE greatest(held.since, waiter.parked_at) < statement_timestamp() - %(age)s::interval
+          AND held.since < statement_timestamp() - %(age)s::interval
+    ), usual AS (
+        SELECT task, sum(run_seconds) / greatest(sum(succeeded + failed + dead + snoozed), 1)::float8 AS seconds
+        FROM pgbus_run_counts
+        WHERE resolution = 'total'
+        GROUP BY task
+    ), stuck AS (
+        SELECT blocking.*
+        FROM blocking
+        WHERE blocking.seconds
+              > 3 * coalesce(((SELECT jsonb_object_agg(task, seconds) FROM usual) -> blocking.task)::float8, 0)
+          AND (SELECT true FROM pgbus_dead_letters WHERE id = blocking.holder) IS NULL
+          AND (SELECT value = 0 FROM pgbus_limit_overrides WHERE kind = waits_for AND key = blocking.key) IS NOT TRUE
+        ORDER BY blocking.seconds DESC, blocking.key
+        LIMIT %(limit)s::int
+    )
+    SELECT waits_for, key, seconds, holder, waiter,
+           coalesce(CASE waits_for WHEN 'key' THEN (SELECT name FROM pgbus_uniqueness_keys WHERE key = stuck.key)
+                                   ELSE (SELECT name FROM pgbus_semaphores WHERE key = stuck.key) END, '') AS name
+    FROM stuck
+    ORDER BY seconds DESC, key
     """
 )

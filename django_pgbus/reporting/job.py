@@ -32,7 +32,7 @@ from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.progress import reporting
 from django_pgbus.progress.reporting import JobProgress
 from django_pgbus.queues import stacks
-from django_pgbus.reporting import external, job_status, sql
+from django_pgbus.reporting import external, job_sql, job_status
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot
 from django_pgbus.reporting.keys import masked_jobs
 from django_pgbus.reporting.masking import (
@@ -351,7 +351,7 @@ def publishers_ids(events: Iterable[Sequence[Copy]]) -> dict[UUID, str]:
     Pass all jobs of each event. An event is left out if it has no such id, or if its payload is hidden or very large.
     """
     by_first_job = {copies[0].id: copies for copies in events if copies}
-    jobs = sql.PAYLOADS.rows(ids=list(by_first_job), max_bytes=MAX_PREVIEWED_BYTES) if by_first_job else []
+    jobs = job_sql.PAYLOADS.rows(ids=list(by_first_job), max_bytes=MAX_PREVIEWED_BYTES) if by_first_job else []
     codes = Codes()
     shown = {job.event_id: _shown_event(job.payload, by_first_job[job.id], codes) for job in jobs if job.payload}
     return {id: event.external_id for id, event in shown.items() if event.external_id}

@@ -25,7 +25,8 @@ from django_pgbus.execution.runnable import kind_of
 from django_pgbus.formats.document import options_in
 from django_pgbus.formats.payload import decode, decode_leniently
 from django_pgbus.queues.queue import WORKER_LOST_MESSAGE
-from django_pgbus.reporting import external, sql
+from django_pgbus.reporting import external, job_sql
+from django_pgbus.reporting.formatting import as_json as as_json
 from django_pgbus.reporting.formatting import aware
 from django_pgbus.reprs import escaped
 from django_pgbus.streams.consumers import consumer_of
@@ -110,7 +111,7 @@ class MaskedPayload:
 
 
 class Codes(dict[str, Code]):
-    """A cache for `code_at()`, since a failed import is slow. `sql.CANDIDATES` computes the same keys."""
+    """A cache for `code_at()`, since a failed import is slow. `scan_sql.CANDIDATES` computes the same keys."""
 
     def of(self, path: str, topic: str | None, event_id: UUID | None) -> Code:
         """Return the code that a job runs."""
@@ -268,7 +269,7 @@ def listed_contents(jobs: Iterable[Any]) -> dict[int, Contents]:
     contents of a job that no longer exists are hidden.
     """
     ids = [job.id for job in jobs]
-    rows = sql.PAYLOADS.rows(ids=ids, max_bytes=MAX_PREVIEWED_BYTES) if ids else []
+    rows = job_sql.PAYLOADS.rows(ids=ids, max_bytes=MAX_PREVIEWED_BYTES) if ids else []
     codes = Codes()
     return dict.fromkeys(ids, Contents(Code("task", None), None, [{}])) | {
         row.id: Contents(codes.of(row.task, row.topic, row.event_id), row.payload, [row._asdict()]) for row in rows
@@ -278,14 +279,6 @@ def listed_contents(jobs: Iterable[Any]) -> dict[int, Contents]:
 def argument_previews(jobs: Iterable[Any]) -> dict[int, str]:
     """Return the masked arguments of each job as one line, by id, using one query."""
     return {id: contents.preview for id, contents in listed_contents(jobs).items()}
-
-
-def as_json(value: Any, indent: int | None = None) -> str:
-    """Return a masked value as JSON. The mask is not quoted, and also replaces a value that is nested too deeply."""
-    try:
-        return MASK if value is MASK else json.dumps(value, ensure_ascii=False, indent=indent)
-    except (ValueError, RecursionError):
-        return MASK
 
 
 def exception_class(recorded: Any) -> str:

@@ -8,7 +8,7 @@ from typing import Final
 
 from django.utils.translation import gettext
 
-from django_pgbus.reporting import formatting, sql
+from django_pgbus.reporting import formatting, parked_summary_sql
 from django_pgbus.reporting.masking import argument_previews
 
 MAX_TASKS: Final = 10
@@ -50,7 +50,7 @@ class ParkedSummary:
 
 def summarize(ids: Sequence[int], *, partial: bool) -> ParkedSummary | None:
     """Summarize the jobs in two queries, or return None if none is parked. `partial` means that there are more jobs."""
-    rows = sql.PARKED_BY_TASK.rows(ids=list(ids), limit=MAX_TASKS)
+    rows = parked_summary_sql.PARKED_BY_TASK.rows(ids=list(ids), limit=MAX_TASKS)
     if not rows:
         return None
     first_of_task = [row for row in rows if row.nth == 1]

@@ -25,7 +25,7 @@ from django_pgbus.jobs.stats import DEAD, DELAYED, DONE, MAX_JOB_ID, MESSAGES, P
 from django_pgbus.postgres.timeouts import CANCELED, time_limited
 from django_pgbus.postgres.values import first_missing
 from django_pgbus.queues import stats as queue_stats
-from django_pgbus.reporting import errors, external, sql
+from django_pgbus.reporting import errors, external, scan_sql
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.search_text import Matcher
 from django_pgbus.reporting.task_names import stored_names
@@ -157,7 +157,7 @@ class Scan:
             default=0,
         )
         floor = max(floor, self.floor)
-        window = sql.WINDOW.row(places=self.places, low=floor, before=self.before, reach=reach, **ids)
+        window = scan_sql.WINDOW.row(places=self.places, low=floor, before=self.before, reach=reach, **ids)
         low = floor if window.number < reach else window.low
         limit = MAX_FETCHED_ROWS if self.matcher or self.filter.error_group else min(wanted, MAX_STEP_ROWS)
         rows = self._candidates(low, self.before, limit, ids)
@@ -170,7 +170,7 @@ class Scan:
                     stopped_at = row.id
                     break
         if stopped_at is not None and len(found) < wanted:  # The caller may stop here and report what was covered.
-            window = sql.WINDOW.row(places=self.places, low=stopped_at, before=self.before, reach=reach, **ids)
+            window = scan_sql.WINDOW.row(places=self.places, low=stopped_at, before=self.before, reach=reach, **ids)
         self.complete = low <= self.floor and stopped_at is None
         self.before = stopped_at or low
         self.scanned += window.number
@@ -189,7 +189,7 @@ class Scan:
     def _candidates(self, low: int, before: int, limit: int, ids: dict[str, str | None]) -> list[Any]:
         filter, matcher = self.filter, self.matcher
         codes = matcher.codes.items() if matcher else ()
-        return sql.CANDIDATES.rows(
+        return scan_sql.CANDIDATES.rows(
             places=self.places,
             states=self.states,
             low=low,
@@ -253,24 +253,24 @@ class Scan:
         filter, limit = self.filter, MAX_LINKED_ROWS
         found = None
         if filter.event or filter.batch:
-            statement = sql.OF_EVENT if filter.event else sql.OF_BATCH
+            statement = scan_sql.OF_EVENT if filter.event else scan_sql.OF_BATCH
             found = statement.row(places=self.places, value=filter.event or filter.batch, limit=limit)
         elif filter.key or filter.waits_for:
             kinds = [filter.waits_for] if filter.waits_for else list(constraints.waits())
-            found = sql.OF_WAIT.row(kinds=kinds, key=filter.key, limit=limit)
+            found = scan_sql.OF_WAIT.row(kinds=kinds, key=filter.key, limit=limit)
         elif filter.kind == "events":
-            found = sql.OF_EVENTS.row(places=self.places, limit=limit)
+            found = scan_sql.OF_EVENTS.row(places=self.places, limit=limit)
         elif filter.kind:
-            found = sql.OF_WORKFLOWS.row(limit=limit)
+            found = scan_sql.OF_WORKFLOWS.row(limit=limit)
         elif filter.queue and DONE not in self.places:
-            found = sql.OF_QUEUE.row(places=self.places, value=filter.queue, limit=limit)
+            found = scan_sql.OF_QUEUE.row(places=self.places, value=filter.queue, limit=limit)
         return None if found is None else found.ids
 
     def _in_period(self, since: datetime | None, places: Sequence[str]) -> dict[str, list[int]]:
         places = [place for place in places if place in INDEXED_BY_TIME]
         if not places:
             return {}
-        row = sql.IN_PERIOD.row(places=places, since=since, until=self.filter.until, limit=MAX_INDEXED_ROWS)
+        row = scan_sql.IN_PERIOD.row(places=places, since=since, until=self.filter.until, limit=MAX_INDEXED_ROWS)
         self._among_at = row.now
         return {place: sorted(ids) for place in places if len(ids := getattr(row, place)) < MAX_INDEXED_ROWS}
 

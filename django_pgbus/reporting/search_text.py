@@ -67,7 +67,7 @@ class Matcher:
         self.patterns = ending + (either or [self._whole.pattern])
 
     def matches(self, job: Any) -> bool:
-        """Return whether a row of `sql.CANDIDATES` contains the text."""
+        """Return whether a row of `scan_sql.CANDIDATES` contains the text."""
         if job.id == self.id:
             return True
         texts = list(self._texts(job))

@@ -10,7 +10,7 @@ from uuid import UUID
 
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import MAX_COUNT, Count
-from django_pgbus.reporting import job_status, sql
+from django_pgbus.reporting import job_status, workers_sql
 
 Recovery = Literal["no_jobs", "no_workers", "unserved", "paused", "rerun"]
 
@@ -66,7 +66,7 @@ def running_jobs(per_worker: int = MAX_JOBS_PER_WORKER) -> dict[UUID, WorkerJobs
         raise ValueError(f"per_worker must be at least 1, got {per_worker}.")
     ids = queue_stats.running_ids()
     found: dict[UUID, WorkerJobs] = {}
-    for row in sql.BY_WORKER.rows(ids=ids, most=per_worker, limit=MAX_LISTED_JOBS) if ids else ():
+    for row in workers_sql.BY_WORKER.rows(ids=ids, most=per_worker, limit=MAX_LISTED_JOBS) if ids else ():
         fields = row._asdict()
         count, queues = Count(fields.pop("number"), len(ids) >= MAX_COUNT), tuple(fields.pop("queues"))
         found.setdefault(row.worker, WorkerJobs(jobs=[], count=count, queues=queues)).jobs.append(RunningJob(**fields))
@@ -77,6 +77,6 @@ def abandoned_ids(ids: Collection[int]) -> frozenset[int]:
     """Return those of the jobs that are held by an unresponsive worker, which cannot receive a request to stop them."""
     if not ids:
         return frozenset()
-    jobs = sql.BY_WORKER.rows(ids=sorted(ids), most=len(ids), limit=len(ids))
+    jobs = workers_sql.BY_WORKER.rows(ids=sorted(ids), most=len(ids), limit=len(ids))
     now = job_status.read_snapshot()
     return frozenset(job.id for job in jobs if job_status.is_abandoned(job, now))

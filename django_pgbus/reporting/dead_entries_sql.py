@@ -1,0 +1,54 @@
+"""The read-only statements that group failed stream entries by their errors."""
+
+from django_pgbus.postgres import Statement
+from django_pgbus.reporting.errors_sql import LOCATION
+from django_pgbus.streams.stats_sql import HAS_FAILED
+
+# Groups the dead and retrying stream entries among the next `limit` rows, by descending id. It returns at least one row.
+ENTRY_GROUPS = Statement(
+    sql=f"""
+    WITH page AS MATERIALIZED (
+        SELECT id, group_id, exception.exception, traceback, coalesce(failed_at, created_at) AS at,
+               least(created_at, failed_at) AS first_at, -- The first failure sets created_at.
+               CASE WHEN status = 'dead' THEN 'dead' WHEN {HAS_FAILED} THEN 'retrying' END AS state
+        FROM pgbus_stream_exceptions AS exception
+        WHERE id < %(below)s::bigint
+        ORDER BY id DESC LIMIT %(limit)s::int
+    )
+    SELECT *
+    FROM (SELECT min(id) AS edge, count(*) AS scanned FROM page) AS edge
+    LEFT JOIN (
+        SELECT log.name AS stream, groups.name, groups.handler, page.exception, coalesce(location, '') AS location,
+               page.state, min(first_at) AS first, max(at) AS last,
+               array_agg(page.id ORDER BY at DESC, page.id DESC) AS ids
+        FROM page
+        JOIN pgbus_stream_groups AS groups ON groups.id = page.group_id
+        JOIN pgbus_streams AS log ON log.id = groups.stream_id
+        LEFT JOIN LATERAL ({LOCATION.format(traceback="page.traceback", code="groups.handler")}) AS frame ON true
+        WHERE page.state = ANY (%(states)s::text[])
+          AND %(stream)s::text IN ('', log.name, log.name || '/' || groups.name)
+          AND (%(handlers)s::text[] = '{{}}' OR groups.handler = ANY (%(handlers)s::text[]))
+          AND %(exception)s::text IN ('', page.exception, split_part(page.exception, '.', -1))
+          AND at >= coalesce(%(since)s::timestamptz, '-infinity') AND at < coalesce(%(until)s::timestamptz, 'infinity')
+        GROUP BY log.name, groups.name, groups.handler, page.state, page.exception, location
+    ) AS found ON true
+    """
+)
+ENTRY_SAMPLE = Statement(
+    sql="""
+    SELECT entry.position, entry.traceback, entry.payload::text, groups.stream_id,
+           has_table_privilege(to_regclass('pgbus_stream_' || groups.stream_id), 'SELECT') AS may_read_log
+    FROM pgbus_stream_exceptions AS entry
+    JOIN pgbus_stream_groups AS groups ON groups.id = entry.group_id
+    WHERE entry.id = %(id)s::bigint
+    """
+)
+STREAM_NAMES = Statement(
+    sql="""
+    SELECT name FROM pgbus_streams
+    UNION ALL
+    SELECT log.name || '/' || groups.name
+    FROM pgbus_stream_groups AS groups
+    JOIN pgbus_streams AS log ON log.id = groups.stream_id
+    """
+)

@@ -1,0 +1,19 @@
+"""The read-only statement that counts parked jobs by task."""
+
+from django_pgbus.postgres import Statement
+
+# Returns `limit` of these parked jobs. The tasks take turns, the most frequent first. `number` counts the jobs of the row's
+# task, while `total` and `oldest` cover all the jobs.
+PARKED_BY_TASK = Statement(
+    sql="""
+    SELECT id, task,
+           row_number() OVER (PARTITION BY task ORDER BY id) AS nth,
+           count(*) OVER (PARTITION BY task) AS number,
+           count(*) OVER () AS total,
+           extract(epoch FROM statement_timestamp() - min(parked_at) FILTER (WHERE due_at IS NULL) OVER ())::float8 AS oldest
+    FROM pgbus_blocked_executions
+    WHERE id = ANY (%(ids)s::bigint[])
+    ORDER BY nth, number DESC, task
+    LIMIT %(limit)s::int
+    """
+)
