@@ -53,21 +53,24 @@ class Cancellation:
     def __init__(self, session: Any) -> None:
         self._session = session
         self._deadline = time.monotonic() + MAX_CANCEL_SECONDS
-        self._next_request = 0.0
-        self._accepted = 0
+        self._next_request_at = 0.0
+        self._accepted_requests = 0
 
     def advance(self) -> bool:
         """Take the next step if it is due, and return whether any remain. Any thread may call this."""
         now = time.monotonic()
-        if now < self._next_request:
+        if now < self._next_request_at:
             return True
-        if now >= self._deadline or (self._accepted >= MAX_POOLER_REQUESTS and not is_direct(self._session)):
+
+        is_ignored_by_pooler = self._accepted_requests >= MAX_POOLER_REQUESTS and not is_direct(self._session)
+        if now >= self._deadline or is_ignored_by_pooler:
             _break_off(self._session)
             return False
+
         with contextlib.suppress(psycopg.Error):
             self._session.cancel_safe(timeout=CANCEL_TIMEOUT_SECONDS)
-            self._accepted += 1
-        self._next_request = time.monotonic() + CANCEL_RETRY_SECONDS
+            self._accepted_requests += 1
+        self._next_request_at = time.monotonic() + CANCEL_RETRY_SECONDS
         return True
 
 
@@ -84,13 +87,14 @@ def _break_off(session: Any) -> None:
 
 def cancel_abandoned(session: Any) -> None:
     """End a statement whose caller was interrupted, and wait for that for up to `MAX_CANCEL_SECONDS`."""
-    pgconn, cancellation = session.pgconn, Cancellation(session)
+    pgconn = session.pgconn
+    cancellation = Cancellation(session)
     with contextlib.suppress(psycopg.Error):
-        readable = select.poll()
-        readable.register(pgconn.socket, select.POLLIN)
+        socket_poll = select.poll()
+        socket_poll.register(pgconn.socket, select.POLLIN)
         pgconn.consume_input()
         while pgconn.is_busy() and cancellation.advance():
-            readable.poll(CANCEL_RETRY_SECONDS * 1000)
+            socket_poll.poll(CANCEL_RETRY_SECONDS * 1000)
             pgconn.consume_input()
 
 
@@ -100,9 +104,10 @@ def abort_on_disconnect(session: Any) -> None:
 
     By default, a statement keeps running and may commit, and a vanished host's transaction keeps its locks for two hours.
     """
-    if isinstance(session, psycopg.Connection) and not hasattr(session, "pgbus_direct"):
-        vars(session)["pgbus_direct"] = False
-        with contextlib.suppress(psycopg.DatabaseError):
-            vars(session)["pgbus_direct"] = optional_settings.apply(
-                session, _JOB_SETTINGS, overriding={"idle_session_timeout"}
-            )
+    if not isinstance(session, psycopg.Connection) or hasattr(session, "pgbus_direct"):
+        return
+
+    vars(session)["pgbus_direct"] = False  # If the statement fails, it is not tried again.
+    with contextlib.suppress(psycopg.DatabaseError):
+        has_no_pooler = optional_settings.apply(session, _JOB_SETTINGS, overriding={"idle_session_timeout"})
+        vars(session)["pgbus_direct"] = has_no_pooler

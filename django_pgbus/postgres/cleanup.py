@@ -16,8 +16,10 @@ from django_pgbus.postgres.sql_text import SAVEPOINT_COMMANDS, command_of
 def is_left_open(connection: Any) -> bool:
     """Return whether a connection was left in a transaction, closed, or with autocommit changed. Sends no query."""
     session = connection.connection
-    if connection.in_atomic_block or session is None:
-        return bool(connection.in_atomic_block)
+    if connection.in_atomic_block:
+        return True
+    if session is None:
+        return False
     if connection.autocommit != connection.settings_dict["AUTOCOMMIT"]:
         return True
     if connection.vendor != "postgresql":
@@ -31,7 +33,8 @@ def is_left_open(connection: Any) -> bool:
 def is_changed(connection: Any) -> bool:
     """Return whether a job has changed the state of the connection's session, for example with SET."""
     session = connection.connection
-    if (state := state_of(session)) is None:
+    state = state_of(session)
+    if state is None:  # No job has used the session.
         return False
     if driver_options(session) != state.options:
         mark_changed(session)
@@ -76,50 +79,59 @@ def restore_connections(alias: str) -> Iterator[None]:
     Outside a transaction, close the connections that the block left broken or in a transaction. Inside a transaction,
     roll back any `atomic()` blocks that it left open and raise RuntimeError.
     """
-    outer = depth(connections[alias])
+    depth_before = depth(connections[alias])
     try:
         yield
     except BaseException:
-        _close(alias, outer)
+        _restore(alias, depth_before)
         raise
-    if _close(alias, outer):
+
+    has_rolled_back = _restore(alias, depth_before)
+    if has_rolled_back:
         raise RuntimeError(
             "The handler or hook left a transaction open (an unclosed atomic() block). It was rolled back."
         )
 
 
-def _close(alias: str, outer: int) -> bool:
-    connection: Any = connections[alias]
-    if not outer:
-        for django_connection in connections.all(initialized_only=True):
-            if is_left_open(django_connection):
-                abandon(django_connection)
-            elif django_connection.errors_occurred:
-                django_connection.close_if_unusable_or_obsolete()
+def _restore(alias: str, depth_before: int) -> bool:
+    """Clean up after user code, and return whether an `atomic()` block inside the caller's had to be rolled back."""
+    if depth_before == 0:
+        _close_unusable_connections()
         return False
-    left = depth(connection) > outer
-    while depth(connection) > outer:
+
+    connection = connections[alias]
+    has_open_blocks = depth(connection) > depth_before
+    while depth(connection) > depth_before:
+        # `Atomic` keeps its state on the connection, so a new instance can end the innermost block, as an error would.
         with contextlib.suppress(Exception):
             transaction.atomic(using=alias).__exit__(RuntimeError, RuntimeError(), None)
-    return left
+    return has_open_blocks
+
+
+def _close_unusable_connections() -> None:
+    for connection in connections.all(initialized_only=True):
+        if is_left_open(connection):
+            abandon(connection)
+        elif connection.errors_occurred:
+            connection.close_if_unusable_or_obsolete()
 
 
 @contextlib.contextmanager
 def savepoint_per_query(alias: str) -> Iterator[None]:
     """Run each query of the block in a separate savepoint, so that a failed query does not abort the transaction."""
     connection = connections[alias]
-    busy = False
+    is_in_guard = False  # The statements of the savepoint pass through the wrapper too.
 
     def guard(execute: Any, sql: Any, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001
-        nonlocal busy
-        if busy or not connection.in_atomic_block or command_of(sql) in SAVEPOINT_COMMANDS:
+        nonlocal is_in_guard
+        if is_in_guard or not connection.in_atomic_block or command_of(sql) in SAVEPOINT_COMMANDS:
             return execute(sql, params, many, context)
-        busy = True
+        is_in_guard = True
         try:
             with transaction.atomic(using=alias):
                 return execute(sql, params, many, context)
         finally:
-            busy = False
+            is_in_guard = False
 
     with connection.execute_wrapper(guard):
         yield

@@ -19,12 +19,9 @@ from django_pgbus.conf import database
 def can_append_commit() -> bool:
     """Return whether the current block is the one that commits, and its connection can send two statements at once."""
     connection = connections[database()]
-    return (
-        connection.in_atomic_block
-        and connection.commit_on_exit
-        and not connection.savepoint_ids
-        and issubclass(connection.connection.cursor_factory, ClientCursor)
-    )
+    is_committing_block = connection.in_atomic_block and connection.commit_on_exit and not connection.savepoint_ids
+    # With server-side binding, a message can hold only one statement.
+    return is_committing_block and issubclass(connection.connection.cursor_factory, ClientCursor)
 
 
 def has_reached_commit() -> bool:

@@ -10,6 +10,7 @@ from django_pgbus.exceptions import InvalidKey
 
 # Longer keys are hashed, because an index entry may use at most a third of a page.
 MAX_KEY_BYTES: Final = 255
+MAX_LABEL_CHARACTERS: Final = 1000
 _UNUSABLE: Final = re.compile("[\x00\ud800-\udfff]")
 _HASHED: Final = re.compile(r"sha256:[0-9a-f]{64}\Z")
 
@@ -43,13 +44,13 @@ def stored(key: str) -> str:
     """Return the form in which a key is stored: the key itself, or its hash if it is longer than 255 bytes."""
     if isinstance(key, StoredKey):
         return str(key)
-    raw = key.encode()
+    encoded = key.encode()
     # A key that looks like a hash is hashed too, so that it cannot collide with the hash of another key.
-    if len(raw) <= MAX_KEY_BYTES and not _HASHED.match(key):
+    if len(encoded) <= MAX_KEY_BYTES and not _HASHED.match(key):
         return key
-    return f"sha256:{hashlib.sha256(raw).hexdigest()}"
+    return f"sha256:{hashlib.sha256(encoded).hexdigest()}"
 
 
 def shown(key: str) -> str:
     """Return a readable label for a hashed key (its first 1000 characters), or "" if the key is stored unchanged."""
-    return "" if stored(key) == key else key[:1000]
+    return "" if stored(key) == key else key[:MAX_LABEL_CHARACTERS]

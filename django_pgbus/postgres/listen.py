@@ -32,6 +32,8 @@ class Calm(list[Any]):
     """
     A notification whose sender skips none after it, so the receiver need not keep polling.
 
+    A busy producer sends an ordinary notification for only some of its jobs; see `queues/wake.py`.
+
     Its payload ends with a space. Older workers match the exact length of the list and would ignore one with another
     item, but their JSON parser skips the space. Older producers never send it, and may skip notifications.
     """
@@ -56,8 +58,8 @@ class Listener:
     def __init__(self) -> None:
         self._session: psycopg.Connection[Any] | None = None
         self._buffered: list[str] = []  # payloads that arrived while a statement was running
-        self._pooled = False
-        self._listens = False
+        self._is_pooled = False
+        self._is_listening = False
 
     @property
     def connected(self) -> bool:
@@ -69,16 +71,18 @@ class Listener:
         self.close()
         self._session = self._connect()
         self._session.add_notify_handler(lambda notify: self._buffered.append(notify.payload))
-        self._pooled = self._session.info.backend_pid != _backend(self._session)
-        self._listens = False
-        if not self._pooled:
+        # A pooler makes up the pid that it reports when a client connects.
+        self._is_pooled = self._session.info.backend_pid != _server_pid(self._session)
+        self._is_listening = False
+        if not self._is_pooled:
             self._session.execute(BASE_SETTINGS.sql.encode())
             self._listen()
 
     def _connect(self) -> psycopg.Connection[Any]:
         alias = database()
         # Start from a new connection, because this thread's may predate a change to `connections.settings`.
-        before, connections[alias] = connections[alias], connections.create_connection(alias)
+        threads_connection = connections[alias]
+        connections[alias] = connections.create_connection(alias)
         connection = own_connection("listen")
         try:
             connection.connect()
@@ -86,27 +90,30 @@ class Listener:
             close(connection)
             raise
         finally:
-            connections[alias] = before
+            connections[alias] = threads_connection
         session: psycopg.Connection[Any] = connection.connection
         return session
 
     def _listen(self) -> None:
-        if not self._listens:
+        if not self._is_listening:
             assert self._session is not None
             self._session.execute(f"LISTEN {CHANNEL}")
-            self._listens = True
+            self._is_listening = True
 
     def close(self) -> None:
         """Close the session if there is one."""
-        session, self._session = self._session, None
+        session = self._session
+        self._session = None
         if session is not None:
             session.close()
 
     def self_test(self) -> tuple[bool, list[Any]]:
         """Send a test notification. Return whether it arrived, and the other notifications received in the meantime."""
         assert self._session is not None
-        if not self._pooled:
+        if not self._is_pooled:
             return self._test_notification_from(self._session)
+
+        # A pooler in session mode can deliver notifications. Telling its mode takes a second client.
         with contextlib.closing(self._connect()) as another:
             if _is_transaction_pooled(self._session, another):
                 return False, []  # Do not send LISTEN: the pooler would pass our notifications to other clients.
@@ -118,8 +125,8 @@ class Listener:
         sender.execute("SELECT pg_notify(%s::text, %s::text)", [CHANNEL, json.dumps(["test", token])])
         others: list[Any] = []
         deadline = time.monotonic() + SELF_TEST_SECONDS
-        while (left := deadline - time.monotonic()) > 0:
-            for message in self.wait(left):
+        while (seconds_left := deadline - time.monotonic()) > 0:
+            for message in self.wait(seconds_left):
                 if message == ["test", token]:
                     return True, others
                 others.append(message)
@@ -147,7 +154,9 @@ class Listener:
         return self._arrived(session)
 
     def _arrived(self, session: psycopg.Connection[Any]) -> list[Any]:
-        texts, self._buffered = self._buffered, []
+        """Return the notifications that have been received since the last call, without waiting."""
+        texts = self._buffered
+        self._buffered = []
         while notification := session.pgconn.notifies():
             texts.append(notification.extra.decode("utf-8", "replace"))
         messages = []
@@ -169,7 +178,7 @@ def _wait_until_readable(descriptors: list[int], seconds: float) -> bool:
     return bool(poll.poll(seconds * 1000))
 
 
-def _backend(session: psycopg.Connection[Any]) -> int:
+def _server_pid(session: psycopg.Connection[Any]) -> int:
     """Return the pid of the server process that handles the session's next statement."""
     row = session.execute("SELECT pg_backend_pid()").fetchone()
     assert row is not None
@@ -179,10 +188,11 @@ def _backend(session: psycopg.Connection[Any]) -> int:
 
 def _is_transaction_pooled(connection: psycopg.Connection[Any], another: psycopg.Connection[Any]) -> bool:
     """Detect a transaction pooler: return whether one client sees two server sessions, or two clients share one."""
-    ours, theirs = set(), set()
+    our_pids = set()
+    their_pids = set()
     for _ in range(POOLER_TEST_ROUNDS):
         # Read each client's server pid twice. Otherwise a pooler that alternates between two sessions would always give
         # each client the same one.
-        ours |= {_backend(connection), _backend(connection)}
-        theirs.add(_backend(another))
-    return len(ours) > 1 or bool(ours & theirs)
+        our_pids |= {_server_pid(connection), _server_pid(connection)}
+        their_pids.add(_server_pid(another))
+    return len(our_pids) > 1 or bool(our_pids & their_pids)

@@ -24,14 +24,14 @@ LIMIT: Final = "100ms"
 
 
 def limit() -> None:
-    """Apply the limit to this thread's dedicated connection."""
-    own_limit = sql.LOCK_TIMEOUT.row().lock_timeout  # A `connection_created` receiver may have set it.
+    """Apply the limit to this thread's dedicated connection, except while the receivers of a signal run."""
+    project_limit = sql.LOCK_TIMEOUT.row().lock_timeout  # A `connection_created` receiver may have set it.
     LOCK_WAITS.hold(lock_timeout=LIMIT)
-    signals.this_thread.around_receivers = partial(_lifted, connections[database()], own_limit)
+    signals.this_thread.around_receivers = partial(_lifted, connections[database()], project_limit)
 
 
 @contextlib.contextmanager
-def _lifted(connection: BaseDatabaseWrapper, own_limit: str) -> Iterator[None]:
+def _lifted(connection: BaseDatabaseWrapper, project_limit: str) -> Iterator[None]:
     """Restore the project's own limit at a receiver's first query, because most make none."""
     is_lifted = False
 
@@ -39,7 +39,7 @@ def _lifted(connection: BaseDatabaseWrapper, own_limit: str) -> Iterator[None]:
         nonlocal is_lifted
         if not is_lifted:
             is_lifted = True
-            LOCK_WAITS.hold(lock_timeout=own_limit)
+            LOCK_WAITS.hold(lock_timeout=project_limit)
         return execute(*arguments)
 
     connection.execute_wrappers.insert(0, lift)  # before the wrapper that carries the settings through a pooler
@@ -47,7 +47,7 @@ def _lifted(connection: BaseDatabaseWrapper, own_limit: str) -> Iterator[None]:
     try:
         yield
     finally:
-        signals.this_thread.around_receivers = partial(_lifted, connection, own_limit)
+        signals.this_thread.around_receivers = partial(_lifted, connection, project_limit)
         connection.execute_wrappers.remove(lift)
         if is_lifted:
             with contextlib.suppress(Exception):  # A new connection or a rollback restores the limit too.

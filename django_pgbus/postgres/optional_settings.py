@@ -39,16 +39,17 @@ def apply(session: Any, settings: Mapping[str, int], *, overriding: Collection[s
     is_direct = False
     try:
         is_direct = _send(session, settings, overriding)
-    except _REFUSALS:
+    except _REFUSALS:  # One refused setting fails the whole statement.
         for name, value in settings.items():
             with contextlib.suppress(*_REFUSALS):
                 is_direct = _send(session, {name: value}, overriding)
-    if was_idle and not session.autocommit:
+    if was_idle and not session.autocommit:  # The statement has begun a transaction.
         session.commit()
     return is_direct
 
 
 def _send(session: Any, settings: Mapping[str, int], overriding: Collection[str]) -> bool:
+    """Send `APPLY`, and return whether the session has no pooler."""
     params = {"pid": session.pgconn.backend_pid, "settings": json.dumps(settings), "overriding": list(overriding)}
     # The statement may wait for a full pooler. It goes through psycopg, because a wait inside libpq could not be ended.
     with psycopg.ClientCursor(session, row_factory=dict_row) as cursor:
@@ -60,5 +61,5 @@ def _send(session: Any, settings: Mapping[str, int], overriding: Collection[str]
             except _REFUSALS:
                 cursor.execute("ROLLBACK TO pgbus; RELEASE pgbus")
                 raise
-            cursor.nextset()
+            cursor.nextset()  # Skip the result of SAVEPOINT.
         return any(row["is_direct"] for row in cursor.fetchall())

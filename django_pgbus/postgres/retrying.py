@@ -20,6 +20,7 @@ LOCK_NOT_AVAILABLE = "55P03"
 # The SQLSTATEs of a serialization failure, a deadlock and a lock timeout.
 CONFLICTS = frozenset({"40001", "40P01", LOCK_NOT_AVAILABLE})
 MAX_ATTEMPTS = 5
+# The SQLSTATEs of `idle_in_transaction_session_timeout` and `transaction_timeout`, which end the session.
 TRANSACTION_TIMEOUTS = frozenset({"25P03", "25P04"})
 # How long a job's thread repeats the write of finished work while `is_busy()`. The value itself may be what times out.
 MAX_BUSY_SECONDS = 3600.0
@@ -95,8 +96,8 @@ def retrying(transition: Callable[[], T], *, attempts: int = MAX_ATTEMPTS) -> T:
         try:
             return transition()
         except Exception as error:
-            inside = connections[database()].in_atomic_block
-            if inside or attempt == attempts or not is_conflict(error):
+            is_callers_transaction = connections[database()].in_atomic_block
+            if is_callers_transaction or attempt == attempts or not is_conflict(error):
                 raise
             time.sleep(random.uniform(0, 0.01 * 2**attempt))  # noqa: S311
     raise AssertionError("unreachable")

@@ -14,7 +14,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from django.core.management import CommandError
 from django.db import OperationalError, transaction
@@ -42,7 +42,7 @@ TIMEOUTS: Final = """
 """
 SET_TIMEOUT: Final = "SELECT set_config(%s::text, %s::text, %s::boolean)"
 # List the oldest transactions that have locked one of the named tables, or the table of a named index. A concurrent index
-# build also waits for every older snapshot in the database. A prepared transaction has no pid.
+# build also waits for every older snapshot in the database. A prepared transaction has no pid. Each row is a `_Blocker`.
 BLOCKERS: Final = """
     WITH wanted AS (
         SELECT DISTINCT coalesce(pg_index.indrelid, pg_class.oid) AS relation
@@ -75,6 +75,15 @@ BLOCKERS: Final = """
 """
 
 
+class _Blocker(NamedTuple):
+    """A transaction that is in the way of a change."""
+
+    table: str
+    is_maintenance: bool  # It holds the lock of a vacuum.
+    age_milliseconds: float
+    session: str  # such as "pid 42 (shop, gunicorn, idle in transaction, open for 90 s)"
+
+
 def run_with_retries(
     connection: Any,
     title: str,
@@ -89,65 +98,75 @@ def run_with_retries(
     title: the subject of the messages, such as "Migration pgbus.0014_interrupt_requested".
     concurrently: `change` builds or drops indexes concurrently. It runs outside a transaction and must be repeatable.
     """
-    started = time.monotonic()
-    report_at, patience = started, WEAK_LOCK_MILLISECONDS
-    maintained: set[str] = set()
+    started_at = time.monotonic()
+    report_at = started_at
+    index_lock_milliseconds = WEAK_LOCK_MILLISECONDS
+    vacuumed_tables: set[str] = set()
     while True:
-        names: list[str] = []
+        locked_names: list[str] = []
         try:
             with ExitStack() as stack:
-                stack.enter_context(_tracking_names(connection, names))
+                stack.enter_context(_tracking_names(connection, locked_names))
                 if not concurrently:
-                    stack.enter_context(_short_transaction(connection, maintained))
+                    stack.enter_context(_short_transaction(connection, vacuumed_tables))
                 elif _is_pooled(connection):
-                    stack.enter_context(_checking_first(connection, patience))
+                    stack.enter_context(_checking_first(connection, index_lock_milliseconds))
                 else:
-                    stack.enter_context(_session_timeouts(connection, patience))
+                    stack.enter_context(_session_timeouts(connection, index_lock_milliseconds))
                 return change()
         except OperationalError as error:
             if not is_conflict(error):
                 raise
-            blockers = _query(connection, BLOCKERS, {"names": names, "snapshots": concurrently})
-            maintained = {table for table, is_maintenance, *_ in blockers if is_maintenance}
-            obstacle = _describe(names, blockers)
+            blockers = _blockers(connection, locked_names, snapshots=concurrently)
+            vacuumed_tables = {blocker.table for blocker in blockers if blocker.is_maintenance}
+            obstacle = _describe(locked_names, blockers)
+
             now = time.monotonic()
-            left = started + MAX_WAIT_SECONDS - now
-            if left <= 0:
+            seconds_left = started_at + MAX_WAIT_SECONDS - now
+            if seconds_left <= 0:
                 raise CommandError(
-                    f"{title} gave up after waiting {now - started:.0f} seconds for {obstacle}. End those transactions, "
+                    f"{title} gave up after waiting {now - started_at:.0f} seconds for {obstacle}. End those transactions, "
                     "or stop the processes that keep the table busy, and run migrate again."
                 ) from error
+
         if now >= report_at:
             report_at = now + REPORT_SECONDS
-            sys.stderr.write(f"\n{title} is waiting for {obstacle}. Retrying for up to {left:.0f} seconds.\n")
-        # Each try builds the index from the start, so keep the tries few.
-        patience = max(1, min(patience * 2, int(left * 1000)))
+            sys.stderr.write(f"\n{title} is waiting for {obstacle}. Retrying for up to {seconds_left:.0f} seconds.\n")
+        # Each try builds the index from the start, so keep the tries few. A timeout of 0 would mean none.
+        index_lock_milliseconds = max(1, min(index_lock_milliseconds * 2, int(seconds_left * 1000)))
         pause(PAUSE_SECONDS)
 
 
-def _describe(names: list[str], blockers: list[Any]) -> str:
+def _blockers(connection: Any, names: list[str], *, snapshots: bool) -> list[_Blocker]:
+    rows = _query(connection, BLOCKERS, {"names": names, "snapshots": snapshots})
+    return [_Blocker(*row) for row in rows]
+
+
+def _describe(names: list[str], blockers: list[_Blocker]) -> str:
     if not blockers:
         return f"a lock on {', '.join(names) or 'a table'}, held by transactions that have since ended"
-    tables = ", ".join(sorted({table for table, *_ in blockers}))
-    return f"a lock on {tables}, blocked by {', '.join(dict.fromkeys(session for *_, session in blockers))}"
+
+    tables = sorted({blocker.table for blocker in blockers})
+    sessions = dict.fromkeys(blocker.session for blocker in blockers)
+    return f"a lock on {', '.join(tables)}, blocked by {', '.join(sessions)}"
 
 
 @contextmanager
-def _short_transaction(connection: Any, maintained: set[str]) -> Iterator[None]:
-    """Run the block in a transaction whose statements share one lock timeout. First stop any autovacuum of `maintained`."""
+def _short_transaction(connection: Any, vacuumed_tables: set[str]) -> Iterator[None]:
+    """Run the block in a transaction whose statements share one lock timeout. First stop the autovacuum of these tables."""
     deadline: float | None = None
-    is_setting_timeout = False
+    is_setting_timeout = False  # The statement that sets it passes through the wrapper too.
 
     def limit(execute: Any, sql: str, *arguments: Any) -> Any:
         nonlocal deadline, is_setting_timeout
         command = command_of(sql)
         if not is_setting_timeout and command not in SAVEPOINT_COMMANDS:
             now = time.monotonic()
-            ends = deadline or now + LOCK_MILLISECONDS / 1000
+            wait_until = deadline or now + LOCK_MILLISECONDS / 1000
             if command not in {"SELECT", "UPDATE"}:  # A slow check before the first table lock blocks nobody.
-                deadline = ends
+                deadline = wait_until
             # The floor lets the last statements of a long migration wait for a lock that is about to be released.
-            milliseconds = max(round((ends - now) * 1000), LOCK_MILLISECONDS // 10)
+            milliseconds = max(round((wait_until - now) * 1000), LOCK_MILLISECONDS // 10)
             is_setting_timeout = True
             try:
                 _set(connection, {"lock_timeout": str(milliseconds)}, local=True)
@@ -156,16 +175,19 @@ def _short_transaction(connection: Any, maintained: set[str]) -> Iterator[None]:
         return execute(sql, *arguments)
 
     with transaction.atomic(using=connection.alias):
-        before = dict(_query(connection, TIMEOUTS))
-        _set(connection, dict.fromkeys(before, "0") | {"lock_timeout": str(WEAK_LOCK_MILLISECONDS)}, local=True)
-        for table in sorted(maintained):
+        project_timeouts = dict(_query(connection, TIMEOUTS))
+        _set(
+            connection, dict.fromkeys(project_timeouts, "0") | {"lock_timeout": str(WEAK_LOCK_MILLISECONDS)}, local=True
+        )
+        for table in sorted(vacuumed_tables):  # Waiting for this weak lock makes PostgreSQL cancel an autovacuum.
             _query(connection, f"LOCK TABLE {table} IN SHARE UPDATE EXCLUSIVE MODE")
         with connection.execute_wrapper(limit):
             yield
-        _set(connection, before, local=True)  # This transaction may be a savepoint in the caller's.
+        _set(connection, project_timeouts, local=True)  # This transaction may be a savepoint in the caller's.
 
 
 def _is_pooled(connection: Any) -> bool:
+    """Return whether the connection goes through a pooler, which reports a different pid than the server."""
     ((backend,),) = _query(connection, BACKEND_PID.sql)
     return bool(backend != connection.connection.info.backend_pid)
 
@@ -176,8 +198,8 @@ def _checking_first(connection: Any, lock_milliseconds: int) -> Iterator[None]:
 
     def check(execute: Any, sql: str, *arguments: Any) -> Any:
         if "CONCURRENTLY" in without_comments(sql).upper():
-            blockers = _query(connection, BLOCKERS, {"names": _names_in(sql), "snapshots": True})
-            if any(milliseconds > lock_milliseconds for _, _, milliseconds, _ in blockers):
+            blockers = _blockers(connection, _names_in(sql), snapshots=True)
+            if any(blocker.age_milliseconds > lock_milliseconds for blocker in blockers):
                 raise OperationalError("An old transaction is open.") from LockNotAvailable()
         return execute(sql, *arguments)
 
@@ -196,13 +218,13 @@ def _checking_first(connection: Any, lock_milliseconds: int) -> Iterator[None]:
 @contextmanager
 def _session_timeouts(connection: Any, lock_milliseconds: int) -> Iterator[None]:
     """Replace the session's timeouts inside the block."""
-    before = dict(_query(connection, TIMEOUTS))
-    _set(connection, dict.fromkeys(before, "0") | {"lock_timeout": str(lock_milliseconds)}, local=False)
+    project_timeouts = dict(_query(connection, TIMEOUTS))
+    _set(connection, dict.fromkeys(project_timeouts, "0") | {"lock_timeout": str(lock_milliseconds)}, local=False)
     try:
         yield
     finally:
         if connection.is_usable():
-            _set(connection, before, local=False)
+            _set(connection, project_timeouts, local=False)
 
 
 @contextmanager

@@ -22,7 +22,9 @@ from django_pgbus.postgres.sql_text import LITERAL_OR_COMMENT, command_of, witho
 MAX_CACHED_CHARACTERS: Final = 8192
 
 _FLAGS: Final = re.IGNORECASE | re.DOTALL
+# Matches the start of a statement that Django's ORM has built.
 _ORM: Final = re.compile(r'SELECT "[^"]*"\."|(?:INSERT INTO|UPDATE|DELETE FROM|SAVEPOINT|RELEASE SAVEPOINT) "')
+# Matches the commands and functions whose effect outlasts the transaction.
 _COMMAND: Final = re.compile(
     r"""(?:^|;)\s*+(?:
         SET\s++(?!LOCAL\s|TRANSACTION\s|CONSTRAINTS\s)
@@ -39,9 +41,11 @@ _COMMAND: Final = re.compile(
 )
 _SET_CONFIG: Final = re.compile(r'\bset_config"?\s*\(', _FLAGS)
 _PARENTHESIS: Final = re.compile(r"[()]")
+# Matches the arguments of `set_config(name, value, true)`, whose setting ends with the transaction.
 _IS_LOCAL: Final = re.compile(r",\s*true\s*$", _FLAGS)
 # Matches a SELECT that only calls a function, such as `SELECT set_tenant(7)`. That function may change the session.
 _LONE_CALL: Final = re.compile(r'(?:^|;)\s*+SELECT\s+(?:\*\s+FROM\s+)?([\w."]++)\s*\((?![^;]*\bFROM\b)', _FLAGS)
+# Matches the names of the functions that are known not to.
 _HARMLESS: Final = re.compile(
     r"""(?:pg_catalog\.)?(?:
         (?:pg|pgbus|txid|current|to|json|jsonb|array)_\w+ | \w+_timestamp | set_config | now | version | nextval | currval
@@ -79,11 +83,17 @@ class SessionState:
 
     def is_change(self, sql: str) -> bool:
         """Return whether a statement changes the session in a way that only a new session undoes."""
-        if self.has_tenants and command_of(sql) == "SET" and _ONLY_SEARCH_PATH.fullmatch(code := without_comments(sql)):
-            self.search_path_changed |= self.search_path not in {None, code}
-            self.search_path = code
-            return False
+        if self.has_tenants and command_of(sql) == "SET":
+            code = without_comments(sql)
+            if _ONLY_SEARCH_PATH.fullmatch(code):
+                self._note_search_path(code)
+                return False
         return changes_session(sql)
+
+    def _note_search_path(self, statement: str) -> None:
+        if self.search_path is not None and self.search_path != statement:
+            self.search_path_changed = True
+        self.search_path = statement
 
     def has_open_cursors(self) -> bool:
         """Return whether a job that is still running has a server-side cursor open."""
@@ -91,7 +101,8 @@ class SessionState:
 
     def close_cursors(self) -> None:
         """Close the server-side cursors of jobs that have ended."""
-        cursors, self.cursors = self.cursors, []
+        cursors = self.cursors
+        self.cursors = []
         for cursor, scope in cursors:
             if scope.closed:
                 with contextlib.suppress(Exception):  # The session is broken, and its cursors are gone.
@@ -122,7 +133,8 @@ def mark_changed(session: Any) -> None:
 
 def keep_out_of_pool(session: Any) -> None:
     """Close a changed session that is about to return to a pool, if psycopg no longer has the private `_expire_at`."""
-    if (state := state_of(session)) and state.changed and state.is_pooled and not hasattr(session, "_expire_at"):
+    state = state_of(session)
+    if state and state.changed and state.is_pooled and not hasattr(session, "_expire_at"):
         session.pgconn.finish()  # close() may return the session to its pool.
 
 
@@ -141,32 +153,44 @@ def discard(session: Any) -> None:
 
 def changes_session(sql: str) -> bool:
     """Return whether a statement may change session state that outlasts the transaction."""
-    if _ORM.match(sql) and ";" not in sql and "advisory" not in (lower := sql.lower()) and "set_config" not in lower:
+    if _is_plain_orm_statement(sql):  # Nearly all are, and this check is much faster.
         return False
     return _cached(sql) if len(sql) <= MAX_CACHED_CHARACTERS else _changes_session(sql)
 
 
+def _is_plain_orm_statement(sql: str) -> bool:
+    if not _ORM.match(sql) or ";" in sql:
+        return False
+    lower_sql = sql.lower()
+    return "advisory" not in lower_sql and "set_config" not in lower_sql
+
+
 def _changes_session(sql: str) -> bool:
-    code = LITERAL_OR_COMMENT.sub(_blank, sql)
-    return bool(
-        _COMMAND.search(code)
-        or any(not _IS_LOCAL.search(_arguments(code, call.end())) for call in _SET_CONFIG.finditer(code))
-        or any(not _HARMLESS.fullmatch(name.replace('"', "")) for name in _LONE_CALL.findall(code))
-    )
+    code = LITERAL_OR_COMMENT.sub(_blank_unless_name, sql)
+    if _COMMAND.search(code):
+        return True
+
+    for call in _SET_CONFIG.finditer(code):
+        if not _IS_LOCAL.search(_arguments(code, call.end())):
+            return True
+
+    function_names = (name.replace('"', "") for name in _LONE_CALL.findall(code))
+    return any(not _HARMLESS.fullmatch(name) for name in function_names)
 
 
 _cached: Final = lru_cache(maxsize=512)(_changes_session)
 
 
-def _blank(found: re.Match[str]) -> str:
-    return found[0] if found[0].startswith('"') else " "
+def _blank_unless_name(match: re.Match[str]) -> str:
+    """Return a space for a string or comment, whose text could look like a command. Keep a quoted name."""
+    return match[0] if match[0].startswith('"') else " "
 
 
 def _arguments(code: str, start: int) -> str:
     """Return the text from `start` to the parenthesis that closes the call."""
     depth = 1
-    for found in _PARENTHESIS.finditer(code, start):
-        depth += 1 if found[0] == "(" else -1
-        if not depth:
-            return code[start : found.start()]
+    for parenthesis in _PARENTHESIS.finditer(code, start):
+        depth += 1 if parenthesis[0] == "(" else -1
+        if depth == 0:
+            return code[start : parenthesis.start()]
     return ""

@@ -13,8 +13,9 @@ SET_LOCK_TIMEOUT = Statement(
     """
 )
 
-# Set `statement_timeout` for this transaction, unless the project has configured a shorter one. Turn JIT off,
-# because the planner expects one group's backlog in every group, and compiling then takes longer than the query.
+# Set `statement_timeout` to `most` milliseconds for this transaction, unless the project has configured a shorter one.
+# Turn JIT off, because the planner expects one group's backlog in every group, and compiling then takes longer than the
+# query. `before` and `jit` are the previous values, for `RESTORE_TIME`.
 LIMIT_TIME = Statement(
     sql="""
     SELECT setting AS before, current_setting('jit') AS jit, set_config('jit', 'off', true),
@@ -76,6 +77,7 @@ ESTIMATE = Statement(
 
 # List the table privileges that every worker needs and that the current role lacks. pgbus_doctor checks all other
 # privileges. Row-level security without a policy for the role counts too, because it hides every row without an error.
+# The letters are the codes of `pg_policy.polcmd`, where "*" means all commands. Role 0 is PUBLIC.
 MISSING_PRIVILEGES = Statement(
     sql="""
     SELECT name, string_agg(privilege, ', ') AS privileges, row_security_active(to_regclass(name)) AS is_secured
@@ -92,6 +94,7 @@ MISSING_PRIVILEGES = Statement(
     """
 )
 
+# Whether all of these columns exist. The two arrays pair each column with its table.
 HAS_COLUMNS = Statement(
     sql="""
     SELECT count(attname) = count(*) AS has_all
@@ -144,6 +147,7 @@ _TRANSACTIONS = """
     ) AS held
 """
 
+# Each row repeats the ages. If none of the tables exists, there is one row whose `name` is NULL.
 TABLES_AND_TRANSACTIONS = Statement(
     sql=f"""
     SELECT *

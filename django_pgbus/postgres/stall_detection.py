@@ -39,6 +39,7 @@ CONNECT_TIMEOUT_SECONDS: Final = 3
 
 # Find the stalled session. A pid can be reused, or belong to another server, so the session's application name and age
 # must match too. Behind a pooler the pid is unknown, so any session with that name and a slow statement matches.
+# The probe's own pid shows whether there is a pooler. The age may be off by a minute plus 1 %, as two clocks measure it.
 FIND_SESSION = Statement(
     sql="""
     SELECT pid, state NOT LIKE 'idle%%' AND wait_event_type IS DISTINCT FROM 'Client' AS is_working
@@ -104,29 +105,31 @@ class StallDetector:
         """
         silence = None
         try:
-            wait_for = next(gen)
+            awaited_event = next(gen)
             while True:
-                if ready := (yield wait_for):
+                ready_event = yield awaited_event
+                if ready_event:
                     silence = None
                 else:
                     silence = silence or self._silence()
                     next(silence)
-                wait_for = gen.send(ready)
-        except StopIteration as done:
-            return done.value
+                awaited_event = gen.send(ready_event)
+        except StopIteration as end:
+            return end.value
 
     def _silence(self) -> Generator[None]:
         """Yield each time a poll of the socket times out, and raise `NoAnswer` once the connection is found to be dead."""
         self.silent_for = 0.0
-        unconfirmed = 0
-        while unconfirmed < MAX_FAILED_CHECKS:
+        failed_checks = 0
+        while failed_checks < MAX_FAILED_CHECKS:
             yield from self._polls_for(self._stall_seconds)
-            found = self._ask_server(terminate=False)
-            if found is _SessionActivity.NOT_WORKING:
+            activity = self._ask_server(terminate=False)
+            if activity is _SessionActivity.NOT_WORKING:
+                # The response may be on its way, so wait a little and ask once more.
                 yield from self._polls_for(self._stall_seconds * FINAL_WAIT_FRACTION)
                 if self._ask_server(terminate=True) is not _SessionActivity.WORKING:
                     break
-            unconfirmed = unconfirmed + 1 if found is _SessionActivity.UNKNOWN else 0
+            failed_checks = failed_checks + 1 if activity is _SessionActivity.UNKNOWN else 0
         raise NoAnswer(f"no answer for {self.silent_for:.0f} s, and no sign that the server is running the statement")
 
     def _polls_for(self, seconds: float) -> Generator[None]:
@@ -150,6 +153,7 @@ class StallDetector:
             probe = self._open_probe(connect_timeout=CONNECT_TIMEOUT_SECONDS, application_name=name)
             with contextlib.closing(probe):
                 probe.autocommit = True
+                # The probe may stall too. Creating a detector attaches it to the session.
                 StallDetector(probe, None, min(self._stall_seconds, CONNECT_TIMEOUT_SECONDS))
                 session_filter = {
                     "probe_pid": probe.info.backend_pid,
@@ -157,10 +161,10 @@ class StallDetector:
                     "age": time.monotonic() - self._opened_at,
                     "slow": self._stall_seconds / 2,
                 }
-                sessions = dict(probe.execute(FIND_SESSION.sql.encode(), session_filter).fetchall())
-                if any(sessions.values()):
+                is_working_by_pid = dict(probe.execute(FIND_SESSION.sql.encode(), session_filter).fetchall())
+                if any(is_working_by_pid.values()):
                     return _SessionActivity.WORKING
-                if terminate and self._pid in sessions:
+                if terminate and self._pid in is_working_by_pid:
                     probe.execute(END_SESSION.sql.encode(), {"pid": self._pid})
         except psycopg.Error:
             return _SessionActivity.UNKNOWN

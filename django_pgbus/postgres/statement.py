@@ -65,9 +65,11 @@ class Statement:
 
     def _run(self, params: dict[str, Any], read: Callable[[Any], T]) -> T:
         connection = connections[database()]
-        kept: CursorCache | None = getattr(connection, "pgbus_cursors", None)
-        if kept is not None and kept.session is connection.connection:
-            return kept.run(self.sent, params or None, read)
+        # Only a dedicated connection has cached cursors, and they are useless once it has reconnected.
+        cursors: CursorCache | None = getattr(connection, "pgbus_cursors", None)
+        if cursors is not None and cursors.session is connection.connection:
+            return cursors.run(self.sent, params or None, read)
+
         with connection.cursor() as cursor:
             try:
                 execute(cursor, self.sent, params or None)
@@ -104,8 +106,8 @@ def _send_to_driver(cursor: Any, sql: str, params: Any, *wrapper_arguments: Any)
 def statements_are_prepared() -> bool:
     """Return whether this thread's connection prepares its statements, as a dedicated one does without a pooler."""
     connection = connections[database()]
-    kept: CursorCache | None = getattr(connection, "pgbus_cursors", None)
-    return kept is not None and kept.session is connection.connection
+    cursors: CursorCache | None = getattr(connection, "pgbus_cursors", None)
+    return cursors is not None and cursors.session is connection.connection
 
 
 def _suggest_migrate(error: ProgrammingError, alias: str) -> None:
@@ -127,7 +129,9 @@ def _tuples(cursor: Any) -> list[tuple[Any, ...]]:
 
 def _rows(cursor: Any) -> list[Any]:
     result = cursor.pgresult  # `cursor.description` is slower, because it also looks up each column's type.
-    return list(map(_row_type(tuple(map(result.fname, range(result.nfields))))._make, cursor.fetchall()))
+    column_names = tuple(map(result.fname, range(result.nfields)))
+    row_type = _row_type(column_names)
+    return list(map(row_type._make, cursor.fetchall()))
 
 
 @cache
@@ -159,8 +163,10 @@ class _LongStatementCursor(RawCursor[Any]):
 @lru_cache(maxsize=MAX_CURSORS)
 def _numbered(sql: str) -> tuple[str, list[str]]:
     """Return the SQL with $1, $2 and so on in place of its named placeholders, and the names in that order."""
-    names = list(dict.fromkeys(filter(None, re.findall(r"%%|%\((\w+)\)s", sql))))
-    return sql % {name: f"${number}" for number, name in enumerate(names, 1)}, names
+    matches = re.findall(r"%%|%\((\w+)\)s", sql)  # An escaped percent sign yields "".
+    names = list(dict.fromkeys(name for name in matches if name))
+    placeholders = {name: f"${number}" for number, name in enumerate(names, 1)}
+    return sql % placeholders, names
 
 
 class CursorCache:
@@ -189,8 +195,9 @@ class CursorCache:
         The project's receivers use this connection too, so other cursors keep the binding that the project has chosen.
         """
         factory = ServerBindingCursor if len(text) <= MAX_CACHED_CHARACTERS else _LongStatementCursor
-        usual, self.session.cursor_factory = self.session.cursor_factory, factory
+        project_factory = self.session.cursor_factory
+        self.session.cursor_factory = factory
         try:
             return self._connection.cursor()
         finally:
-            self.session.cursor_factory = usual
+            self.session.cursor_factory = project_factory

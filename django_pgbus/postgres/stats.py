@@ -42,7 +42,9 @@ def tables(names: Iterable[str]) -> list[TableStats]:
 def tables_and_transactions(names: Iterable[str]) -> tuple[list[TableStats], Transactions]:
     """Return `tables()`, and the ages of the other sessions' oldest transaction and snapshot, using one query."""
     rows = sql.TABLES_AND_TRANSACTIONS.rows(names=sorted(names))
-    return [_table(row) for row in rows if row.name], Transactions(oldest=rows[0].oldest, held_back=rows[0].held_back)
+    # Every row repeats the ages. If none of the tables exists, the only row has no name.
+    transactions = Transactions(oldest=rows[0].oldest, held_back=rows[0].held_back)
+    return [_table(row) for row in rows if row.name], transactions
 
 
 def _table(row: Any) -> TableStats:

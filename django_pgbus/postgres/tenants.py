@@ -10,6 +10,7 @@ from django.conf import settings
 
 from django_pgbus.postgres.statement import Statement
 
+# The tenants' schemas that have their own copy of the pgbus tables, which would hide the shared ones.
 SHADOWING_SCHEMAS = Statement(
     sql="""
     SELECT nspname FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
@@ -40,14 +41,14 @@ def selection(connection: Any) -> tuple[Any, bool]:
 
 
 @contextmanager
-def selected(connection: Any, wanted: tuple[Any, bool]) -> Iterator[None]:
+def selected(connection: Any, new_selection: tuple[Any, bool]) -> Iterator[None]:
     """Apply a `selection()` inside the block."""
-    before = selection(connection)
-    connection.set_tenant(*wanted)
+    previous_selection = selection(connection)
+    connection.set_tenant(*new_selection)
     try:
         yield
     finally:
-        connection.set_tenant(*before)
+        connection.set_tenant(*previous_selection)
 
 
 @contextmanager
@@ -56,9 +57,9 @@ def outside_tenant(connection: Any) -> Iterator[None]:
     if not in_tenant_schema(connection):
         yield
         return
-    before = selection(connection)
+    previous_selection = selection(connection)
     connection.set_schema_to_public()
     try:
         yield
     finally:
-        connection.set_tenant(*before)
+        connection.set_tenant(*previous_selection)

@@ -37,9 +37,9 @@ def all_or_each(items: Sequence[Item], transition: Transition[Item, T]) -> Itera
     Yield (items, result) after each transaction ends. A result of None means that another transaction holds a lock that
     the item needs, and that nothing was changed.
     """
-    done = _unless_blocked(items, transition, BATCH_LOCK_TIMEOUT)
-    if done is not None or len(items) == 1:
-        yield items, done
+    result = _unless_blocked(items, transition, BATCH_LOCK_TIMEOUT)
+    if result is not None or len(items) == 1:
+        yield items, result
         return
     for item in items:
         yield [item], _unless_blocked([item], transition, ITEM_LOCK_TIMEOUT)
@@ -47,14 +47,14 @@ def all_or_each(items: Sequence[Item], transition: Transition[Item, T]) -> Itera
 
 def _unless_blocked(items: Sequence[Item], transition: Transition[Item, T], lock_timeout: str) -> T | None:
     # Inside the caller's transaction, as in a project's tests, leave `lock_timeout` unchanged.
-    wait = None if connections[database()].in_atomic_block else lock_timeout
+    applied_timeout = None if connections[database()].in_atomic_block else lock_timeout
 
     def try_once() -> T | None:
         try:
             with transaction.atomic(using=database()), bounded():
-                return transition(items, wait)
+                return transition(items, applied_timeout)
         except OperationalError as error:
-            if wait is not None and is_lock_timeout(error):
+            if applied_timeout is not None and is_lock_timeout(error):
                 return None
             raise
 
@@ -74,7 +74,7 @@ def time_limited(milliseconds: int, *, restore: bool = True) -> Iterator[None]:
     Use this inside a transaction. After an error, rolling back the transaction or savepoint restores the previous
     timeout. `restore=False` saves a statement if the transaction ends with the block.
     """
-    saved = sql.LIMIT_TIME.row(most=milliseconds)
+    previous = sql.LIMIT_TIME.row(most=milliseconds)
     yield
     if restore:
-        sql.RESTORE_TIME.row(before=saved.before, jit=saved.jit)
+        sql.RESTORE_TIME.row(before=previous.before, jit=previous.jit)

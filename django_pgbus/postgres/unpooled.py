@@ -18,16 +18,21 @@ def unpooled(backend: type[Any], settings: dict[str, Any], alias: str) -> Any:
     pool = options.pop("pool", None)
     settings = {**settings, "OPTIONS": options}
     connection = backend(settings, alias)
-    if _pools(backend):
-        plain = next(base for base in backend.__mro__ if issubclass(base, BaseDatabaseWrapper) and not _pools(base))
-        params, connection = connection.get_connection_params, plain(settings, alias)
-        connection.get_connection_params = params  # type: ignore[method-assign]  # A subclass may supply the login.
-    if isinstance(pool, dict) and ("connection_class" in pool or "conninfo" in pool):
+    if _has_own_pool(backend):
+        # Use the backend on which the pooling one is built. A subclass may supply the login, so keep its parameters.
+        backends = (base for base in backend.__mro__ if issubclass(base, BaseDatabaseWrapper))
+        plain_backend = next(base for base in backends if not _has_own_pool(base))
+        get_params = connection.get_connection_params
+        connection = plain_backend(settings, alias)
+        connection.get_connection_params = get_params  # type: ignore[method-assign]
+
+    pool_supplies_login = isinstance(pool, dict) and ("connection_class" in pool or "conninfo" in pool)
+    if pool_supplies_login:
         connection.Database = _PoolLogin(pool)
     return connection
 
 
-def _pools(backend: type[Any]) -> bool:
+def _has_own_pool(backend: type[Any]) -> bool:
     return any(base.__module__.startswith(POOLING_BACKEND) for base in backend.__mro__)
 
 

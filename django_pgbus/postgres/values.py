@@ -40,9 +40,10 @@ def json_texts(values: Iterable[str]) -> str:
     return "\x1e".join(values)
 
 
-def _formatted(element: str, values: tuple[float, ...]) -> str:
+def _formatted(element_format: str, values: tuple[float, ...]) -> str:
     # One format operation for the whole array is faster than one per element.
-    return "{" + ",".join([element] * len(values)) % values + "}"
+    template = ",".join([element_format] * len(values))
+    return "{" + template % values + "}"
 
 
 def _quoted(value: str) -> str:
@@ -86,15 +87,15 @@ CODECS: Final = {
     "WIN1252": "cp1252",
 }
 
-_by_alias: Final[dict[str, str]] = {}
+_encoding_by_alias: Final[dict[str, str]] = {}
 
 
 def server_encoding() -> str:
     """Return the encoding that the server reported to the latest connection, or "" if there has been none."""
     alias = database()
-    if alias not in _by_alias:  # The connection may have been opened before this module was imported.
-        _remember(connection=connections[alias])
-    return _by_alias.get(alias, "")
+    if alias not in _encoding_by_alias:  # The connection may have been opened before this module was imported.
+        _remember_encoding(connection=connections[alias])
+    return _encoding_by_alias.get(alias, "")
 
 
 def storable(text: str) -> str:
@@ -115,10 +116,12 @@ def first_missing(text: str) -> str | None:
     return None
 
 
-def _remember(*, connection: Any, **kwargs: Any) -> None:
-    info = getattr(connection.connection, "info", None) if connection.vendor == "postgresql" else None
+def _remember_encoding(*, connection: Any, **kwargs: Any) -> None:
+    if connection.vendor != "postgresql":
+        return
+    info = getattr(connection.connection, "info", None)  # It is None before the connection is opened.
     if info is not None and not connection.connection.closed:
-        _by_alias[connection.alias] = info.parameter_status("server_encoding") or ""
+        _encoding_by_alias[connection.alias] = info.parameter_status("server_encoding") or ""
 
 
-connection_created.connect(_remember, dispatch_uid="pgbus.encoding")
+connection_created.connect(_remember_encoding, dispatch_uid="pgbus.encoding")
