@@ -106,21 +106,29 @@ OLDEST_POSTGRES: Final = 15
 @register
 def check_settings(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
     """Check the PGBUS setting."""
-    return [Error(text, hint=hint, id="pgbus.E001") for text, hint in problems(getattr(settings, "PGBUS", None) or {})]
+    return [Error(text, hint=hint, id="pgbus.E001") for text, hint in _setting_problems()]
+
+
+def _setting_problems() -> Iterator[tuple[str, str]]:
+    return problems(getattr(settings, "PGBUS", None) or {})
 
 
 @register
 def check_project(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
     """Check the project's settings, routers and declarations, without connecting to a database."""
-    if any(problems(getattr(settings, "PGBUS", None) or {})):
+    if any(_setting_problems()):
         return []  # E001 reports the invalid settings.
-    found = [*_channels(), *_hidden_models(), *_time_zones()]
+
+    messages = [*_channels(), *_hidden_models(), *_time_zones()]
     if not has_postgres():  # Development or test settings may use SQLite with another task backend.
-        found += [*(_engine(database_alias()) if _uses_backend() else ()), *_declarations(), *_middleware()]
-    elif unknown := list(_aliases()):
-        found += unknown
+        if _uses_backend():
+            messages += _engine(database_alias())
+        messages += _declarations()
+        messages += _middleware()
+    elif alias_errors := list(_aliases()):  # The other checks would fail on an unknown alias.
+        messages += alias_errors
     else:
-        found += [
+        messages += [
             *_engine(database()),
             *_routing(),
             *_tenant_apps(),
@@ -130,7 +138,7 @@ def check_project(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
             *_middleware(),
         ]
     # The other checks have imported the project's tasks by now.
-    return [*_tasks_api(), *found, *_task_modules(), *_imported()]
+    return [*_tasks_api(), *messages, *_task_modules(), *_imported()]
 
 
 @register(Tags.database)
@@ -140,7 +148,7 @@ def check_database(
     """Check the server version and the migrations. Django runs this for `check --database` and before `migrate`."""
     from django_pgbus.postgres.tenants import in_tenant_schema
 
-    if not databases or any(problems(getattr(settings, "PGBUS", None) or {})):
+    if not databases or any(_setting_problems()):
         return []
     alias = database_alias()
     if alias not in databases or alias not in settings.DATABASES or connections[alias].vendor != "postgresql":
@@ -166,7 +174,10 @@ def _tasks_api() -> Iterator[CheckMessage]:
     has_setting = settings.is_overridden("TASKS")  # type: ignore[misc]
     if not has_setting and features.installed() and not _declares_tasks():
         return
-    if django.VERSION < (6, 0) and "django_tasks.checks" not in sys.modules and not apps.is_installed("django_tasks"):
+
+    # `compat.py` imports the backport's checks, and so does the backport's own app.
+    has_backport_checks = "django_tasks.checks" in sys.modules or apps.is_installed("django_tasks")
+    if django.VERSION < (6, 0) and not has_backport_checks:
         yield Warning(
             "pgbus could not load the system checks of this version of django-tasks, so TASKS is not checked.",
             hint='Add "django_tasks" to INSTALLED_APPS.',
@@ -187,11 +198,13 @@ def _declares_tasks() -> bool:
 
     if is_worker() or checks_import_tasks():
         autodiscover(["tasks"], send_signal=False)
-    values = [
-        value for module in list(sys.modules.values()) for value in list(getattr(module, "__dict__", {}).values())
-    ]
-    # isinstance() would evaluate lazy objects.
-    return any(issubclass(type(value), Task) and not value.module_path.startswith("django_pgbus.") for value in values)
+
+    for module in list(sys.modules.values()):
+        for value in list(getattr(module, "__dict__", {}).values()):
+            is_task = issubclass(type(value), Task)  # isinstance() would evaluate lazy objects.
+            if is_task and not value.module_path.startswith("django_pgbus."):
+                return True
+    return False
 
 
 def _declarations() -> Iterator[CheckMessage]:
@@ -204,7 +217,8 @@ def _declarations() -> Iterator[CheckMessage]:
     for module, error in autodiscover(send_signal=False).items():
         text = f"{module} cannot be imported: {type(error).__name__}: {error}"
         # The machine that runs `migrate` or `collectstatic` may lack a library that only the workers need.
-        if is_worker() or checks_import_tasks() or not isinstance(error, ImportError | OSError):
+        may_lack_library = isinstance(error, ImportError | OSError)
+        if is_worker() or checks_import_tasks() or not may_lack_library:
             yield Error(text, hint="Fix the import error. Until then, workers do not start.", id="pgbus.E015")
         else:
             hint = "Workers need this module. What it declares is stored once a worker has imported it."
@@ -214,7 +228,7 @@ def _declarations() -> Iterator[CheckMessage]:
 
 
 def _task_modules() -> Iterator[CheckMessage]:
-    """Import each app's `tasks` and `schedules`."""
+    """Check that each app's `tasks` and `schedules` can be imported, if this command imports them."""
     if _lacks_tasks_api():
         return
     from django_pgbus.schedules.registry import MODULES
@@ -231,7 +245,7 @@ def _task_modules() -> Iterator[CheckMessage]:
 
 
 def _imported() -> Iterator[CheckMessage]:
-    """Check what is imported. A worker logs these warnings later, once it has imported all its tasks."""
+    """Check the tasks that are imported so far. A worker logs these warnings later, once it has imported all its tasks."""
     if _lacks_tasks_api():
         return
     from django_pgbus.tasks.checks import check_imported
@@ -311,22 +325,22 @@ def _hidden_models() -> Iterator[CheckMessage]:
 
 def _hidden_in_shell_plus(our_apps: set[AppConfig]) -> Iterator[CheckMessage]:
     """Check the names that `shell_plus` imports. By default, it keeps the model whose module is last in the alphabet."""
-    default = "django_extensions.collision_resolvers.LegacyCR"
+    default_resolver = "django_extensions.collision_resolvers.LegacyCR"
     try:
         app_name = import_string("django_extensions.management.shells.get_app_name")
-        resolver = import_string(getattr(settings, "SHELL_PLUS_MODEL_IMPORTS_RESOLVER", default))()
+        resolver = import_string(getattr(settings, "SHELL_PLUS_MODEL_IMPORTS_RESOLVER", default_resolver))()
         candidates = _shell_plus_candidates(app_name)
-        chosen = resolver.resolve_collisions({name: list(models) for name, models in candidates.items()})
+        path_by_name = resolver.resolve_collisions({name: list(models) for name, models in candidates.items()})
     except Exception:  # A wrong setting of `shell_plus` must not stop other commands.
         return
     hidden: list[str] = []
     hiding_apps = set()
     for name, models in candidates.items():
-        kept = models.get(chosen.get(name))
-        others = [model._meta.label for model in models.values() if model._meta.app_config not in our_apps]
-        if others and kept and kept._meta.app_config in our_apps:
-            hidden += others
-            hiding_apps.add(app_name(kept._meta.app_config.models_module.__name__))
+        imported_model = models.get(path_by_name.get(name))
+        project_labels = [model._meta.label for model in models.values() if model._meta.app_config not in our_apps]
+        if project_labels and imported_model and imported_model._meta.app_config in our_apps:
+            hidden += project_labels
+            hiding_apps.add(app_name(imported_model._meta.app_config.models_module.__name__))
     if hidden:
         yield Warning(
             f"In `manage.py shell_plus`, pgbus models of the same name hide {', '.join(hidden)}. A query that is meant "
@@ -343,15 +357,21 @@ def _shell_plus_candidates(app_name: Callable[[str], str]) -> dict[str, dict[str
     prefixes = getattr(settings, "SHELL_PLUS_APP_PREFIXES", {})
     candidates: dict[str, dict[str, Any]] = {}
     for model in sorted(apps.get_models(), key=lambda model: model.__module__):
-        if (models_module := model._meta.app_config.models_module) is None:
+        models_module = model._meta.app_config.models_module
+        if models_module is None:
             continue
+
+        # `shell_plus` derives an app's name from a module's path. For a model outside `models.py`, there are two.
         name = model.__name__
         app = app_name(models_module.__name__)
         package = app_name(model.__module__)
-        if skipped.isdisjoint({"*", app, f"{app}.{name}", f"{package}.{name}"}):
-            prefix = prefixes.get(package)
-            alias = aliases.get(package, {}).get(name) or (f"{prefix}_{name}" if prefix else name)
-            candidates.setdefault(alias, {})[f"{model.__module__}.{name}"] = model
+        if not skipped.isdisjoint({"*", app, f"{app}.{name}", f"{package}.{name}"}):
+            continue
+
+        prefix = prefixes.get(package)
+        prefixed_name = f"{prefix}_{name}" if prefix else name
+        shell_name = aliases.get(package, {}).get(name) or prefixed_name
+        candidates.setdefault(shell_name, {})[f"{model.__module__}.{name}"] = model
     return candidates
 
 
@@ -368,9 +388,8 @@ def _time_zones() -> Iterator[CheckMessage]:
 
 
 def _aliases() -> Iterator[CheckMessage]:
-    declared = get_settings()
     for name in ("DATABASE", "LISTEN_DATABASE"):
-        alias = getattr(declared, name)
+        alias = getattr(get_settings(), name)
         if alias is not None and alias not in settings.DATABASES:
             yield Error(
                 f"PGBUS[{name!r}] names the alias {alias!r}, which is not in DATABASES.",
@@ -407,15 +426,19 @@ def _routing() -> Iterator[CheckMessage]:
     from django_pgbus.postgres.tenants import in_tenant_schema
 
     model: Any = apps.get_model("pgbus", "Message")
-    alias, writes, reads = database(), router.db_for_write(model), router.db_for_read(model)
+    alias = database()
+    write_alias = router.db_for_write(model)
+    read_alias = router.db_for_read(model)
     hint = "Set PGBUS['DATABASE'], and add 'django_pgbus.routers.PgbusRouter' as the first entry in DATABASE_ROUTERS."
-    if writes != alias:
+    if write_alias != alias:
         yield Error(
-            f"PGBUS['DATABASE'] is {alias!r}, but the routers send pgbus to {writes!r}.", hint=hint, id="pgbus.E008"
+            f"PGBUS['DATABASE'] is {alias!r}, but the routers send pgbus to {write_alias!r}.",
+            hint=hint,
+            id="pgbus.E008",
         )
-    elif reads not in settings.DATABASES or connections[reads].vendor != connections[writes].vendor:
+    elif read_alias not in settings.DATABASES or connections[read_alias].vendor != connections[write_alias].vendor:
         yield Error(
-            f"The routers send reads of the pgbus models to {reads!r}, which cannot be a replica of {writes!r}.",
+            f"The routers send reads of the pgbus models to {read_alias!r}, which cannot be a replica of {write_alias!r}.",
             hint=hint,
             id="pgbus.E005",
         )
@@ -438,9 +461,10 @@ def _tenant_apps() -> Iterator[CheckMessage]:
     for kind, options in getattr(settings, "TENANT_TYPES", {}).items():
         if kind != public_schema():
             names += options.get("APPS", ())
-    if ours := sorted({name for name in names if name.partition(".")[0] == "django_pgbus"}):
+    pgbus_apps = sorted({name for name in names if name.partition(".")[0] == "django_pgbus"})
+    if pgbus_apps:
         yield Error(
-            f"The tenants' apps include {', '.join(ours)}. Workers would not find the jobs in a tenant's own tables.",
+            f"The tenants' apps include {', '.join(pgbus_apps)}. Workers would not find the jobs in a tenant's own tables.",
             hint="List pgbus only in SHARED_APPS, and add django_pgbus.contrib.tenants.TenantMiddleware to "
             "PGBUS['MIDDLEWARE'].",
             id="pgbus.E022",
@@ -449,8 +473,9 @@ def _tenant_apps() -> Iterator[CheckMessage]:
 
 def _listening() -> Iterator[CheckMessage]:
     """Check that the connection on which workers LISTEN can receive the notifications about new jobs."""
-    alias, listen = database(), get_settings().LISTEN_DATABASE
-    if listen is None:
+    alias = database()
+    listen_alias = get_settings().LISTEN_DATABASE
+    if listen_alias is None:
         if settings.DATABASES[alias].get("DISABLE_SERVER_SIDE_CURSORS"):
             yield Warning(
                 f"The alias {alias!r} seems to go through a transaction pooler (DISABLE_SERVER_SIDE_CURSORS). "
@@ -459,14 +484,16 @@ def _listening() -> Iterator[CheckMessage]:
                 id="pgbus.W007",
             )
         return
-    if listen == alias:
+    if listen_alias == alias:
         return
-    yield from _engine(listen)
-    ours, theirs = (settings.DATABASES[name].get("NAME") for name in (alias, listen))
-    if ours != theirs:
+
+    yield from _engine(listen_alias)
+    tables_name = settings.DATABASES[alias].get("NAME")
+    listen_name = settings.DATABASES[listen_alias].get("NAME")
+    if tables_name != listen_name:
         yield Error(
-            f"PGBUS['LISTEN_DATABASE'] ({listen!r}) is the database {theirs!r}, but the tables are in {ours!r}. "
-            "PostgreSQL delivers notifications only within one database.",
+            f"PGBUS['LISTEN_DATABASE'] ({listen_alias!r}) is the database {listen_name!r}, but the tables are in "
+            f"{tables_name!r}. PostgreSQL delivers notifications only within one database.",
             hint="Give both aliases the same NAME.",
             id="pgbus.E012",
         )
@@ -474,8 +501,8 @@ def _listening() -> Iterator[CheckMessage]:
 
 def _connections(alias: str) -> Iterator[CheckMessage]:
     """Check that the database has autocommit on, and that its pool suffices for the job threads and consumer groups."""
-    configured = settings.DATABASES[alias]
-    pool = configured.get("OPTIONS", {}).get("pool")
+    entry = settings.DATABASES[alias]
+    pool = entry.get("OPTIONS", {}).get("pool")
     if pool and not _lacks_tasks_api():
         from django_pgbus.worker.connection_budget import ConnectionBudget, default_streams
 
@@ -490,7 +517,7 @@ def _connections(alias: str) -> Iterator[CheckMessage]:
                 "select fewer groups in PGBUS['STREAMS'].",
                 id="pgbus.W008",
             )
-    if configured.get("AUTOCOMMIT") is False:
+    if entry.get("AUTOCOMMIT") is False:
         yield Warning(
             f"AUTOCOMMIT is off for {alias!r}, so on_commit() hooks do not run and workers are woken by polling only.",
             hint="Leave AUTOCOMMIT on and use transaction.atomic().",
@@ -502,10 +529,10 @@ def _connections(alias: str) -> Iterator[CheckMessage]:
 
 
 def _server(alias: str) -> Iterator[CheckMessage]:
-    version = connections[alias].pg_version  # type: ignore[attr-defined]
-    if version < OLDEST_POSTGRES * 10000:
+    major_version = connections[alias].pg_version // 10000  # type: ignore[attr-defined]  # 150004 is 15.4.
+    if major_version < OLDEST_POSTGRES:
         yield Error(
-            f"The server of {alias!r} is PostgreSQL {version // 10000}; pgbus needs {OLDEST_POSTGRES} or later.",
+            f"The server of {alias!r} is PostgreSQL {major_version}; pgbus needs {OLDEST_POSTGRES} or later.",
             hint="Upgrade the server.",
             id="pgbus.E013",
         )
@@ -532,9 +559,12 @@ def _migrations(alias: str) -> Iterator[CheckMessage]:
 def _tenant_tables(alias: str) -> Iterator[CheckMessage]:
     from django_pgbus.postgres.tenants import SHADOWING_SCHEMAS, has_tenants, public_schema
 
-    if has_tenants(connections[alias]) and (rows := SHADOWING_SCHEMAS.tuples(public=public_schema())):
+    if not has_tenants(connections[alias]):
+        return
+    schemas = [row.nspname for row in SHADOWING_SCHEMAS.rows(public=public_schema())]
+    if schemas:
         yield Warning(
-            f"These schemas have their own pgbus tables: {first_few([name for (name,) in rows])}. Their tenants "
+            f"These schemas have their own pgbus tables: {first_few(schemas)}. Their tenants "
             "enqueue jobs there, where no worker looks.",
             hint="Export the jobs that wait there, drop the pgbus tables, sequences and functions from those schemas, "
             "and enqueue the jobs again.",

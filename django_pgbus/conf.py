@@ -11,7 +11,7 @@ import contextlib
 import difflib
 import sys
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field, fields
+from dataclasses import Field, dataclass, field, fields
 from functools import cache
 from typing import Any
 
@@ -30,6 +30,7 @@ EVERYTHING = f"{ANY_QUEUE}, {ANY_EVENT_QUEUE}"
 THREAD, PROCESS = POOLS = ("thread", "process")  # where a sync job can run
 KEEP_LOG_CHOICES = ("failed", "always", "never")
 PATCH_GROUPS = ("threads", "processes", "logging")
+_CHOICES_BY_KIND = {"pool": POOLS, "start_method": ("fork", "spawn"), "keep_log": KEEP_LOG_CHOICES}
 
 _FLAGS = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(("false", "no", "off", "0"), False)
 
@@ -57,6 +58,11 @@ class _Sections(Mapping[str, Any]):
 
 
 def _setting(default: Any, text: str, *, unit: str = "", kind: str = "text", low: float | None = None) -> Any:
+    """
+    Declare a key. The manual and the system check show its `text` and `unit`.
+
+    `kind` tells `_read()` what is valid, and a final "?" also allows None. `low` is a number's least value.
+    """
     return field(default=default, metadata={"text": text, "unit": unit, "kind": kind, "low": low})
 
 
@@ -262,27 +268,29 @@ def problems(declared: Any) -> Iterator[tuple[str, str]]:
     if not isinstance(declared, dict):
         yield f"PGBUS must be a dict, got {type(declared).__name__}.", "Write PGBUS = {...}."
         return
-    known = {f.name: f for f in fields(Settings)}
+
+    fields_by_name = _fields_by_name()
     for name, value in declared.items():
-        if name not in known:
-            near = difflib.get_close_matches(str(name).upper(), known, n=1)
-            yield (
-                f"PGBUS has no setting {short_repr(name)}.",
-                f"Did you mean {near[0]!r}?" if near else f"Valid settings: {', '.join(sorted(known))}.",
-            )
+        if name not in fields_by_name:
+            near_names = difflib.get_close_matches(str(name).upper(), fields_by_name, n=1)
+            valid_names = ", ".join(sorted(fields_by_name))
+            hint = f"Did you mean {near_names[0]!r}?" if near_names else f"Valid settings: {valid_names}."
+            yield f"PGBUS has no setting {short_repr(name)}.", hint
             continue
         try:
-            _read(known[name], value)
+            _read(fields_by_name[name], value)
         except (TypeError, ValueError) as error:
-            yield f"PGBUS[{name!r}] {error}", known[name].metadata["text"]
+            yield f"PGBUS[{name!r}] {error}", fields_by_name[name].metadata["text"]
+
     try:
-        read = _load(declared)
-    except (TypeError, ValueError):
+        settings = _load(declared)
+    except (TypeError, ValueError):  # The loop above has reported that value.
         return
-    if read.beat_interval > read.VISIBILITY_TIMEOUT / 3 + 1e-9:
+    rounding_error = 1e-9
+    if settings.beat_interval > settings.VISIBILITY_TIMEOUT / 3 + rounding_error:
         yield (
-            f"PGBUS['BEAT_INTERVAL'] ({read.beat_interval:g} s) is more than a third of VISIBILITY_TIMEOUT "
-            f"({read.VISIBILITY_TIMEOUT:g} s): one late heartbeat could make a job run twice.",
+            f"PGBUS['BEAT_INTERVAL'] ({settings.beat_interval:g} s) is more than a third of VISIBILITY_TIMEOUT "
+            f"({settings.VISIBILITY_TIMEOUT:g} s): one late heartbeat could make a job run twice.",
             "Leave BEAT_INTERVAL out, or set it to a third of VISIBILITY_TIMEOUT or less.",
         )
 
@@ -303,7 +311,8 @@ def has_readable_settings() -> bool:
 
 def is_given(name: str) -> bool:
     """Return whether the project has chosen a value for this setting, even if it equals the default."""
-    return (getattr(django_settings, "PGBUS", None) or {}).get(name) not in {None, ""}
+    declared = getattr(django_settings, "PGBUS", None) or {}
+    return declared.get(name) not in {None, ""}
 
 
 @cache
@@ -321,46 +330,62 @@ def _cached() -> Settings:
 def _load(declared: object) -> Settings:
     if not isinstance(declared, Mapping):
         raise TypeError(f"must be a dict, not {type(declared).__name__}.")
-    known = {f.name: f for f in fields(Settings)}
-    return Settings(**{name: _read(known[name], value) for name, value in declared.items() if name in known})
+
+    fields_by_name = _fields_by_name()
+    values = {name: _read(fields_by_name[name], value) for name, value in declared.items() if name in fields_by_name}
+    return Settings(**values)
 
 
-def _read(setting: Any, value: Any) -> Any:
-    """Convert and validate the value of one `Settings` field. If the field's `kind` ends in "?", None is valid too."""
-    kind, low = setting.metadata["kind"], setting.metadata["low"]
-    if value is None and (kind.endswith("?") or setting.default is None):
+def _fields_by_name() -> dict[str, Field[Any]]:
+    return {setting.name: setting for setting in fields(Settings)}
+
+
+def _read(setting: Field[Any], value: Any) -> Any:
+    """Convert and validate the value of one setting. An error's message completes a sentence that names the setting."""
+    allows_none = setting.metadata["kind"].endswith("?") or setting.default is None
+    if value is None and allows_none:
         return None
-    kind = kind.rstrip("?")
     if isinstance(value, str) and not value.strip():
         return setting.default
-    if choices := {"pool": POOLS, "start_method": ("fork", "spawn"), "keep_log": KEEP_LOG_CHOICES}.get(kind):
+
+    kind = setting.metadata["kind"].rstrip("?")
+    if choices := _CHOICES_BY_KIND.get(kind):
         if value not in choices:
             raise ValueError(f"must be {' or '.join(map(repr, choices))}, not {short_repr(value)}.")
         return value
+
     if isinstance(value, str):
         value = _parse(value, kind)
-    if kind == "patch_groups":
-        return _patch_groups(value)
-    if kind == "text":
-        if not isinstance(value, str):
-            raise TypeError(f"must be a string, not {type(value).__name__}.")
-        return value
-    if kind == "paths":
-        return _paths(value)
-    if kind == "sections":
-        if not isinstance(value, Mapping):
-            raise TypeError(f"must be a dict, not {type(value).__name__}.")
-        return _Sections(value)
-    if kind == "flag":
-        if not isinstance(value, bool):
-            raise TypeError(f"must be True or False, not {short_repr(value)}.")
-        return value
+    match kind:
+        case "patch_groups":
+            return _patch_groups(value)
+        case "paths":
+            return _paths(value)
+        case "text":
+            if not isinstance(value, str):
+                raise TypeError(f"must be a string, not {type(value).__name__}.")
+            return value
+        case "sections":
+            if not isinstance(value, Mapping):
+                raise TypeError(f"must be a dict, not {type(value).__name__}.")
+            return _Sections(value)
+        case "flag":
+            if not isinstance(value, bool):
+                raise TypeError(f"must be True or False, not {short_repr(value)}.")
+            return value
+        case _:
+            return _number(value, kind, setting.metadata["low"])
+
+
+def _number(value: Any, kind: str, low: float | None) -> Any:
+    """Validate a "duration", a "count", or a "share" between 0 and 1."""
     if kind == "duration" and (seconds := as_seconds(value)) is not None:
         value = seconds
-    if isinstance(value, bool) or not isinstance(value, (int, float)) or value != value:
-        raise TypeError(
-            f"must be a number{' of seconds or a timedelta' if kind == 'duration' else ''}, not {short_repr(value)}."
-        )
+
+    is_number = isinstance(value, (int, float)) and not isinstance(value, bool)
+    if not is_number or value != value:  # Only NaN differs from itself.
+        expected = "a number of seconds or a timedelta" if kind == "duration" else "a number"
+        raise TypeError(f"must be {expected}, not {short_repr(value)}.")
     if kind == "count" and not isinstance(value, int):
         raise TypeError(f"must be a whole number, not {short_repr(value)}.")
     if value in (float("inf"), float("-inf")):

@@ -39,7 +39,9 @@ def installed() -> list[AppConfig]:
 
 def modules(name: str) -> tuple[ModuleType, ...]:
     """Import and return the module called `name` of every feature that has one."""
-    return _modules(name, _packages() if apps.apps_ready else _packages.__wrapped__())
+    # Until Django has loaded all apps, the list of packages may be incomplete, and must not be cached.
+    packages = _packages() if apps.apps_ready else _packages.__wrapped__()
+    return _modules(name, packages)
 
 
 @cache
@@ -56,7 +58,7 @@ def _modules(name: str, packages: tuple[str, ...]) -> tuple[ModuleType, ...]:
 
 def attributes(module: str, name: str) -> list[Any]:
     """Return the attribute called `name` of every feature's `module` that defines it."""
-    return [getattr(found, name) for found in modules(module) if hasattr(found, name)]
+    return [getattr(feature_module, name) for feature_module in modules(module) if hasattr(feature_module, name)]
 
 
 def collect(module: str, name: str) -> list[Any]:

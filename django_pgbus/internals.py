@@ -8,7 +8,6 @@ process, and only for its existence, because monitoring agents replace the value
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -38,8 +37,10 @@ def _future() -> asyncio.Future[None]:
     return asyncio.get_running_loop().create_future()
 
 
-def _of(example: Callable[[], object], name: str, harm: str) -> Internal:
-    return Internal(name, harm, lambda: getattr(example(), name.rpartition(".")[2]))
+def _of_instance(example: Callable[[], object], name: str, harm: str) -> Internal:
+    """Return an `Internal` that only instances have. `example` creates one."""
+    attribute = name.rpartition(".")[2]
+    return Internal(name, harm, lambda: getattr(example(), attribute))
 
 
 _LOG_LOCKS: Final = "a job that is interrupted in a log call could block every other thread"
@@ -57,18 +58,18 @@ SHARED_SERVERS: Final = (
     Internal("multiprocessing.resource_tracker:_resource_tracker._pid", _PROGRAMS),
 )
 # Python 3.14 no longer has this name.
-INITIALIZER: Final = _of(
+INITIALIZER: Final = _of_instance(
     ThreadPoolExecutor,
     "concurrent.futures:ThreadPoolExecutor._initializer",
     "a connection that an executor's initializer opened is replaced once a job changes its session",
 )._replace(remedy="Set connections up in a connection_created receiver instead.")
 # These can be checked only in an asyncio task.
 ASYNCIO: Final = (
-    _of(_task, "asyncio:Task._fut_waiter", _SUSPENSION),
-    _of(lambda: asyncio.gather(_future()), "asyncio:gather._children", _SUSPENSION),
-    _of(_future, "asyncio:Future._callbacks", _SUSPENSION),
-    _of(_task, "asyncio:Task._log_traceback", "a retry may replay a concurrent step's error"),
-    _of(_task, "asyncio:Task._must_cancel", "a step that ends as its job is stopped may run again"),
+    _of_instance(_task, "asyncio:Task._fut_waiter", _SUSPENSION),
+    _of_instance(lambda: asyncio.gather(_future()), "asyncio:gather._children", _SUSPENSION),
+    _of_instance(_future, "asyncio:Future._callbacks", _SUSPENSION),
+    _of_instance(_task, "asyncio:Task._log_traceback", "a retry may replay a concurrent step's error"),
+    _of_instance(_task, "asyncio:Task._must_cancel", "a step that ends as its job is stopped may run again"),
 )
 
 
@@ -86,10 +87,14 @@ def require(*internals: Internal) -> None:
 
 @cache
 def _exists(internal: Internal) -> bool:
-    with contextlib.suppress(AttributeError, ImportError):
-        (internal.read or (lambda: resolve_name(internal.name)))()
-        return True
-    return False
+    try:
+        if internal.read is None:
+            resolve_name(internal.name)
+        else:
+            internal.read()
+    except (AttributeError, ImportError):
+        return False
+    return True
 
 
 @cache

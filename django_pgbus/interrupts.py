@@ -54,6 +54,8 @@ class _Deferred:
 
 
 class _Sending:
+    """Holds the lock under which interrupts are sent, so that a forked process can replace it."""
+
     lock = InterruptSafeLock()
 
 
@@ -84,7 +86,8 @@ def break_off_if_overdue(thread: int, now: float) -> bool:
         if deferred is None or now < deferred.break_off_at or thread not in _shielded:
             return False
         deferred.break_off_at = now + MAX_DELAY_SECONDS
-        if thread in list(_in_log_library.copy())[1:]:
+        later_callers = list(_in_log_library.copy())[1:]  # They may be waiting for the lock of the oldest one.
+        if thread in later_callers:
             return False
         _may_hold_log_locks.add(thread)
         deferred.raise_in(thread, BrokenOff)

@@ -29,7 +29,8 @@ def short_repr(value: object, max_length: int = MAX_LENGTH) -> str:
     if isinstance(value, (str, bytes)):
         if len(value) <= max_length:
             return repr(value)
-        return f"{value[:max_length]!r}... ({len(value):,} {'characters' if isinstance(value, str) else 'bytes'})"
+        unit = "characters" if isinstance(value, str) else "bytes"
+        return f"{value[:max_length]!r}... ({len(value):,} {unit})"
     try:
         text = _containers.repr(value)
     except Exception:  # for example an integer with more digits than Python converts
@@ -51,13 +52,15 @@ def escaped(text: str, *, keep_layout: bool = False) -> str:
     if text.isprintable():
         return text
     if keep_layout:
-        return "".join(part if index % 2 else escaped(part) for index, part in enumerate(_LAYOUT.split(text)))
-    return "".join(
-        char.encode("unicode_escape").decode("ascii")
-        if unicodedata.category(char) in ESCAPED_CATEGORIES and char not in JOINERS
-        else char
-        for char in text
-    )
+        parts = _LAYOUT.split(text)  # Every second part is a line break or a tab.
+        return "".join(part if index % 2 else escaped(part) for index, part in enumerate(parts))
+    return "".join(map(_escaped_character, text))
+
+
+def _escaped_character(character: str) -> str:
+    if unicodedata.category(character) in ESCAPED_CATEGORIES and character not in JOINERS:
+        return character.encode("unicode_escape").decode("ascii")
+    return character
 
 
 def for_log(text: str) -> str:
@@ -67,4 +70,5 @@ def for_log(text: str) -> str:
 
 def first_few(names: Sequence[str], most: int = 3) -> str:
     """Return the first names separated by commas, and how many more there are."""
-    return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
+    listing = ", ".join(names[:most])
+    return f"{listing} and {len(names) - most} more" if len(names) > most else listing

@@ -84,23 +84,25 @@ def send_to_each(signal: Any, /, sender: Any, **named: Any) -> Responses:
     """
     if not signal.receivers:
         return []
-    plain, awaited = signal._live_receivers(sender)
+    sync_receivers, async_receivers = signal._live_receivers(sender)
     named |= {"signal": signal, "sender": sender}
-    responses = _call_each(plain, named)
-    if awaited:
+    responses = _call_each(sync_receivers, named)
+    if async_receivers:
         try:
-            responses += async_to_sync(_await_each)(awaited, named)
+            responses += async_to_sync(_await_each)(async_receivers, named)
         except RuntimeError as error:  # This thread runs an event loop, or no thread can be started.
-            responses += [(receiver, _failed(receiver, named, error, error.__context__)) for receiver in awaited]
+            responses += [
+                (receiver, _failed(receiver, named, error, error.__context__)) for receiver in async_receivers
+            ]
     return responses
 
 
 async def asend_to_each(signal: Any, /, sender: Any, **named: Any) -> Responses:
     """See send_to_each()."""
-    plain, awaited = signal._live_receivers(sender)
+    sync_receivers, async_receivers = signal._live_receivers(sender)
     named |= {"signal": signal, "sender": sender}
-    responses = await sync_to_async(_call_each)(plain, named) if plain else []
-    return responses + await _await_each(awaited, named)
+    responses = await sync_to_async(_call_each)(sync_receivers, named) if sync_receivers else []
+    return responses + await _await_each(async_receivers, named)
 
 
 def write_to_stderr(event: str, error: BaseException) -> None:
@@ -142,7 +144,8 @@ def _masked(error: BaseException, named: dict[str, Any]) -> BaseException:
 
 @shielded  # Log lines are written by receivers, and an interrupt must not be taken for a receiver's error.
 def _call_each(receivers: list[Any], named: dict[str, Any]) -> Responses:
-    responses, handled = [], sys.exception()
+    responses = []
+    handled = sys.exception()
     for receiver in receivers:
         try:
             responses.append((receiver, receiver(**named)))
@@ -166,22 +169,30 @@ async def _await_each(receivers: list[Any], named: dict[str, Any]) -> Responses:
 def _failed(receiver: Any, named: dict[str, Any], error: BaseException, handled: BaseException | None) -> BaseException:
     """Report a receiver's error and return it. `handled` is the exception that the sender was handling."""
     name = getattr(receiver, "__qualname__", type(receiver).__qualname__)
+    _cut_context(error, handled)
+    masked_error = error
+    try:
+        masked_error = _masked(error, named)
+        # `loop_failed` reports a SystemExit, except that of its own receivers, which would repeat without end.
+        if isinstance(error, SystemExit) and named["signal"] is not loop_failed:
+            loop_failed.send_robust(sender=None, part=RECEIVER, exception=masked_error)
+        else:
+            for report in on_receiver_error:
+                report(name, masked_error)
+    except (Exception, SystemExit) as second_error:
+        write_to_stderr(f"The signal receiver {name} failed.", masked_error)
+        write_to_stderr("That error could not be logged.", second_error)
+    return error
+
+
+def _cut_context(error: BaseException, handled: BaseException | None) -> None:
+    """End the chain of `error`'s contexts before `handled`, which may be a job's exception, with its secrets."""
     link = error
     while link.__context__ is not None and link.__context__ is not handled:
         link = link.__context__
-    BaseException.__setattr__(link, "__context__", None)  # `handled` may be a job's exception, with its secrets.
-    shown = error
-    try:
-        shown = _masked(error, named)
-        if isinstance(error, SystemExit) and named["signal"] is not loop_failed:
-            loop_failed.send_robust(sender=None, part=RECEIVER, exception=shown)
-        else:
-            for report in on_receiver_error:
-                report(name, shown)
-    except (Exception, SystemExit) as second_error:
-        write_to_stderr(f"The signal receiver {name} failed.", shown)
-        write_to_stderr("That error could not be logged.", second_error)
-    return error
+    BaseException.__setattr__(
+        link, "__context__", None
+    )  # The class may forbid assignments, as a frozen dataclass does.
 
 
 # --- Jobs -----------------------------------------------------------------------------------------------
