@@ -26,25 +26,41 @@ def shape_of(positional: int, keywords: Iterable[str]) -> str:
 
 
 def terms_of(signature: Signature, *, takes_context: bool) -> Terms:
-    """Return a task's signature as a release stores it."""
-    parameters = [
-        [parameter.name, _PARAMETER_KINDS.index(parameter.kind), parameter.default is parameter.empty]
-        for parameter in signature.parameters.values()
-    ]
+    """
+    Return a task's signature as a release stores it.
+
+    For `def send(user, *, force=False)`, that is:
+
+        {"parameters": [["user", 1, true], ["force", 3, false]], "context": false}
+    """
+    parameters = []
+    for parameter in signature.parameters.values():
+        kind_index = _PARAMETER_KINDS.index(parameter.kind)
+        is_required = parameter.default is parameter.empty
+        parameters.append([parameter.name, kind_index, is_required])
     return {"parameters": parameters, "context": takes_context}
 
 
 def accepts(terms: Terms, shape: str) -> bool:
     """Return whether a task with this stored signature accepts a call of this shape."""
-    positional, *keywords = shape.split(" ")
-    signature = Signature(
-        [
-            Parameter(name, _PARAMETER_KINDS[kind], default=Parameter.empty if is_required else None)
-            for name, kind, is_required in terms["parameters"]
-        ]
-    )
+    positional_count, *keywords = shape.split(" ")
+    signature = _signature_of(terms)
+
+    # Only the number and the names of the arguments matter, so each value is None.
+    args = [None] * int(positional_count)
+    if terms["context"]:
+        args.append(None)  # The worker passes the context as one more argument.
+    kwargs = dict.fromkeys(keywords)
     try:
-        signature.bind(*[None] * (int(positional) + terms["context"]), **dict.fromkeys(keywords))
+        signature.bind(*args, **kwargs)
     except TypeError:
         return False
     return True
+
+
+def _signature_of(terms: Terms) -> Signature:
+    parameters = []
+    for name, kind_index, is_required in terms["parameters"]:
+        default = Parameter.empty if is_required else None
+        parameters.append(Parameter(name, _PARAMETER_KINDS[kind_index], default=default))
+    return Signature(parameters)

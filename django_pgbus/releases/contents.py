@@ -24,16 +24,31 @@ class Contents(NamedTuple):
 
 def read(rows: Iterable[Any], cached: Mapping[str, Contents]) -> dict[str, Contents]:
     """Return the contents for each row of `sql.RELEASES`, by fingerprint."""
-    found = {}
-    previous = Contents((), {})
+    by_fingerprint = {}
+    previous = Contents(apps=(), declarations={})
+    # A row holds only its changes to the row with the previous `nth`, and nothing at all if its release is cached.
     for row in sorted(rows, key=lambda row: row.nth):
-        previous = found[row.fingerprint] = cached.get(row.fingerprint) or _parse(row.contents, previous)
-    return found
+        contents = cached.get(row.fingerprint) or _parse(row.contents, previous)
+        by_fingerprint[row.fingerprint] = contents
+        previous = contents
+    return by_fingerprint
 
 
-def _parse(contents: str, previous: Contents) -> Contents:
-    apps, kinds = json.loads(contents)
-    declarations = {kind: _apply(changes, previous.declarations.get(kind, {})) for kind, changes in kinds.items()}
+def _parse(text: str, previous: Contents) -> Contents:
+    """
+    Return the contents of a release, given the JSON of its apps and its changes to the previous release.
+
+    For example:
+
+        [["shop"], {"task": {"shop.tasks.added": [module, terms, first name, aliases], "shop.tasks.removed": null},
+                    "handler": null}]
+
+    A kind without changes is null, as "handler" is here.
+    """
+    apps, changes_by_kind = json.loads(text)
+    declarations = {}
+    for kind, changes in changes_by_kind.items():
+        declarations[kind] = _apply(changes, previous.declarations.get(kind, {}))
     return Contents(tuple(apps), declarations)
 
 
@@ -41,11 +56,15 @@ def _apply(changes: Mapping[str, Any] | None, previous: Declared) -> Declared:
     if not changes:
         return previous
     declared = dict(previous)
-    for name, stored in changes.items():
-        if stored is None:
+    for name, fields in changes.items():
+        if fields is None:
             del declared[name]
         else:
-            module, terms, first_name, aliases, *_ = stored
+            module, terms, first_name, aliases, *_unknown_fields = fields
             declared[name] = Declaration(module, terms, first_name, tuple(aliases))
-    # Restore the order of jsonb. It breaks ties between renames, on which all processes must agree.
-    return {name: declared[name] for name in sorted(declared, key=lambda name: (len(name.encode()), name))}
+    # The order breaks ties between renames, on which all processes must agree.
+    return {name: declared[name] for name in sorted(declared, key=_jsonb_key_order)}
+
+
+def _jsonb_key_order(name: str) -> tuple[int, str]:
+    return len(name.encode()), name

@@ -17,14 +17,16 @@ from django_pgbus.releases.kinds import Kind
 
 class _Cache:
     view: known.View | None = None
-    names: dict[tuple[str, str], str] = {}
+    first_names: dict[tuple[str, str], str] = {}  # by kind and current name
 
 
 def of(kind: Kind, name: str) -> str:
     """Return the first name of something that this code declares. A process's first call runs one statement."""
-    if (first := _Cache.names.get((kind.name, name))) is None:
-        first = _Cache.names[kind.name, name] = _find(kind, name) or name
-    return first
+    first_name = _Cache.first_names.get((kind.name, name))
+    if first_name is None:
+        first_name = _find(kind, name)
+        _Cache.first_names[kind.name, name] = first_name
+    return first_name
 
 
 def view() -> known.View:
@@ -32,33 +34,50 @@ def view() -> known.View:
     # A test's number of queries must not depend on the tests before it. Its `migrate` has called `load()`.
     if _Cache.view is None and not is_test_run():
         load()
-    return _Cache.view or known.View((), None)
+    return _Cache.view or known.View.empty()
 
 
 def load() -> None:
     """Read the releases again. If they are not migrated or granted yet, nothing counts as renamed. Locks: none."""
     in_transaction = not connections[database()].get_autocommit()
     try:
+        # The savepoint keeps a failed read from aborting the caller's transaction.
         with transaction.atomic(using=database()) if in_transaction else nullcontext():
-            found = known.view(fresh=True)
+            fresh_view = known.view(fresh=True)
     except ProgrammingError:
-        found = known.View((), None)
-    _Cache.view, _Cache.names = found, {}
+        fresh_view = known.View.empty()
+    _Cache.view = fresh_view
+    _Cache.first_names = {}
 
 
 def forget() -> None:
     """Make this process one that has not read the releases."""
-    _Cache.view, _Cache.names = None, {}
+    _Cache.view = None
+    _Cache.first_names = {}
 
 
 def _find(kind: Kind, name: str) -> str:
-    first = view().identity(kind.name, name).first_name
-    if first is None:  # This process was deployed before `migrate` ran.
-        found = own.declarations(kind, view()).get(name) if view().releases else None
-        return found.first_name if found else ""
-    if first == name:
+    """Return the first name, which is `name` itself if nothing was renamed."""
+    first_name = view().identity(kind.name, name).first_name
+    if first_name is None:  # No release declares the name: this process was deployed before `migrate` ran.
+        return _as_migrate_will_store_it(kind, name)
+    if first_name == name or _is_reused(kind, first_name, former_owner=name):
         return name
-    # As in `own.declarations()`, a name that has been given to something else no longer identifies its former owner.
-    names = view().names(kind.name)
-    kind.resolve(first, names.get(first, names[name]))
-    return "" if first in kind.declared() else first
+    return first_name
+
+
+def _as_migrate_will_store_it(kind: Kind, name: str) -> str:
+    if not view().releases:
+        return name
+    declaration = own.declarations(kind, view()).get(name)
+    if declaration and declaration.first_name:
+        return declaration.first_name
+    return name
+
+
+def _is_reused(kind: Kind, first_name: str, former_owner: str) -> bool:
+    """Return whether this code has given the first name to something else, so that it no longer identifies its owner."""
+    stored_declarations = view().names(kind.name)
+    declaration = stored_declarations.get(first_name, stored_declarations[former_owner])
+    kind.resolve(first_name, declaration)  # This may import the name's module, which `declared()` then includes.
+    return first_name in kind.declared()

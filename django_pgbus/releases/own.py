@@ -1,120 +1,186 @@
-"""Find out what this process's code declares, and store that as a release."""
+"""
+Find out what this process's code declares, and store that as a release.
+
+The release also records renames. If a stored release declares `a`, and this code has `a = b`, then `a` is an *alias* of
+`b`. It is also the *first name* of `b`, unless `a` had an earlier one. Keys and idempotency claims use the first name.
+"""
 
 from __future__ import annotations
 
 import hashlib
 import json
 import sys
-from collections.abc import Iterable, Mapping
-from typing import Any, Final
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final, NamedTuple
 
 from django.apps import apps
 
 from django_pgbus.postgres.values import from_microseconds
 from django_pgbus.releases import known, sql
-from django_pgbus.releases.kinds import Declaration, Kind
+from django_pgbus.releases.kinds import Declaration, Kind, Terms
+from django_pgbus.releases.renames import Declared
 
 # The modules of each app that both `migrate` and workers import.
 DISCOVERED: Final = ("streams", "handlers", "tasks", "schedules")
+FINGERPRINT_LENGTH: Final = 32
 
 
-class Own:
-    """The release that this worker has stored."""
+class _Row(NamedTuple):
+    """The columns of `pgbus_releases` that describe the code."""
 
-    row: Mapping[str, str] | None = None
+    fingerprint: str
+    core: str
+    apps: str  # JSON
+    declarations: str  # JSON
+
+
+class _Worker:
+    stored_row: _Row | None = None
 
 
 def fingerprint() -> str | None:
     """Return the fingerprint of this worker's release, or None if it has not stored one yet."""
-    return Own.row["fingerprint"] if Own.row else None
+    return _Worker.stored_row.fingerprint if _Worker.stored_row else None
 
 
 def store_for_worker(kinds: Iterable[Kind]) -> None:
     """Store this worker's release, or restore its row after a failover. Locks: releases."""
-    row = Own.row or _describe(kinds)
-    first_seen_at = sql.STORE.row(**row, migrates=False).first_seen_at
-    Own.row = row
+    row = _Worker.stored_row or _describe(kinds)
+    first_seen_at = sql.STORE.row(**row._asdict(), migrates=False).first_seen_at
+    _Worker.stored_row = row
     known.note_own(from_microseconds(first_seen_at))
 
 
 def store_for_migrate(kinds: Iterable[Kind]) -> None:
     """Store this code as the newest release. Locks: releases."""
-    sql.STORE.row(**_describe(kinds), migrates=True)
-    known.view(fresh=True)
+    row = _describe(kinds)
+    sql.STORE.row(**row._asdict(), migrates=True)
+    known.view(fresh=True)  # Refresh the cache, which lacks this release.
 
 
 def forget() -> None:
     """Make this process one that has stored no release."""
-    Own.row = None
+    _Worker.stored_row = None
     known.note_own(None)
+
+
+def _describe(kinds: Iterable[Kind]) -> _Row:
+    view = known.view(fresh=True)
+    app_names = sorted(config.name for config in apps.get_app_configs())
+    by_kind = {kind.name: declarations(kind, view) for kind in kinds}
+    return _Row(
+        fingerprint=_hash([app_names, by_kind]),
+        core=_core_hash(app_names, by_kind),
+        apps=json.dumps(app_names),
+        declarations=json.dumps(by_kind),
+    )
+
+
+def _core_hash(app_names: Sequence[str], by_kind: Mapping[str, Declared]) -> str:
+    """Hash only the terms from the discovered modules, so that `migrate` and the workers of the same code agree."""
+    discovered_modules = [f"{app}.{module}" for app in app_names for module in DISCOVERED]
+    terms_by_kind: dict[str, dict[str, Terms]] = {}
+    for kind, declared in by_kind.items():
+        terms_by_kind[kind] = {
+            name: declaration.terms
+            for name, declaration in declared.items()
+            if known.is_in_apps(declaration.module, discovered_modules)
+        }
+    return _hash(terms_by_kind)
+
+
+def _hash(value: Any) -> str:
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:FINGERPRINT_LENGTH]
 
 
 def declarations(kind: Kind, view: known.View) -> dict[str, Declaration]:
     """Return what this code declares of one kind, with the earlier names of what it has renamed."""
-    others: dict[str, Declaration | None] = {**dict.fromkeys(kind.stored()), **view.names(kind.name)}
-    aliases: dict[str, list[str]] = {}
-    ours = kind.declared().keys()
-    new_functions = {name.rpartition(".")[2] for name in ours - others.keys()}
-    renamed = {alias for name in ours if (other_declaration := others.get(name)) for alias in other_declaration.aliases}
-    for other in sorted(others.keys() - ours):
-        # Importing another service's module would declare its contents here. A new namesake suggests a renamed app.
-        if _is_foreign(others[other], view) and other not in renamed and other.rpartition(".")[2] not in new_functions:
+    aliases_by_name = _find_aliases(kind, view)
+    declared = kind.declared()  # Read this second, because the search for aliases may import more modules.
+    with_renames = {}
+    for name, declaration in declared.items():
+        aliases = aliases_by_name.get(name, [])
+        first_name = _first_name(kind, view, name, aliases)
+        # An empty first name stands for the current one. That also applies if this code has given the first name to
+        # something else, because it then no longer identifies its former owner.
+        if first_name in declared:
+            first_name = ""
+        with_renames[name] = declaration._replace(first_name=first_name, aliases=tuple(aliases))
+    return with_renames
+
+
+def _find_aliases(kind: Kind, view: known.View) -> dict[str, list[str]]:
+    """Look up the stored names that this code does not declare. Return those that lead somewhere, by their new name."""
+    # Versions of pgbus before 0.4.0 stored names without a declaration.
+    stored: dict[str, Declaration | None] = dict.fromkeys(kind.stored())
+    stored.update(view.names(kind.name))
+    own_names = kind.declared().keys()
+    new_functions = {_function_name(name) for name in own_names - stored.keys()}
+    recorded_aliases = _recorded_aliases(own_names, stored)
+
+    aliases_by_name: dict[str, list[str]] = {}
+    for old_name in sorted(stored.keys() - own_names):
+        # Importing another service's module would declare its contents here. But an app that this code lacks may also
+        # have been renamed: a release has recorded that, or a new function has the same name.
+        may_be_renamed = old_name in recorded_aliases or _function_name(old_name) in new_functions
+        if _is_foreign(stored[old_name], view) and not may_be_renamed:
             continue
-        if (name := kind.resolve(other, others[other])) not in {None, other}:
-            aliases.setdefault(str(name), []).append(other)
-    found = {}
-    for name, declaration in (declared := kind.declared()).items():  # Resolving may have imported more.
-        earlier = aliases.get(name, [])
-        first = view.identity(kind.name, name).first_name
-        if first == name and earlier and _is_late_alias(kind, view, name, earlier[0]):
-            first = None
-        if first is None and earlier:  # This is the release that renames it.
-            first = view.identity(kind.name, earlier[0]).first_name or earlier[0]
-        # A name that has been given to something else no longer identifies its former owner.
-        if first is None or first in declared:
-            first = ""
-        found[name] = declaration._replace(first_name=first, aliases=tuple(earlier))
-    return found
+        new_name = kind.resolve(old_name, stored[old_name])
+        if new_name is not None and new_name != old_name:
+            aliases_by_name.setdefault(str(new_name), []).append(old_name)
+    return aliases_by_name
 
 
-def _is_late_alias(kind: Kind, view: known.View, name: str, alias: str) -> bool:
-    """Return whether workers have run `alias`, and only `migrate` has seen it become `name` without leaving an alias."""
-    if not kind.allows_late_alias:
-        return False
-    if any({name, alias} <= release.declarations.get(kind.name, {}).keys() for release in view.releases):
-        return False  # The two have existed side by side, so this is a merge.
-    worked = [release.declarations.get(kind.name, {}) for release in view.releases if release.worked_at]
-    has_run_alone = any(name in declared and not declared[name].first_name for declared in worked)
-    return not has_run_alone and any(alias in declared for declared in worked)
+def _function_name(path: str) -> str:
+    return path.rpartition(".")[2]
+
+
+def _recorded_aliases(names: Iterable[str], stored: Mapping[str, Declaration | None]) -> set[str]:
+    aliases: set[str] = set()
+    for name in names:
+        if declaration := stored.get(name):
+            aliases.update(declaration.aliases)
+    return aliases
 
 
 def _is_foreign(declaration: Declaration | None, view: known.View) -> bool:
     """Return whether a declaration is in a module that is not imported, of an app that only other releases install."""
-    if declaration is None or (module := declaration.module) in sys.modules:
+    if declaration is None or declaration.module in sys.modules:
         return False
-    is_ours = known.is_in_apps(module, (config.name for config in apps.get_app_configs()))
-    return not is_ours and any(release.covers(module) for release in view.releases)
+    installed_apps = (config.name for config in apps.get_app_configs())
+    if known.is_in_apps(declaration.module, installed_apps):
+        return False
+    return any(release.covers(declaration.module) for release in view.releases)
 
 
-def _describe(kinds: Iterable[Kind]) -> dict[str, str]:
-    view, names = known.view(fresh=True), sorted(config.name for config in apps.get_app_configs())
-    by_kind = {kind.name: declarations(kind, view) for kind in kinds}
-    discovered = [f"{app}.{module}" for app in names for module in DISCOVERED]
-    core = {
-        kind: {
-            name: declaration.terms
-            for name, declaration in named.items()
-            if known.is_in_apps(declaration.module, discovered)
-        }
-        for kind, named in by_kind.items()
-    }
-    return {
-        "fingerprint": _hash([names, by_kind]),
-        "core": _hash(core),
-        "apps": json.dumps(names),
-        "declarations": json.dumps(by_kind),
-    }
+def _first_name(kind: Kind, view: known.View, name: str, aliases: Sequence[str]) -> str:
+    """Return the name that a declaration had before its first rename, which may be its current name."""
+    recorded_first_name = view.identity(kind.name, name).first_name  # None if no stored release declares `name`
+    if not aliases:
+        return name if recorded_first_name is None else recorded_first_name
+
+    alias = aliases[0]
+    if recorded_first_name is None or (recorded_first_name == name and _is_late_alias(kind, view, name, alias)):
+        # This is the first release to record the rename.
+        return view.identity(kind.name, alias).first_name or alias
+    return recorded_first_name
 
 
-def _hash(value: Any) -> str:
-    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:32]
+def _is_late_alias(kind: Kind, view: known.View, name: str, alias: str) -> bool:
+    """
+    Return whether `alias` can still become the first name of `name`, although a release has stored `name` without it.
+
+    This happens if a handler is moved, `migrate` warns about that, and the alias is added before a worker has run it.
+    """
+    if not kind.allows_late_alias:
+        return False
+    for release in view.releases:
+        declared = release.declared(kind.name)
+        if name in declared and alias in declared:
+            return False  # The two have existed side by side, so this is a merge and not a rename.
+
+    declared_by_workers = [release.declared(kind.name) for release in view.releases if release.worked_at]
+    for declared in declared_by_workers:
+        if name in declared and not declared[name].first_name:
+            return False  # A worker may have stored something under the new name.
+    return any(alias in declared for declared in declared_by_workers)

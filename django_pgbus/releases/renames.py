@@ -41,40 +41,62 @@ class Identity(NamedTuple):
 
 
 def identities(by_precedence: Sequence[Declared], in_use_first: Sequence[Declared]) -> dict[str, Identity]:
-    """Return the identity of every name that the releases mention. The arguments are the same releases in two orders."""
-    first_names: dict[str, str] = {}
-    links: defaultdict[str, set[str]] = defaultdict(set)
-    for declared in reversed(by_precedence):  # The release whose terms apply overwrites the others.
-        for name, declaration in declared.items():
-            first_names[name] = declaration.first_name or name
-            for alias in declaration.aliases:
-                links[name].add(alias)
-                links[alias].update((name, *declaration.aliases))
+    """
+    Return the identity of every name that the releases mention.
 
-    by_first_name: defaultdict[str, list[str]] = defaultdict(list)
-    for name, first in first_names.items():
-        by_first_name[first].append(name)
+    The arguments are the same releases in two orders. If they disagree, the first of `by_precedence` decides
+    `first_name`, and the first of `in_use_first` decides `traced_first_name`.
+    """
+    first_names = _recorded_first_names(by_precedence)
+    links = _links(by_precedence)
+
+    names_by_first_name: defaultdict[str, list[str]] = defaultdict(list)
+    for name, first_name in first_names.items():
+        names_by_first_name[first_name].append(name)
 
     return {
         name: Identity(
             first_name=first_names.get(name),
-            traced_first_name=traced,
-            declared_names=tuple(by_first_name[first_names.get(name, name)]),
+            traced_first_name=traced_first_name,
+            declared_names=tuple(names_by_first_name[first_names.get(name, name)]),
             linked_names=frozenset({name, *links[name]}),
         )
-        for name, traced in _trace(in_use_first).items()
+        for name, traced_first_name in _traced_first_names(in_use_first).items()
     }
 
 
-def _trace(releases: Sequence[Declared]) -> dict[str, str]:
-    """Return a first name for every name, alias and recorded first name. The first release to mention a name decides."""
-    traced: dict[str, str] = {}
-    for declared in releases:
+def _recorded_first_names(releases: Sequence[Declared]) -> dict[str, str]:
+    """Return the first name of each declared name, according to the first release in the list that declares it."""
+    first_names = {}
+    for declared in reversed(releases):
         for name, declaration in declared.items():
-            traced.setdefault(name, traced.get(declaration.first_name, declaration.first_name) or name)
+            first_names[name] = declaration.first_name or name
+    return first_names
+
+
+def _links(releases: Sequence[Declared]) -> defaultdict[str, set[str]]:
+    """Return, for each name and alias, the others that lead to the same declaration in some release."""
+    links: defaultdict[str, set[str]] = defaultdict(set)
+    for declared in reversed(releases):
         for name, declaration in declared.items():
             for alias in declaration.aliases:
-                traced.setdefault(alias, traced[name])
+                links[name].add(alias)
+                links[alias].update((name, *declaration.aliases))
+    return links
+
+
+def _traced_first_names(releases: Sequence[Declared]) -> dict[str, str]:
+    """Return a first name for every name, alias and recorded first name. The first release to mention a name decides."""
+    first_names: dict[str, str] = {}
+    for declared in releases:
+        # If this release says that `c` began as `b`, and `b` is already traced to `a`, then `c` is traced to `a` too.
+        for name, declaration in declared.items():
+            first_name = first_names.get(declaration.first_name, declaration.first_name)
+            first_names.setdefault(name, first_name or name)
+        # The earlier names come second, so that a name that the release declares keeps its own first name.
+        for name, declaration in declared.items():
+            for alias in declaration.aliases:
+                first_names.setdefault(alias, first_names[name])
             if declaration.first_name:
-                traced.setdefault(declaration.first_name, traced[name])
-    return traced
+                first_names.setdefault(declaration.first_name, first_names[name])
+    return first_names

@@ -142,7 +142,7 @@ def terms_in_force(kind: Kind) -> dict[str, Terms]:
     return terms_by_name
 
 
-def _prevailing_declaration(view: known.View, kind: Kind, name: str) -> known.Found | None:
+def _prevailing_declaration(view: known.View, kind: Kind, name: str) -> known.StoredDeclaration | None:
     """Return the declaration of a stream or group whose terms apply, or None if no release in use declares it."""
     # in_force() lists the declarations in order of precedence. Keep those of awaited and running releases (RUNNING is
     # the only higher state).
