@@ -120,8 +120,9 @@ __all__ = [
 ]
 
 
-# The module of each name, by the end of the name. The first match counts, and all other names are in `events`.
-_MODULES: Final = {
+# A name is looked up by its ending, so that "enqueued" also covers assert_enqueued() and its async variant. The first
+# match counts: run_enqueued() is in `inline`. All other names are in `events`.
+_NAME_ENDINGS_BY_MODULE: Final = {
     "brokers": ("remotely", "remotes", "run_relays", "deliver_relayed", "receive_message"),
     "inline": ("run_enqueued",),
     "workflows": ("run_workflow",),
@@ -134,8 +135,15 @@ _MODULES: Final = {
 def __getattr__(name: str) -> Any:
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    module = next((module for module, endings in _MODULES.items() if name.endswith(endings)), "events")
-    return getattr(import_module(f"{__name__}.{module}"), name)
+    module = import_module(f"{__name__}.{_module_of(name)}")
+    return getattr(module, name)
+
+
+def _module_of(name: str) -> str:
+    for module, endings in _NAME_ENDINGS_BY_MODULE.items():
+        if name.endswith(endings):
+            return module
+    return "events"
 
 
 def __dir__() -> list[str]:

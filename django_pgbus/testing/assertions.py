@@ -49,13 +49,15 @@ def assert_enqueued(
 
     A match issues a UserWarning if `args` omits an argument that was passed by position, or `kwargs` one passed by name.
     """
-    call = ExpectedCall.of(args, kwargs)
-    in_queue = [job for job in enqueued(task) if queue in (None, job.task.queue_name)]
-    found = [job for job in in_queue if call.matches(job.task, job.args, job.kwargs)]
-    check_count(f"{described(task, args=args, kwargs=kwargs, queue=queue)} is enqueued", len(found), count, _waiting)
-    for job in found:
-        call.warn_if_partial(job.task, job.args, job.kwargs)
-    return found
+    expected_call = ExpectedCall.of(args, kwargs)
+    jobs_in_queue = [job for job in enqueued(task) if queue in (None, job.task.queue_name)]
+    matching_jobs = [job for job in jobs_in_queue if expected_call.matches(job.task, job.args, job.kwargs)]
+
+    what = f"{described(task, args=args, kwargs=kwargs, queue=queue)} is enqueued"
+    check_count(what, len(matching_jobs), count, details=_describe_waiting_jobs)
+    for job in matching_jobs:
+        expected_call.warn_if_partial(job.task, job.args, job.kwargs)
+    return matching_jobs
 
 
 def assert_not_enqueued(
@@ -104,16 +106,17 @@ aassert_enqueued = sync_to_async(assert_enqueued, thread_sensitive=True)
 aassert_not_enqueued = sync_to_async(assert_not_enqueued, thread_sensitive=True)
 
 
-def _waiting() -> str:
+def _describe_waiting_jobs() -> str:
     """List the waiting jobs and handlers for a failure message, with sensitive arguments masked."""
     handlers = [
         f"the handler {row.task} on {row.topic}, which deliver_published() runs"
         for row in sql.WAITING_HANDLERS.rows(limit=MAX_LISTED)
     ]
-    return listed("Waiting:", [_format_job(result) for result in enqueued()], "No jobs are waiting.", handlers)
+    jobs = [_format_job(result) for result in enqueued()]
+    return listed("Waiting:", jobs, empty="No jobs are waiting.", notes=handlers)
 
 
 def _format_job(result: AnyTaskResult) -> str:
     args, kwargs = masked(result.task, result.args, result.kwargs)
-    given = [*map(repr, args), *(f"{name}={value!r}" for name, value in kwargs.items())]
-    return f"{result.task.module_path}({', '.join(given)}) in queue {result.task.queue_name!r}"
+    arguments = [*map(repr, args), *(f"{name}={value!r}" for name, value in kwargs.items())]
+    return f"{result.task.module_path}({', '.join(arguments)}) in queue {result.task.queue_name!r}"

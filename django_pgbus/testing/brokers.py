@@ -67,7 +67,9 @@ def enqueued_remotely(task: AnyTask | str | None = None) -> list[WaitingRemoteJo
 
     Pass a task or its dotted path to list only the jobs of that task.
     """
-    jobs = [_job(broker, entry) for broker in _remote_brokers() for entry in _unsent_entries(stream_of(broker))]
+    jobs = []
+    for broker in _remote_brokers():
+        jobs += [_job_in(entry, broker) for entry in _unsent_entries(stream_of(broker))]
     return [job for job in jobs if task is None or job.task == path_of(task)]
 
 
@@ -84,14 +86,15 @@ def assert_enqueued_remotely(
 
     `database` is the `ORIGIN` of the receiver. The other arguments are those of assert_enqueued().
     """
-    call = ExpectedCall.of(args, kwargs)
-    addressed = [job for job in enqueued_remotely(task) if database in (None, job.database)]
-    found = [job for job in addressed if call.matches(task_at(job.task), job.args, job.kwargs)]
+    expected_call = ExpectedCall.of(args, kwargs)
+    jobs_for_database = [job for job in enqueued_remotely(task) if database in (None, job.database)]
+    matching_jobs = [job for job in jobs_for_database if expected_call.matches(task_at(job.task), job.args, job.kwargs)]
+
     what = f"{described(task, args=args, kwargs=kwargs, database=database)} is enqueued remotely"
-    check_count(what, len(found), count, _waiting)
-    for job in found:
-        call.warn_if_partial(task_at(job.task), job.args, job.kwargs)
-    return found
+    check_count(what, len(matching_jobs), count, details=_describe_waiting_jobs)
+    for job in matching_jobs:
+        expected_call.warn_if_partial(task_at(job.task), job.args, job.kwargs)
+    return matching_jobs
 
 
 def assert_not_enqueued_remotely(
@@ -111,7 +114,7 @@ def run_relays(*, raise_failures: bool = True) -> list[Incoming]:
 
     `raise_failures` is as for consume_stream(). Raises ImproperlyConfigured if a relay would use a real broker.
     """
-    return _relayed(None, raise_failures=raise_failures)
+    return _run_relays_of(None, raise_failures=raise_failures)
 
 
 def deliver_relayed(inbox: str = "default", *, database: str | None = None, raise_failures: bool = True) -> int:
@@ -126,10 +129,11 @@ def deliver_relayed(inbox: str = "default", *, database: str | None = None, rais
       then MessageRefused is raised. With False, it is only stored.
     """
     config = _inbox(inbox)
-    start = "" if database is None else f"{get_broker(config.broker).prefix}.{database}."
-    sent = _relayed(config.broker, raise_failures=raise_failures)
-    messages = [message for message in sent if message.subject.startswith(start)]
-    _store(config, messages, raise_failures=raise_failures)
+    # A message's subject begins with "PREFIX.ORIGIN.", where ORIGIN names the receiver.
+    subject_prefix = "" if database is None else f"{get_broker(config.broker).prefix}.{database}."
+    sent = _run_relays_of(config.broker, raise_failures=raise_failures)
+    messages = [message for message in sent if message.subject.startswith(subject_prefix)]
+    _store_in_inbox(config, messages, raise_failures=raise_failures)
     return len(messages)
 
 
@@ -141,10 +145,12 @@ def receive_message(
 
     `id` defaults to a new one. `raise_failures` is as for deliver_relayed().
     """
-    config, new_id = _inbox(inbox), uuid.uuid4().hex
-    encoded = body if isinstance(body, bytes) else json.dumps(body).encode()
-    message = Incoming(new_id if id is None else id, config.subscription.subject, encoded, broker_id=new_id)
-    _store(config, [message], raise_failures=raise_failures)
+    config = _inbox(inbox)
+    broker_id = uuid.uuid4().hex
+    message_id = broker_id if id is None else id
+    encoded_body = body if isinstance(body, bytes) else json.dumps(body).encode()
+    message = Incoming(message_id, config.subscription.subject, encoded_body, broker_id=broker_id)
+    _store_in_inbox(config, [message], raise_failures=raise_failures)
 
 
 aenqueued_remotely = sync_to_async(enqueued_remotely, thread_sensitive=True)
@@ -155,53 +161,61 @@ adeliver_relayed = sync_to_async(deliver_relayed, thread_sensitive=True)
 areceive_message = sync_to_async(receive_message, thread_sensitive=True)
 
 
-def _waiting() -> str:
+def _describe_waiting_jobs() -> str:
     lines = [f"{job.task} for {job.database!r}" for job in enqueued_remotely()]
-    return listed("Waiting:", lines, "No remote jobs are waiting.")
+    return listed("Waiting:", lines, empty="No remote jobs are waiting.")
 
 
 def _remote_brokers() -> list[str]:
+    """Return the aliases of the brokers that `REMOTES` uses. Each has an internal stream of remote jobs."""
     return sorted({config.broker for config in get_config().remotes.values()})
 
 
 def _unsent_entries(stream: str) -> Iterator[Entry]:
+    """Yield the entries of a stream of remote jobs that lie after its relay's cursor."""
     try:
-        found = logs_sql.COMMITTED.row(stream=logs.find(stream).id, group=GROUP)
+        cursor = logs_sql.COMMITTED.row(stream=logs.find(stream).id, group=GROUP)
     except StreamDoesNotExist:
         return
-    after = found.committed if found else 0
-    while entries := Stream(stream).read(after, MAX_READ_ENTRIES):
+    position = cursor.committed if cursor else 0  # A relay that has not started has no cursor.
+    while entries := Stream(stream).read(position, MAX_READ_ENTRIES):
         yield from entries
-        after = entries[-1].position
+        position = entries[-1].position
 
 
-def _job(broker: str, entry: Entry) -> WaitingRemoteJob:
+def _job_in(entry: Entry, broker: str) -> WaitingRemoteJob:
     """Return an entry's job as its receiver would read it."""
-    message = JobRelay(stream=entry.stream, group=GROUP, broker=broker).message(entry, "", "", {})
+    relay = JobRelay(stream=entry.stream, group=GROUP, broker=broker)
+    message = relay.message(entry, id="", subject="", headers={})  # A job's subject comes from its entry.
     job = cast(envelope.JobMessage, envelope.parse(message.body))
-    *_, database, _, shard = message.subject.split(".")
+    *_, database, _, shard = message.subject.split(".")  # "PREFIX.DATABASE.jobs.SHARD"
     return WaitingRemoteJob(job.task, job.args, job.kwargs, database, int(shard))
 
 
-def _relayed(broker: str | None, *, raise_failures: bool) -> list[Incoming]:
+def _run_relays_of(broker: str | None, *, raise_failures: bool) -> list[Incoming]:
     """Run the relays of one broker, or of all, and return the new messages."""
     autodiscover()
-    chosen = [
-        (relay, _memory_transport(relay.broker))
-        for relay in relays.declared()
+    # Look up all transports first, so that nothing is sent if one of them leads to a real broker.
+    relays_with_transports = []
+    for relay in relays.declared():
+        if broker not in (None, relay.broker):
+            continue
         # A relay that declare_remotes() declared in an earlier test outlives that test's settings.
-        if broker in (None, relay.broker) and (not isinstance(relay, JobRelay) or relay.broker in _remote_brokers())
-    ]
-    sent = []
-    for relay, transport in chosen:
-        before = {message.broker_id for message in transport.messages}
+        if isinstance(relay, JobRelay) and relay.broker not in _remote_brokers():
+            continue
+        relays_with_transports.append((relay, _memory_transport(relay.broker)))
+
+    new_messages = []
+    for relay, transport in relays_with_transports:
+        earlier_ids = {message.broker_id for message in transport.messages}
         consume_stream(relay.stream, relay.group, include_delayed=True, raise_failures=raise_failures)
-        sent += [message for message in transport.messages if message.broker_id not in before]
-    return sent
+        new_messages += [message for message in transport.messages if message.broker_id not in earlier_ids]
+    return new_messages
 
 
 def _memory_transport(broker: str) -> MemoryTransport:
-    if not isinstance(transport := get_transport(broker), MemoryTransport):
+    transport = get_transport(broker)
+    if not isinstance(transport, MemoryTransport):
         raise ImproperlyConfigured(
             f"The test helpers need the in-memory transport, but the broker {broker!r} uses {type(transport).__name__}. "
             "Call them in a test, with a broker whose settings do not have USE_IN_TESTS."
@@ -219,16 +233,17 @@ def _inbox(alias: str) -> InboxConfig:
     return inboxes[alias]
 
 
-def _store(inbox: InboxConfig, messages: Sequence[Incoming], *, raise_failures: bool) -> None:
-    reasons = []
+def _store_in_inbox(inbox: InboxConfig, messages: Sequence[Incoming], *, raise_failures: bool) -> None:
+    """Pass messages to an inbox. It raises nothing for a message that it refuses, but sends a signal."""
+    refusal_reasons = []
 
     def record(reason: str, **kwargs: Any) -> None:
-        reasons.append(reason)
+        refusal_reasons.append(reason)
 
     signals.message_refused.connect(record)
     try:
         receiving.store(inbox, messages)
     finally:
         signals.message_refused.disconnect(record)
-    if reasons and raise_failures:
-        raise MessageRefused(reasons[0])
+    if refusal_reasons and raise_failures:
+        raise MessageRefused(refusal_reasons[0])

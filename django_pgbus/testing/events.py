@@ -24,12 +24,14 @@ from django_pgbus.streams.running import entry_in
 from django_pgbus.tasks.policy import Policy
 from django_pgbus.testing import sql
 from django_pgbus.testing.formatting import check_count, listed, times_of
-from django_pgbus.testing.inline import run_all
+from django_pgbus.testing.inline import queue_names, run_all
 from django_pgbus.testing.matching import as_received
 from django_pgbus.worker.config import QueueGroupSpec
 
 
 class _Anything:
+    """The default of `payload`. None cannot be the default, because it is a valid payload."""
+
     def __repr__(self) -> str:
         return "anything"
 
@@ -65,21 +67,19 @@ def deliver_published(
     event queues by name or pattern, with or without the leading @, and defaults to all. The other arguments are those of
     run_enqueued().
     """
-    names = (queues,) if isinstance(queues, str) else (ANY_EVENT_QUEUE,) if queues is None else tuple(queues)
-    wanted = QueueGroupSpec(queues=tuple(f"@{name.removeprefix('@')}" for name in names), threads=1)
-    return [
-        Delivered(handler=delivery.task, event=_subject_of(delivery), error=error)
-        for delivery, error in run_all(
-            wanted,
-            f"deliver_published() has run {limit} handlers",
-            include_delayed=include_delayed,
-            limit=limit,
-            raise_failures=raise_failures,
-        )
-    ]
+    names = queue_names(queues, default=ANY_EVENT_QUEUE)
+    event_queues = tuple(f"@{name.removeprefix('@')}" for name in names)
+    runs = run_all(
+        QueueGroupSpec(queues=event_queues, threads=1),
+        f"deliver_published() has run {limit} handlers",
+        include_delayed=include_delayed,
+        limit=limit,
+        raise_failures=raise_failures,
+    )
+    return [Delivered(handler=delivery.task, event=_event_or_entry(delivery), error=error) for delivery, error in runs]
 
 
-def _subject_of(delivery: Delivery) -> Event | Entry:
+def _event_or_entry(delivery: Delivery) -> Event | Entry:
     return event_of(delivery) if kind_of(delivery.topic) == "handler" else entry_in(delivery)
 
 
@@ -89,12 +89,12 @@ def published(pattern: str = "#") -> list[Event]:
 
     Each event appears once. Its `attempt` is the number of times that its first handler has run.
     """
-    compiled(pattern)
-    found: dict[Any, Event] = {}
-    for row in sql.PUBLISHED.rows():
-        if row.event_id not in found and matches(pattern, row.topic):
+    compiled(pattern)  # Reject an invalid pattern even if nothing was published.
+    events_by_id: dict[Any, Event] = {}
+    for row in sql.PUBLISHED.rows():  # one row for each event and handler
+        if row.event_id not in events_by_id and matches(pattern, row.topic):
             body, headers = decode_event_leniently(row.payload)
-            found[row.event_id] = Event(
+            events_by_id[row.event_id] = Event(
                 id=row.event_id,
                 topic=row.topic,
                 payload=body,
@@ -102,7 +102,7 @@ def published(pattern: str = "#") -> list[Event]:
                 headers=headers,
                 attempt=row.attempts,
             )
-    return list(found.values())
+    return list(events_by_id.values())
 
 
 def assert_published(pattern: str, payload: Any = ANYTHING, *, count: int | None = None) -> list[Event]:
@@ -113,19 +113,27 @@ def assert_published(pattern: str, payload: Any = ANYTHING, *, count: int | None
     events without subscribers count too. `count` is the exact number of matches to expect. By default,
     at least one event must match.
     """
-    found, unrouted = published(pattern), 0
+    events = published(pattern)
     if payload is ANYTHING or payload is ANY:
-        unrouted = sum(row.events for row in sql.UNROUTED.rows() if matches(pattern, row.topic))
+        # An event without subscribers is only counted, so it can match only if the payload does not matter.
+        unrouted_count = sum(row.events for row in sql.UNROUTED.rows() if matches(pattern, row.topic))
     else:
-        wanted = as_received(payload, _round_trip)
-        found = [event for event in found if wanted == event.payload]
-    what = f"An event on {pattern}" + ("" if payload is ANYTHING else f" with {payload!r}")
-    check_count(f"{what} was published", len(found) + unrouted, count, _all_published)
-    return found
+        unrouted_count = 0
+        expected_payload = as_received(payload, _round_trip)
+        events = [event for event in events if expected_payload == event.payload]
+
+    what = f"An event on {pattern}"
+    if payload is not ANYTHING:
+        what += f" with {payload!r}"
+    check_count(f"{what} was published", len(events) + unrouted_count, count, details=_describe_published)
+    return events
 
 
 def _round_trip(payload: Any) -> Any:
-    return decode_event(f'{{"payload":{encode_payload(payload)},"headers":{{}}}}')[0]
+    """Return a payload as a handler receives it, after it was stored as JSON."""
+    stored_event = f'{{"payload":{encode_payload(payload)},"headers":{{}}}}'
+    received_payload, _headers = decode_event(stored_event)
+    return received_payload
 
 
 def assert_not_published(pattern: str, payload: Any = ANYTHING) -> None:
@@ -140,7 +148,8 @@ def subscribed(pattern: str = "#") -> Iterator[None]:
 
     The handler is included in the count that publish() returns.
     """
-    subscriptions.declare([replace(_NOOP_HANDLER, patterns=(compiled(pattern).text,))])
+    handler = replace(_NOOP_HANDLER, patterns=(compiled(pattern).text,))
+    subscriptions.declare([handler])
     try:
         yield
     finally:
@@ -151,6 +160,7 @@ def nobody(event: Event) -> None:
     """Ignore the event. This is the handler that subscribed() registers."""
 
 
+# It is registered without patterns, so it receives nothing outside subscribed(), but its jobs can still be run afterwards.
 _NOOP_HANDLER: Final = Handler(
     path=f"{__name__}.{nobody.__name__}",
     target=nobody,
@@ -179,10 +189,11 @@ aassert_published = sync_to_async(assert_published, thread_sensitive=True)
 aassert_not_published = sync_to_async(assert_not_published, thread_sensitive=True)
 
 
-def _all_published() -> str:
+def _describe_published() -> str:
+    """List the published events for a failure message."""
     unrouted = [
         f"{row.topic}: {times_of(row.events)}, without subscribers, so the payload was not stored"
         for row in sql.UNROUTED.rows()
     ]
     lines = [f"{event.topic}: {event.payload!r}" for event in published()]
-    return listed("Published:", lines, "Nothing was published.", unrouted)
+    return listed("Published:", lines, empty="Nothing was published.", notes=unrouted)

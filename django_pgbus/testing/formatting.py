@@ -10,10 +10,17 @@ from django_pgbus.compat import AnyTask, Task
 MAX_LISTED: Final = 10
 
 
-def check_count(what: str, times: int, expected: int | None, details: Callable[[], str]) -> None:
-    """Raise AssertionError unless `what` happened `expected` times, or at least once if that is None."""
-    if times != expected and (expected is not None or not times):
-        raise AssertionError(f"{what} {times_of(times)}{f', not {times_of(expected)}' if expected else ''}.{details()}")
+def check_count(what: str, actual: int, expected: int | None, details: Callable[[], str]) -> None:
+    """
+    Raise AssertionError unless `what` happened `expected` times, or at least once if that is None.
+
+    The message reads "shop.tasks.charge is enqueued twice, not once.", followed by the result of `details()`.
+    """
+    is_satisfied = actual > 0 if expected is None else actual == expected
+    if is_satisfied:
+        return
+    expectation = f", not {times_of(expected)}" if expected else ""
+    raise AssertionError(f"{what} {times_of(actual)}{expectation}.{details()}")
 
 
 def times_of(count: int) -> str:
@@ -23,17 +30,23 @@ def times_of(count: int) -> str:
 
 def listed(heading: str, lines: Sequence[str], empty: str, notes: Sequence[str] = ()) -> str:
     """Return the first lines and all the notes as an indented list, or the sentence `empty` if there are none."""
-    more = [f"and {len(lines) - MAX_LISTED} more"] if len(lines) > MAX_LISTED else []
-    shown = [*lines[:MAX_LISTED], *more, *notes]
-    return "".join(f"\n    {line}" for line in [heading, *shown]) if shown else f" {empty}"
+    items = list(lines[:MAX_LISTED])
+    if len(lines) > MAX_LISTED:
+        items.append(f"and {len(lines) - MAX_LISTED} more")
+    items += notes
+    if not items:
+        return f" {empty}"
+    return "".join(f"\n    {line}" for line in [heading, *items])
 
 
 def path_of(task: AnyTask | str) -> str:
-    """Return the dotted path of a task that is given as itself or as its path. A Celery task has a name instead."""
-    return task.module_path if isinstance(task, Task) else getattr(task, "name", task)
+    """Return the dotted path of a task that is conditions as itself or as its path. A Celery task has a name instead."""
+    if isinstance(task, Task):
+        return task.module_path
+    return getattr(task, "name", task)
 
 
 def described(task: AnyTask | str, **filters: Any) -> str:
     """Return the task's path, followed by the filters that are not None."""
-    given = ", ".join(f"{name}={value!r}" for name, value in filters.items() if value is not None)
-    return f"{path_of(task)} with {given}" if given else path_of(task)
+    conditions = ", ".join(f"{name}={value!r}" for name, value in filters.items() if value is not None)
+    return f"{path_of(task)} with {conditions}" if conditions else path_of(task)

@@ -1,4 +1,9 @@
-"""Compare the arguments and payloads that a test expects with the stored ones."""
+"""
+Compare the arguments and payloads that a test expects with the stored ones.
+
+Arguments are compared by parameter. For `def charge(order, amount)`, both `charge(7, 100)` and `charge(7, amount=100)`
+become {"order": 7, "amount": 100}. A positional argument without a known name, as in *args, is keyed by its index.
+"""
 
 from __future__ import annotations
 
@@ -23,65 +28,85 @@ class ExpectedCall:
 
     @classmethod
     def of(cls, args: Sequence[Any] | None, kwargs: Mapping[str, Any] | None) -> ExpectedCall:
-        """Raise InvalidPayload for a value that no job can have, such as a model instance."""
-        args, kwargs = None if args is ANY else args, None if kwargs is ANY else kwargs
-        return cls(
-            None if args is None else as_received(list(args), lambda value: prepare(value, {}).args),
-            None if kwargs is None else as_received(kwargs, lambda value: prepare((), value).kwargs),
-        )
+        """Return the expected call. Raise InvalidPayload for a value that no job can have, such as a model instance."""
+        expected_args = None
+        if args is not None and args is not ANY:
+            expected_args = as_received(list(args), lambda value: prepare(value, {}).args)
+        expected_kwargs = None
+        if kwargs is not None and kwargs is not ANY:
+            expected_kwargs = as_received(kwargs, lambda value: prepare((), value).kwargs)
+        return cls(expected_args, expected_kwargs)
 
     def matches(self, task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
         """Return whether a job's arguments match. One filter may leave out arguments that the other could have given."""
-        names = _parameter_names(task, args, kwargs)
-        found = _by_parameter(names, args) | dict(kwargs)
-        by_position, by_name = _by_parameter(names, self.args or ()), self.kwargs or {}
-        if any(key not in found or value != found[key] for key, value in (*by_position.items(), *by_name.items())):
-            return False
-        return all(
-            (self.kwargs is None and isinstance(key, str))
-            or (self.args is None and (key in names or key not in kwargs))
-            for key in found.keys() - by_position.keys() - by_name.keys()
-        )
+        positional_names = _positional_names(task, args, kwargs)
+        actual = _by_parameter(positional_names, args) | dict(kwargs)
+        expected_args = _by_parameter(positional_names, self.args or ())
+        expected_kwargs = self.kwargs or {}
+        for parameter, value in (*expected_args.items(), *expected_kwargs.items()):
+            if parameter not in actual or value != actual[parameter]:
+                return False
+
+        # An omitted filter matches anything. So the job may have further arguments, if that filter could have given them.
+        for parameter in actual.keys() - expected_args.keys() - expected_kwargs.keys():
+            can_be_keyword = isinstance(parameter, str)
+            can_be_positional = parameter in positional_names or parameter not in kwargs
+            is_left_open = (can_be_keyword and self.kwargs is None) or (can_be_positional and self.args is None)
+            if not is_left_open:
+                return False
+        return True
 
     def warn_if_partial(self, task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
         """Warn the assertion's caller if `args` omits a positional argument of a matching job, or `kwargs` a keyword."""
-        if task is None:  # Without a signature, such a job does not match.
+        if task is None:  # Without the task's signature, a job with an omitted argument has not matched.
             return
-        names = _parameter_names(task, args, kwargs)
-        compared = {*_by_parameter(names, self.args or ()), *(self.kwargs or ())}
-        positional = [] if self.args is None else list(_by_parameter(names, args))
-        keywords = [] if self.kwargs is None else list(kwargs)
-        if ignored := [repr(key) for key in (*positional, *keywords) if key not in compared]:
-            shown_args, shown_kwargs = masked(task, args, kwargs)
+        positional_names = _positional_names(task, args, kwargs)
+        compared_parameters = {*_by_parameter(positional_names, self.args or ()), *(self.kwargs or ())}
+
+        # A reader of the test takes `args` for all positional arguments, and `kwargs` for all keywords.
+        implied_parameters: list[str | int] = []
+        if self.args is not None:
+            implied_parameters.extend(_by_parameter(positional_names, args))
+        if self.kwargs is not None:
+            implied_parameters.extend(kwargs)
+
+        ignored = [repr(parameter) for parameter in implied_parameters if parameter not in compared_parameters]
+        if ignored:
+            masked_args, masked_kwargs = masked(task, args, kwargs)
             warnings.warn(
                 f"This assertion matches a job of {task.module_path} only by ignoring {', '.join(ignored)}. "
-                f"To compare the whole call, pass args={list(shown_args)!r}, kwargs={shown_kwargs!r}. "
+                f"To compare the whole call, pass args={list(masked_args)!r}, kwargs={masked_kwargs!r}. "
                 "Use mock.ANY for a value that does not matter.",
                 stacklevel=3,
             )
 
 
-def _parameter_names(task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[str]:
+def _positional_names(task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[str]:
     """Return the names that the positions of this call stand for, or none if the signature does not tell."""
     if task is None or has_injected_arguments(task, args, kwargs):
         return []
     names = parameters_of(task.func, task.takes_context)[0]
-    # A keyword for **kwargs may have the name of a positional-only parameter.
-    return [] if kwargs.keys() & names[: len(args)] else names
+    # For `def f(a, /, **kwargs)`, the call `f(1, a=2)` has two arguments named "a". Only an index tells them apart.
+    if kwargs.keys() & names[: len(args)]:
+        return []
+    return names
 
 
 def _by_parameter(names: Sequence[str], args: Sequence[Any]) -> dict[str | int, Any]:
+    """Key each positional argument by its parameter's name, or by its index if the names have run out."""
     return {names[index] if index < len(names) else index: value for index, value in enumerate(args)}
 
 
 def as_received(value: Any, round_trip: Callable[[Any], Any]) -> Any:
     """Return `round_trip(value)`, which encodes and decodes it, with each `mock.ANY` left in its place."""
-    return _with_wildcards(round_trip(_without_wildcards(value)), value)
+    received = round_trip(_without_wildcards(value))
+    return _with_wildcards(received, value)
 
 
 def _without_wildcards(value: Any, ancestors: tuple[int, ...] = ()) -> Any:
+    """Return a copy with None for each `mock.ANY`, which cannot be encoded. `ancestors` has the ids of the containers."""
     if id(value) in ancestors or len(ancestors) > MAX_DEPTH:
-        return value  # Encoding rejects it.
+        return value  # It contains itself or is nested too deeply, which encoding reports.
     ancestors = (*ancestors, id(value))
     if isinstance(value, Mapping):
         return {key: _without_wildcards(inner, ancestors) for key, inner in value.items()}
@@ -90,9 +115,11 @@ def _without_wildcards(value: Any, ancestors: tuple[int, ...] = ()) -> Any:
     return None if value is ANY else value
 
 
-def _with_wildcards(received: Any, given: Any) -> Any:
-    if isinstance(given, Mapping):  # Encoding may change a key's type, but keeps the order.
-        return dict(zip(received, map(_with_wildcards, received.values(), given.values()), strict=True))
-    if isinstance(given, list | tuple):
-        return list(map(_with_wildcards, received, given))
-    return ANY if given is ANY else received
+def _with_wildcards(received: Any, original: Any) -> Any:
+    """Return a copy of `received` with `mock.ANY` wherever `original`, from which it was made, has one."""
+    if isinstance(original, Mapping):  # Encoding may change a key's type, but keeps the order.
+        values = map(_with_wildcards, received.values(), original.values())
+        return dict(zip(received.keys(), values, strict=True))
+    if isinstance(original, list | tuple):
+        return list(map(_with_wildcards, received, original))
+    return ANY if original is ANY else received

@@ -15,7 +15,8 @@ import pytest
 
 def pytest_runtest_logfinish() -> None:
     """Empty the in-memory brokers after each test, including one without a database."""
-    if transports := sys.modules.get("django_pgbus.brokers.transports"):
+    transports = sys.modules.get("django_pgbus.brokers.transports")
+    if transports:  # Otherwise no test has used a broker.
         transports.clear_memory_transports()
 
 

@@ -33,19 +33,26 @@ def fire_schedules(at: datetime | None = None) -> list[AnyTaskResult]:
     then its error is raised.
     """
     now = _in_utc(at)
+
+    # Store the schedules that the code declares, as a worker does at its start.
     registry.autodiscover()
     version = CodeVersion(registry.registry.definitions(), lease_seconds=0)
     version.sync(lock_timeout=None)
-    _start_counting(now)
-    clock.rewind(now)
+
+    _set_next_slots(now)
+    clock.rewind(now)  # An earlier call may have used a later time.
+
     firer = Firer(version.fingerprint)
     results: list[AnyTaskResult] = []
     errors: list[BaseException] = []
-    while (fired := firer.fire(now)).schedules:
+    while True:
+        fired = firer.fire(now)
+        if not fired.schedules:
+            break
         results += fired.results
         errors += fired.errors
-    sql.DELETE_SCHEDULE_MARKERS.count()
-    sql.INSERT_SCHEDULE_MARKERS.count(markers=list(_schedules_by_marker()))
+
+    _mark_schedules_as_seen()
     if errors:
         raise errors[0]
     return results
@@ -61,25 +68,33 @@ def _in_utc(at: object) -> datetime:
         return timezone.now().astimezone(UTC)
     if not isinstance(at, datetime):
         raise TypeError(f"at must be a datetime or None, got {type(at).__name__}.")
-    return (at if timezone.is_aware(at) else timezone.make_aware(at)).astimezone(UTC)
+    aware_time = at if timezone.is_aware(at) else timezone.make_aware(at)
+    return aware_time.astimezone(UTC)
 
 
-def _start_counting(now: datetime) -> None:
+def _set_next_slots(now: datetime) -> None:
     """Compute the next run time from `now` for schedules new to this test, and clear the retry delay of failing ones."""
-    seen = {row.fingerprint for row in sql.SCHEDULE_MARKERS.rows()}
+    seen_markers = {row.fingerprint for row in sql.SCHEDULE_MARKERS.rows()}
     for marker, schedule in _schedules_by_marker().items():
-        if marker not in seen:
+        if marker not in seen_markers:
+            # A slot at exactly `now` counts, unless it has been fired already.
             after = now if schedule.last_slot == now else now - timedelta(microseconds=1)
             sql.SET_NEXT_SLOT.count(id=schedule.id, slot=schedule.definition.timing.next_slot(after))
         elif schedule.state == "failing":
+            # The slot stays the same, but the statement also resets `due_at`, which holds the retry delay.
             sql.SET_NEXT_SLOT.count(id=schedule.id, slot=schedule.next_slot)
+
+
+def _mark_schedules_as_seen() -> None:
+    sql.DELETE_SCHEDULE_MARKERS.count()
+    sql.INSERT_SCHEDULE_MARKERS.count(markers=list(_schedules_by_marker()))
 
 
 def _schedules_by_marker() -> dict[str, ScheduleStats]:
     """
     Return the schedules that can fire, keyed by the marker string that records that this test has seen them.
 
-    The marker includes the next run time, so a schedule whose timing has changed counts as not seen.
+    A marker is "t", the id and the next run time. So a schedule whose timing has changed counts as not seen.
     """
     return {
         f"t{schedule.id:x}-{microseconds(schedule.next_slot):x}": schedule

@@ -13,7 +13,8 @@ from django_pgbus.conf import ANY_QUEUE, database
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.testing import sql
-from django_pgbus.testing.inline import run_all, skip_next_delay
+from django_pgbus.testing.claiming import paused_queues, skip_next_delay, skip_rate_waits
+from django_pgbus.testing.inline import run_all
 from django_pgbus.worker.config import QueueGroupSpec
 from django_pgbus.workflows import ChainResult
 
@@ -37,22 +38,26 @@ def run_workflow(
     - `limit`: raise AssertionError if more runs than this are needed.
     - `raise_failures`: raise the exception of the first failed attempt, as run_enqueued() does.
     """
-    ids, names = _job_ids(result), _step_names(time_out)
-    summary = f"run_workflow() has run {limit} jobs"
-    remaining = limit
-    skipped: Counter[str] = Counter()
+    job_ids = _job_ids(result)
+    steps_to_time_out = _step_names(time_out)
+    limit_message = f"run_workflow() has run {limit} jobs"
+    runs_left = limit
+    skipped_breaker_waits: Counter[str] = Counter()
     while True:
-        ran = run_all(_TASK_QUEUES, summary, include_delayed=False, limit=remaining, raise_failures=raise_failures)
-        # Count a pass that ran nothing too, so that the loop always ends.
-        remaining -= max(1, sum(1 for _ in ran))
-        if not _skip_next_wait(ids, names, skipped):
+        runs = run_all(
+            _TASK_QUEUES, limit_message, include_delayed=False, limit=runs_left, raise_failures=raise_failures
+        )
+        run_count = sum(1 for _ in runs)
+        runs_left -= max(1, run_count)  # Count a pass that ran nothing too, so that the loop always ends.
+        if not _skip_next_wait(job_ids, steps_to_time_out, skipped_breaker_waits):
             break
-        if remaining <= 0:
+        if runs_left <= 0:
             raise AssertionError(
-                f"{summary} and the workflow has not ended. If it is not endless, pass a higher limit."
+                f"{limit_message} and the workflow has not ended. If it is not endless, pass a higher limit."
             )
-    if names:
-        _require_receives(names)
+
+    if steps_to_time_out:
+        _check_steps_exist(steps_to_time_out)
     result.refresh()
     return result
 
@@ -67,28 +72,35 @@ async def arun_workflow(
     return result
 
 
-def _skip_next_wait(ids: list[int], time_out: list[str] | None, skipped: Counter[str]) -> bool:
+def _skip_next_wait(job_ids: list[int], time_out: list[str] | None, skipped_breaker_waits: Counter[str]) -> bool:
     """End the earliest wait of these jobs and their children. Return False if time alone cannot end any."""
-    paused = {row.queue for row in sql.PAUSED.rows()}
-    family = [job for job in sql.WAITING_FAMILY.rows(ids=ids) if job.queue not in paused]
-    if any(job.waits_for_rate for job in family) and sql.SKIP_RATE_WAITS.count():
+    paused = paused_queues()
+    waiting_jobs = [job for job in sql.WAITING_FAMILY.rows(ids=job_ids) if job.queue not in paused]
+    if not waiting_jobs:
+        return False
+    if any(job.waits_for_rate for job in waiting_jobs) and skip_rate_waits():
         return True
-    return bool(family) and skip_next_delay(
-        [job.queue for job in family], skipped, [job.id for job in family], time_out
-    )
+
+    queues = [job.queue for job in waiting_jobs]
+    waiting_ids = [job.id for job in waiting_jobs]
+    return skip_next_delay(queues, skipped_breaker_waits, waiting_ids, time_out)
 
 
-def _require_receives(names: list[str]) -> None:
+def _check_steps_exist(names: list[str]) -> None:
     """Raise ValueError for a name that no receive() or gather() has used, because a misspelt name would have no effect."""
     from django_pgbus.workflows.models import StoredStep  # This module is imported before the apps are ready.
 
     steps = StoredStep.objects.using(database()).filter(kind__in=["receive", "gather"])
-    used = set(steps.values_list("name", flat=True))
-    if unknown := [name for name in names if name not in used]:
-        raise ValueError(f"time_out lists {unknown}, but the receive() and gather() steps so far are {sorted(used)}.")
+    step_names = set(steps.values_list("name", flat=True))
+    unknown_names = [name for name in names if name not in step_names]
+    if unknown_names:
+        raise ValueError(
+            f"time_out lists {unknown_names}, but the receive() and gather() steps so far are {sorted(step_names)}."
+        )
 
 
 def _job_ids(result: object) -> list[int]:
+    """Return the id of a result's job, or those of a chain's links."""
     if isinstance(result, ChainResult):
         return [int(id) for id in result.job_ids]
     if not isinstance(result, TaskResult):

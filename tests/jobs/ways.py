@@ -23,7 +23,7 @@ from django_pgbus.queues import requirements
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import redriving
 from django_pgbus.tasks.masking import MASK
-from django_pgbus.testing import inline, run_enqueued
+from django_pgbus.testing import claiming, inline, run_enqueued
 from tests.brokers.inbox_tasks import job, message
 from tests.jobs import option_tasks as tasks
 from tests.jobs.option_tasks import SECRET
@@ -133,7 +133,9 @@ def start(id):
     make_ready(id)
     found = operations.find(id)
     if (found.state, found.note) == ("parked", "rate"):  # A worker claims such a job where it waits.
-        picked = pick_up(inline._claim_waiting(inline._task_queues(found.queue), [], requirements.UNREGISTERED_WORKER))
+        picked = pick_up(
+            claiming._claim_rate_limited(inline._task_queues(found.queue), [], requirements.UNREGISTERED_WORKER)
+        )
     else:
         picked = constrained.claim_and_pick_up(
             levels=[Level(found.queue, found.priority)], worker=requirements.UNREGISTERED_WORKER

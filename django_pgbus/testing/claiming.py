@@ -1,0 +1,158 @@
+"""
+Claim the job that a test runs next.
+
+A test has no worker and cannot wait. So these functions also do the work of commit hooks and of the worker's loops, and
+can skip a delay by making its job due now.
+"""
+
+from __future__ import annotations
+
+import time
+import uuid
+from collections import Counter
+from typing import Final
+
+from django_pgbus.batches import counts, finish
+from django_pgbus.conf import get_settings
+from django_pgbus.jobs import claim, recover
+from django_pgbus.jobs.hooks import promote
+from django_pgbus.jobs.parked_sql import FIND_DUE_QUEUES
+from django_pgbus.limits.rate import pacing
+from django_pgbus.limits.rate.backlog import AT_ONCE, Backlog
+from django_pgbus.queues import level_sql as queues_sql
+from django_pgbus.queues.claimer import Claimer
+from django_pgbus.queues.message import Delivery, Level
+from django_pgbus.testing import sql
+from django_pgbus.worker.config import QueueGroupSpec
+from django_pgbus.workflows import children, compensations, hooks, waking
+
+RATE_AHEAD_SECONDS: Final = 0.2  # a rate-limited job runs at once if a worker would claim it this soon
+MAX_BATCHES: Final = 1000  # the most unfinished batches that are checked before each claim
+# The waits of one circuit breaker that a call skips. A failed probe uses no attempt, so nothing else would end the probes.
+MAX_BREAKER_WAITS: Final = 20
+
+
+def claim_next(
+    queue_group: QueueGroupSpec, worker: uuid.UUID, skipped_breaker_waits: Counter[str], *, include_delayed: bool
+) -> Delivery | None:
+    """Claim a ready job, or else a delayed one that is due. With `include_delayed`, skip a wait if there is neither."""
+    delivery = _claim_ready(queue_group, worker)
+    if delivery is not None:
+        return delivery
+
+    delayed_queues = _queues_with_delayed_jobs(queue_group)
+    if delayed_queues:
+        if include_delayed:
+            skip_next_delay(delayed_queues, skipped_breaker_waits)
+        recover.move_due(delayed_queues)
+        delivery = _claim_ready(queue_group, worker)
+
+    if delivery is None and include_delayed and skip_rate_waits():
+        delivery = _claim_ready(queue_group, worker)
+    return delivery
+
+
+def _claim_ready(queue_group: QueueGroupSpec, worker: uuid.UUID) -> Delivery | None:
+    """Claim the job that a single-threaded worker would run next, or return None."""
+    _do_work_of_commit_hooks()
+    levels = _levels_in_claim_order(queue_group)
+    lease = get_settings().VISIBILITY_TIMEOUT
+
+    deliveries = _claim_rate_limited(queue_group, levels, worker)
+    if levels and not deliveries:
+        deliveries = claim.claim(Claimer(), levels, 1, worker, lease)  # A new Claimer scans from each level's start.
+    return deliveries[0] if deliveries else None
+
+
+def _do_work_of_commit_hooks() -> None:
+    """Cancel orphaned children, finish batches, and queue the jobs that can continue. A TestCase never commits."""
+    batch_ids = counts.unfinished(0, MAX_BATCHES)
+    if batch_ids:
+        hooks.cancel_children(children.discarded_parents(batch_ids))
+        finish.finish_batches(batch_ids)
+
+    waking.wake_missed()  # workflows whose wait is over
+    compensations.Unsettled().sweep()
+
+    # Promote the parked jobs whose concurrency slot or uniqueness key is free.
+    awaited_keys = {(row.waits_for, row.key) for row in sql.AWAITED_KEYS.rows()}
+    if awaited_keys:
+        promote(awaited_keys, eager=True)
+
+
+def _levels_in_claim_order(queue_group: QueueGroupSpec) -> list[Level]:
+    """Return the levels that have jobs in the group's unpaused queues: by queue and priority, with suspects last."""
+    paused = paused_queues()
+    all_levels = [Level(row.queue, row.priority, row.suspect) for row in queues_sql.FIND_LEVELS.rows()]
+    served_queues = queue_group.choose(level.queue for level in all_levels)
+    rank_by_queue = {queue: rank for rank, queue in enumerate(served_queues)}
+
+    levels = [level for level in all_levels if level.queue in rank_by_queue and level.queue not in paused]
+    return sorted(levels, key=lambda level: (level.suspect, rank_by_queue[level.queue], -level.priority))
+
+
+def _claim_rate_limited(queue_group: QueueGroupSpec, levels: list[Level], worker: uuid.UUID) -> list[Delivery]:
+    """Claim a job that is parked for a rate limit, if its token is due very soon and no job in `levels` precedes it."""
+    keys = [row.key for row in sql.AWAITED_KEYS.rows() if row.waits_for == "rate"]
+    if not keys:
+        return []
+
+    # A head is a key's first parked job in one queue. The backlog compares the due heads with the ready jobs.
+    soon = time.monotonic() + RATE_AHEAD_SECONDS
+    backlog = Backlog(queue_group.rank)
+    heads_by_key = pacing.heads(keys)
+    due_heads_by_key = {}
+    for key in keys:
+        due_heads_by_key[key] = [head._replace(due=AT_ONCE) for head in heads_by_key[key] if head.due <= soon]
+    backlog.update(due_heads_by_key)
+    first_ready_ids = pacing.read_first_ready_ids(floors={level: 0 for level in levels if not level.suspect})
+
+    for head, first_ready_id in backlog.choose(len(keys), first_ready_ids, paused_queues=()).items():
+        lease = get_settings().VISIBILITY_TIMEOUT
+        deliveries = pacing.claim_waiting({head: first_ready_id}, 1, worker, lease, extra_seconds=RATE_AHEAD_SECONDS)
+        if deliveries:
+            return deliveries
+    return []
+
+
+def _queues_with_delayed_jobs(queue_group: QueueGroupSpec) -> list[str]:
+    """Return the group's unpaused queues that have a delayed job, or a parked job with a due time."""
+    paused = paused_queues()
+    queues = {row.queue for row in queues_sql.FIND_DELAYED_QUEUES.rows()}
+    queues |= {row.queue for row in FIND_DUE_QUEUES.rows()}
+    return [queue for queue in queue_group.choose(sorted(queues)) if queue not in paused]
+
+
+def paused_queues() -> set[str]:
+    """Return the names of the queues that are paused now."""
+    return {row.queue for row in sql.PAUSED.rows()}
+
+
+def skip_rate_waits() -> bool:
+    """Let one more job start under each rate limit that jobs wait for. Return False if there is no such limit."""
+    return sql.SKIP_RATE_WAITS.count() > 0
+
+
+def skip_next_delay(
+    queues: list[str],
+    skipped_breaker_waits: Counter[str],
+    job_ids: list[int] | None = None,
+    time_out: list[str] | None = None,
+) -> bool:
+    """
+    Make the next delayed job in these queues due now, and end its sleep or timeout. Return False if there is no such job.
+
+    `job_ids` restricts the jobs, and `time_out` the names of the workflow steps that may time out. None allows all.
+    `skipped_breaker_waits` has a count for each circuit breaker's key, and is updated.
+    """
+    exhausted_breakers = [key for key, count in skipped_breaker_waits.items() if count >= MAX_BREAKER_WAITS]
+    job = sql.NEXT_DUE.row(queues=queues, ids=job_ids, time_out=time_out, except_breakers=exhausted_breakers)
+    if job is None:
+        return False
+    if job.breaker is not None:
+        skipped_breaker_waits[job.breaker] += 1
+
+    make_due = sql.MAKE_DELAYED_DUE if job.place == "delayed" else sql.MAKE_PARKED_DUE
+    make_due.count(id=job.id)
+    sql.MAKE_STEPS_DUE.count(id=job.id, step=job.step, time_out=time_out)
+    return True

@@ -1,0 +1,343 @@
+"""
+Run one consumer group in the test's thread, with the worker's code for claiming and handling entries.
+
+A worker claims each range of entries in a new transaction. At a gap in the positions it waits, because another transaction
+may still commit that entry. Its `Fence` records which gaps it may pass. In a TestCase, the entries exist only inside the
+test's transaction. So there, and only there, claims run inside that transaction and skip gaps without waiting. In a
+TransactionTestCase, claims work as they do in a worker.
+"""
+
+from __future__ import annotations
+
+import time
+import uuid
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Any, Final
+
+from asgiref.sync import async_to_sync
+from django.db import connections, transaction
+
+from django_pgbus.conf import database, get_settings
+from django_pgbus.exceptions import ConsumeRefused
+from django_pgbus.streams import groups, retry_entries
+from django_pgbus.streams import sql as streams_sql
+from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.consuming import backing_off, handling, keys, leases, retries, routing
+from django_pgbus.streams.consuming.fence import Fence, check_session
+from django_pgbus.streams.consuming.leases import GroupId, Range
+from django_pgbus.streams.consuming.loop import StreamLoop
+from django_pgbus.streams.entry import Entry
+from django_pgbus.streams.retry_entries import RetryEntry
+from django_pgbus.testing import sql
+from django_pgbus.testing.savepoints import call_in_savepoints
+
+# How long to wait before checking again whether another consumer has released the ordering keys that the entries need.
+KEY_POLL_SECONDS: Final = 0.02
+# Stop after this many attempts to claim entries have made no progress. One attempt finds a gap in the stream's positions,
+# and a second proves that no open transaction can still fill it.
+MAX_IDLE_CLAIMS: Final = 2
+
+
+@dataclass(slots=True, kw_only=True, eq=False)
+class InlineGroup:
+    """Runs one consumer group, and tracks its progress during one call of consume_stream()."""
+
+    consumer: Consumer
+    group: GroupId
+    # The arguments of consume_stream().
+    include_delayed: bool
+    limit: int
+    raise_failures: bool
+
+    handled_count: int = 0  # the entries that have succeeded
+    passed_count: int = 0  # the entries that were passed to the handler, including failures and repeats
+    fence: Fence = field(default_factory=Fence)
+    key_failure_review: keys.FailureReview = field(default_factory=keys.FailureReview)
+
+    # The worker's code catches the handler's exceptions, so they are recorded here to be raised in the test. Only a call
+    # with one entry shows which entry is to blame.
+    errors_by_position: dict[int, BaseException] = field(default_factory=dict)
+    keyboard_interrupt: KeyboardInterrupt | None = None
+
+    has_stored_backoff: bool = False  # as of the last probe
+    has_raised_try_later: bool = False  # The group is then not run again in this call.
+    retry_has_just_snoozed: bool = False
+    snoozed_retry_position: int | None = None  # None unless the latest retry has snoozed
+
+    def run(self) -> int:
+        """Handle all available entries, and return how many were passed to the handler."""
+        passed_before = self.passed_count
+        take_step = self._handle_next if self.consumer.route_to is None else self._route_next
+        idle_claims = 0
+        while idle_claims < MAX_IDLE_CLAIMS:
+            has_progressed = take_step()
+            idle_claims = 0 if has_progressed else idle_claims + 1
+        groups.roll_forward([self.group.id])  # Advance the committed position over the finished entries.
+        return self.passed_count - passed_before
+
+    # --- claiming -----------------------------------------------------------------------------------------
+
+    def _handle_next(self) -> bool:
+        """Handle a retry entry, or else an expired range, or else new entries. Return whether the group made progress."""
+        state, system_id = self._probe()
+        if state.paused or self.has_raised_try_later:
+            return False
+
+        # After a key function has been corrected, its entries get their own keys, in steps. Claims must wait for the last.
+        self.key_failure_review.run(self.consumer, self.group, state.key_failed_at)
+        if self.key_failure_review.is_unfinished(self.consumer):
+            return True
+
+        self.has_stored_backoff = state.backoff_in is not None
+        if self.has_stored_backoff and state.backoff_in > 0:  # the seconds until the group may try again
+            if not self.include_delayed:
+                return False
+            sql.MAKE_GROUP_DUE.count(group=self.group.id)
+
+        # A snoozed entry may be waiting for a later one, so new entries get a turn before it runs again.
+        if self.retry_has_just_snoozed:
+            self.retry_has_just_snoozed = False
+        elif retry := self._claim_retry():
+            self._handle_retry(retry)
+            return True
+
+        token = uuid.uuid4()  # It also stands in for a worker's id.
+        if state.expired and self._handle_expired_range(token):
+            return True
+        return self._handle_new_range(token, cursor_position=state.claimed, system_id=system_id)
+
+    def _handle_expired_range(self, token: uuid.UUID) -> bool:
+        """Take over and handle a range whose lease has expired. Return False if there is none."""
+        held = leases.reclaim(self.group, worker=token, lease=get_settings().VISIBILITY_TIMEOUT, token=token)
+        if not held:
+            return False
+        keys_by_position = {} if self.consumer.key is None else keys.keys_of_range(self.consumer, held)
+        self._handle_range(held, keys_by_position)
+        return True
+
+    def _handle_new_range(self, token: uuid.UUID, *, cursor_position: int, system_id: str) -> bool:
+        """Claim and handle the entries after the group's cursor. Return whether the cursor has moved, if only over a gap."""
+        has_ordering_keys = self.consumer.key is not None
+        keys_by_position: dict[int, str | None] = {}
+        # The range and its ordering keys are taken in one transaction.
+        with transaction.atomic(using=database()) if has_ordering_keys else nullcontext():
+            claim = leases.claim(
+                self.group,
+                self.fence,
+                cursor_position,
+                system=system_id,
+                limit=self.consumer.limit,
+                worker=token,
+                lease=get_settings().VISIBILITY_TIMEOUT,
+                token=token,
+                # Without this, a claim refuses to run inside a transaction, whether it is ours or the test's.
+                is_first=has_ordering_keys or _in_atomic_block(),
+            )
+            if has_ordering_keys and claim.range is not None:
+                keys_by_position = keys.keys_of_range(self.consumer, claim.range)
+                keys.hold(self.group, claim.range.lease, (key for key in keys_by_position.values() if key is not None))
+
+        if claim.range is not None:
+            self._handle_range(claim.range, keys_by_position)
+        return claim.claimed is not None and claim.claimed > cursor_position
+
+    def _probe(self) -> tuple[Any, str]:
+        """
+        Read the consumer group's state, and update the position up to which claims may pass gaps.
+
+        Return the group's row and the server's system identifier. Raises ConsumeRefused if the group is halted.
+        """
+        # check_session() returns the same identifier, but would refuse the test's transaction.
+        system_id = str(streams_sql.SESSION.row().system) if _in_atomic_block() else check_session()
+        (state,) = groups.probe([self.group.id], system_id)
+        halt_reason = groups.halt_reason(self.consumer.name, state)
+        if halt_reason:
+            raise ConsumeRefused(f"{self.consumer.name}: {halt_reason}")
+
+        self.fence.apply_probe(state)
+        if _in_atomic_block():  # Declare all issued positions final.
+            self.fence.settled = self.fence.head
+            self.fence.passable = self.fence.head
+        else:  # As a worker does, advance the fence only over positions that no open transaction can fill.
+            self.fence.check_appenders(self.group.stream, (state.pending_head, state.pending_xid))
+            self.fence.may_pass_gaps(self.group.stream)
+        return state, system_id
+
+    def _claim_retry(self) -> RetryEntry | None:
+        """Claim the next due retry entry. Snoozed entries that belong in one batch are claimed together."""
+        if self.include_delayed:
+            sql.MAKE_ENTRIES_DUE.count(group=self.group.id)
+        lease = get_settings().VISIBILITY_TIMEOUT
+        claim = partial(retry_entries.claim, self.group, limit=1, token=uuid.uuid4(), lease=lease)
+
+        claimed_retries = []
+        if self.snoozed_retry_position:  # Look behind it first, or it would keep the later ones from their turn.
+            claimed_retries = claim(after=self.snoozed_retry_position)
+        if not claimed_retries:
+            claimed_retries = claim()
+        claimed_retries = retry_entries.gather_snoozed(claimed_retries, self.consumer.batch_size, lease=lease)
+        return claimed_retries[0] if claimed_retries else None
+
+    # --- handling -----------------------------------------------------------------------------------------
+
+    def _handle_range(self, held: Range, keys_by_position: dict[int, str | None]) -> None:
+        outcome = handling.handle(self._wrapped_consumer(), held, CONTROL, keys_by_position)
+        still_has_lease = not outcome.ended and not outcome.lost
+        if still_has_lease and outcome.backoff is None:  # After TryLater, `_conclude()` ends the lease.
+            # Take the progress from the range: after a database error, `outcome` lists only what is stored.
+            progress = handling.outcome_of(held)
+            handling.end_lease(held, progress.upto, progress.failures)
+        self._conclude(held, outcome, len(held.rows))
+
+    def _handle_retry(self, retry: RetryEntry) -> None:
+        outcome = retries.handle_retry(self._wrapped_consumer(), retry, CONTROL)
+        if outcome.lost:
+            handling.release_lost(retry)
+        self.retry_has_just_snoozed = any(failure.snoozed for failure in outcome.failures)
+        self.snoozed_retry_position = retry.position if self.retry_has_just_snoozed else None
+        self._conclude(retry, outcome, len(retry.ids_by_position))
+
+    def _conclude(self, held: Range | RetryEntry, outcome: handling.RangeOutcome, claimed_count: int) -> None:
+        """Update the group's backoff, send the signals and count the entries. Then raise what the test must see."""
+        if outcome.entries and self.has_stored_backoff:  # An entry has succeeded, so the group has recovered.
+            backing_off.end(self.consumer.stream, self.consumer.group, self.group.id)
+        if outcome.backoff is not None:
+            self.has_raised_try_later = True
+            backing_off.begin(self.consumer, held, outcome.backoff)
+            handling.end_lease(held, outcome.upto, outcome.failures)
+        if not held.is_single:  # `handle_retry()` sends the signals of a single retry entry.
+            handling.send_failure_signals(StreamLoop, self.consumer, outcome.failures)
+
+        self.handled_count += outcome.entries
+        self._count_towards_limit(_passed_count(held, outcome, claimed_count))
+        self._raise_first_failure(outcome)
+
+    def _count_towards_limit(self, entry_count: int) -> None:
+        self.passed_count += entry_count
+        if self.passed_count > self.limit:
+            raise AssertionError(
+                f"consume_stream() passed {self.passed_count} entries to {self.consumer.name}, more than the limit of "
+                f"{self.limit}. Does the handler append to the stream that it reads, or always raise Snooze? "
+                "If not, pass a higher limit."
+            )
+
+    def _raise_first_failure(self, outcome: handling.RangeOutcome) -> None:
+        """Raise the handler's exception if `raise_failures` is set. A KeyboardInterrupt is always raised."""
+        if self.keyboard_interrupt is not None:
+            raise self.keyboard_interrupt
+        failures = [failure for failure in outcome.failures if failure.attempts]  # The others were only postponed.
+        if not failures or not self.raise_failures:
+            return
+
+        groups.roll_forward([self.group.id])  # The exception keeps `run()` from doing this.
+        failure = failures[0]
+        # No exception is recorded if the entry has failed outside the handler.
+        raise self.errors_by_position.get(failure.position) or AssertionError(
+            f"{self.consumer.name} could not handle the entry at position {failure.position}: {failure.exception}. "
+            "See its row in pgbus_stream_exceptions for the reason."
+        )
+
+    def _wrapped_consumer(self) -> Consumer:
+        """Return a copy of the consumer whose handler records its exceptions and cannot break the test's transaction."""
+        handler: Callable[..., Any] = self.consumer.func
+        if self.consumer.is_async:
+            # async_to_sync() runs the handler's ORM calls in this thread, so they use the test's connections.
+            handler = async_to_sync(handler)
+
+        def wrapper(entry_or_batch: Any) -> Any:
+            try:
+                return call_in_savepoints(lambda: handler(entry_or_batch))
+            except BaseException as error:
+                entries = entry_or_batch if isinstance(entry_or_batch, list) else [entry_or_batch]
+                if len(entries) == 1:
+                    self.errors_by_position[entries[0].position] = error
+                if isinstance(error, KeyboardInterrupt):
+                    self.keyboard_interrupt = error
+                raise
+
+        return replace(self.consumer, func=wrapper)
+
+    # --- routing ------------------------------------------------------------------------------------------
+
+    def _route_next(self) -> bool:
+        """Enqueue the available entries as jobs, and return whether there may be more."""
+        state, system_id = self._probe()
+        router = _CountingRouter(self.consumer.route_to)
+        counting_consumer = replace(self.consumer, route_to=router.route)
+        with transaction.atomic(using=database()):
+            step = routing.route_in_transaction(counting_consumer, self.group, self.fence, system=system_id)
+
+        self.handled_count += router.entry_count - router.skipped_count
+        self._count_towards_limit(router.entry_count)
+        if step is None:  # The group is paused, or its state has changed since the probe.
+            return False
+        return bool(step.has_more or step.claimed > state.claimed)
+
+
+@dataclass(slots=True)
+class _CountingRouter:
+    """Wraps a consumer's `route_to`, which is a queue's name or a function that chooses one, and counts the entries."""
+
+    route_to: Any
+    entry_count: int = 0
+    skipped_count: int = 0  # the entries for which the function returned None, and which get no job
+
+    def route(self, entry: Entry) -> Any:
+        """Return the entry's queue."""
+        self.entry_count += (
+            1  # Count it first: if the function raises, the entry is still routed, to the fallback queue.
+        )
+        queue = self.route_to if isinstance(self.route_to, str) else self.route_to(entry)
+        if queue is None:
+            self.skipped_count += 1
+        return queue
+
+
+def _passed_count(held: Range | RetryEntry, outcome: handling.RangeOutcome, claimed_count: int) -> int:
+    """Return how many of the claimed entries count as passed to the handler."""
+    if outcome.lost or outcome.unknown:  # The outcome does not tell how far the handler got.
+        return claimed_count
+    failed_or_snoozed = [failure for failure in outcome.failures if failure.attempts or failure.snoozed]
+    count = outcome.entries + len(failed_or_snoozed)
+    if isinstance(held, RetryEntry) and outcome.backoff is None:
+        return max(count, 1)  # Otherwise a retry that keeps waiting for its key would never reach the limit.
+    return count
+
+
+def _in_atomic_block() -> bool:
+    return bool(connections[database()].in_atomic_block)
+
+
+class _InlineControl:
+    """Replaces the worker's shutdown and timeout handling in tests. It never stops or interrupts a handler."""
+
+    def stopping(self) -> bool:
+        """Return False, because a test has no worker that could shut down."""
+        return False
+
+    def wait(self) -> bool:
+        """Sleep briefly while another consumer holds the ordering keys that these entries need."""
+        time.sleep(KEY_POLL_SECONDS)
+        return True
+
+    def clean_up(self) -> None:
+        """Do nothing, because the connections belong to the test."""
+
+    def report_leases(self) -> None:
+        """Do nothing, because a test has no supervisor."""
+
+    def limited(self, held: Range | RetryEntry, timeout: float | None) -> AbstractContextManager[None]:
+        """Return a context manager that does nothing, because timeouts are not enforced in tests."""
+        return nullcontext()
+
+    awaited = limited  # the counterpart for async handlers
+
+    def call_attached(self, function: Callable[[], None]) -> None:
+        """Call `function` directly, because consume_stream() has already provided the event loop."""
+        function()
+
+
+CONTROL: Final = _InlineControl()
