@@ -14,7 +14,7 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from django_pgbus.admin.common import limits
-from django_pgbus.admin.jobs import all_jobs
+from django_pgbus.admin.jobs import paging
 from django_pgbus.admin.jobs import tabs as job_tabs
 from django_pgbus.jobs import stats
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
@@ -119,7 +119,7 @@ def test_each_job_shows_why_it_waits(admin_client: Client) -> None:
 def test_the_next_page_starts_below_the_last_id_of_the_previous_page(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(all_jobs, "PER_PAGE", 4)
+    monkeypatch.setattr(paging, "PER_PAGE", 4)
     makers = [MessageFactory, DelayedFactory, DeadLetterFactory, BlockedExecutionFactory]
     ids = [makers[number % 4]().pk for number in range(10)][::-1]
     seen, query = [], {}
@@ -135,7 +135,7 @@ def test_the_next_page_starts_below_the_last_id_of_the_previous_page(
 def test_a_job_enqueued_between_requests_does_not_shift_the_pages(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(all_jobs, "PER_PAGE", 2)
+    monkeypatch.setattr(paging, "PER_PAGE", 2)
     ids = [MessageFactory().pk for _ in range(4)][::-1]
     older = page(admin_client).context["older_url"]
     MessageFactory()
@@ -263,7 +263,7 @@ def test_the_query_count_does_not_grow_with_the_rows(
         return call
 
     for name in ("find", "count_matches"):
-        monkeypatch.setattr(all_jobs, name, counted(getattr(all_jobs, name)))
+        monkeypatch.setattr(paging, name, counted(getattr(paging, name)))
 
     def asked() -> list[str]:
         scans.clear()

@@ -8,7 +8,7 @@ import re
 import pytest
 from django.test import Client
 
-from django_pgbus.admin.jobs.all_jobs import PER_PAGE
+from django_pgbus.admin.jobs.paging import PER_PAGE
 from django_pgbus.models import BlockedExecution
 from django_pgbus.releases.needs import Need
 from django_pgbus.reporting.health import health_report

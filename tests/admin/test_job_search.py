@@ -11,7 +11,7 @@ from django.contrib.admin.models import LogEntry
 from django.urls import reverse
 from django.utils import timezone
 
-from django_pgbus.admin.jobs import all_jobs, selection
+from django_pgbus.admin.jobs import paging, selection
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from tests.support import rows
 from tests.support.factories import (
@@ -128,8 +128,8 @@ def test_an_invalid_search_is_explained(query, admin_client):
 
 def test_a_search_that_is_cut_short_can_be_continued(admin_client, monkeypatch):
     jobs = [MessageFactory(task=CHARGE).pk for _ in range(3)]
-    find = all_jobs.find
-    monkeypatch.setattr(all_jobs, "find", lambda wanted, **options: find(wanted, **options | {"limit": 2}))
+    find = paging.find
+    monkeypatch.setattr(paging, "find", lambda wanted, **options: find(wanted, **options | {"limit": 2}))
     first = admin_client.get(url(task=CHARGE))
     assert first.context["coverage"]
     assert not first.context["now"], "an expensive search must not refresh itself"
@@ -194,7 +194,7 @@ def test_an_action_processes_no_more_jobs_than_were_confirmed(admin_client):
 
 
 def test_delayed_jobs_are_sorted_by_due_time_across_queues_and_pages(admin_client, monkeypatch):
-    monkeypatch.setattr("django_pgbus.admin.jobs.all_jobs.PER_PAGE", 2)
+    monkeypatch.setattr("django_pgbus.admin.jobs.paging.PER_PAGE", 2)
     now = rows.now()
     plan = (("b", 3), ("a", 5), ("c", 1), ("a", 2), ("b", 4))
     jobs = {hours: DelayedFactory(queue=queue, due_at=now + hours * HOUR).pk for queue, hours in plan}
@@ -210,8 +210,8 @@ def test_delayed_jobs_are_sorted_by_due_time_across_queues_and_pages(admin_clien
 
 
 def test_select_all_does_not_present_the_paging_limit_as_the_count(admin_client, monkeypatch):
-    monkeypatch.setattr("django_pgbus.admin.jobs.all_jobs.MAX_COUNT", 4)
-    monkeypatch.setattr("django_pgbus.admin.jobs.all_jobs.PER_PAGE", 2)
+    monkeypatch.setattr("django_pgbus.admin.jobs.paging.MAX_COUNT", 4)
+    monkeypatch.setattr("django_pgbus.admin.jobs.paging.PER_PAGE", 2)
     for _ in range(5):
         DelayedFactory()
     last = admin_client.get(url(state="delayed", queue="default", p=2)).context

@@ -20,7 +20,7 @@ from django.http import QueryDict
 from django.test import RequestFactory
 from django.urls import URLPattern, get_resolver
 
-from django_pgbus.admin.jobs.search_form import STATE_LABELS, JobSearch
+from django_pgbus.admin.jobs.search import STATE_LABELS, JobSearch
 from django_pgbus.models import (
     Batch,
     BlockedExecution,

@@ -1,4 +1,9 @@
-"""The pages that enqueue a task, run a finished job again, and send a waiting workflow its message."""
+"""
+The pages that enqueue a task, run a finished job again (a *rerun*), and send a waiting workflow its message.
+
+`action_view()` shows an action's form for the object that `query` names. After the action it goes `back`, or to the URL that
+`then` returns for the new job.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +32,8 @@ from django_pgbus.tasks.results import parsed_id
 
 
 def is_rerun(job: Any) -> bool:
-    """Return whether "Run again" has enqueued a job. Those of 0.9.0 have no mark, but a handler's has its constraints."""
+    """Return whether "Run again" has enqueued a job."""
+    # Release 0.9.0 did not mark a rerun in its payload, but an event handler's rerun also shows in its constraints.
     return rerun_in(job.payload) is not None or processed_events.is_rerun(job.constraints)
 
 
@@ -38,24 +44,28 @@ class ByHandAdmin(JobActionAdmin):
     @method_decorator(sensitive_post_parameters("args", "kwargs"))
     def enqueue_view(self, request: HttpRequest) -> HttpResponse:
         """Show or submit the form that enqueues a task."""
-        query, back = {"allowed": get_settings().ENQUEUEABLE_TASKS}, self.url("changelist")
-        return action_view(self, request, ENQUEUE, query, back, lambda job: self.url("change", job["id"]))
+        query = {"allowed": get_settings().ENQUEUEABLE_TASKS}
+        back = self.url("changelist")
+        return action_view(self, request, ENQUEUE, query, back, then=lambda job: self.url("change", job["id"]))
 
     @sensitive_variables()
     @method_decorator(sensitive_post_parameters("value"))
     @viewing
     def send_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
-        """Show or submit the form that sends a waiting workflow its message."""
+        """Show or submit the form that sends a waiting workflow its message. `?step=3` names the step that waits."""
         id = parsed_id(object_id)
         # The user may view this table, but perhaps not the one that the job is in.
-        here = id is not None and self.get_queryset(request).filter(pk=id).exists()
-        query = {"job": id if here else None, "step": parsed_id(request.GET.get("step", ""))}
-        return action_view(self, request, SEND, query, self.url("change", quote(object_id)))
+        is_in_this_table = id is not None and self.get_queryset(request).filter(pk=id).exists()
+        query = {"job": id if is_in_this_table else None, "step": parsed_id(request.GET.get("step", ""))}
+        return action_view(self, request, SEND, query, back=self.url("change", quote(object_id)))
 
     def rerun_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
         """Confirm or carry out another run of a finished job."""
-        query, back = {"job": parsed_id(object_id)}, self.url("change", quote(object_id))
-        return action_view(self, request, RERUN, query, back, lambda job: self.current_url(request, job["id"]) or back)
+        query = {"job": parsed_id(object_id)}
+        back = self.url("change", quote(object_id))
+        return action_view(
+            self, request, RERUN, query, back, then=lambda rerun: self.current_url(request, rerun["id"]) or back
+        )
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
         """Return the job. For a rerun, also attach the URL of the job that it repeats."""
@@ -66,15 +76,16 @@ class ByHandAdmin(JobActionAdmin):
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
         """Return the fieldsets. Those of a rerun begin by saying that it is one."""
-        found = super().get_fieldsets(request, obj)
+        fieldsets = super().get_fieldsets(request, obj)
         if obj is None or not is_rerun(obj):
-            return found
-        (name, first), *others = found
-        return [(name, {**first, "fields": ("rerun_text", *first["fields"])}), *others]
+            return fieldsets
+        title, options = fieldsets[0]
+        return [(title, {**options, "fields": ("rerun_text", *options["fields"])}), *fieldsets[1:]]
 
     @admin.display(description=_("rerun"))
     def rerun_text(self, obj: Any) -> SafeString | str:
         """Return which job an operator has run again, as a link if that job still exists."""
-        if (rerun := rerun_in(obj.payload)) is None:
+        rerun = rerun_in(obj.payload)
+        if rerun is None:  # Release 0.9.0 did not store the original's id.
             return gettext("This job runs an earlier job again.")
         return formatting.link(obj.original_url, gettext("This job runs job %(id)s again.") % {"id": rerun.original})

@@ -3,6 +3,9 @@ Show event copies in the job pages.
 
 Publishing an event creates one job per subscribed handler, called a copy. Copies appear in the same lists as other
 jobs. A copy's page shows the published event and links to the other handlers' copies.
+
+On that page, `job.view` has the masked contents and `job.code` the handler.
+`page.link()` returns "" if the user may not view its target.
 """
 
 from __future__ import annotations
@@ -41,8 +44,8 @@ EVENT_FIELD_REPLACEMENTS: Final[dict[str, tuple[str, ...]]] = {"enqueued": ("pub
 def visible(page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy]) -> list[Copy]:
     """Filter the jobs that deliver an event, keeping those in tables that the user may view."""
     places = {copy.place for copy in copies}
-    allowed = {place for place in places if page.link(request, job_labels.MODELS[place])}
-    return [copy for copy in copies if copy.place in allowed]
+    visible_places = {place for place in places if page.link(request, job_labels.MODELS[place])}
+    return [copy for copy in copies if copy.place in visible_places]
 
 
 def copy_rows(
@@ -52,16 +55,22 @@ def copy_rows(
     situation: SystemSnapshot,
     errors: Mapping[int, Contents],
 ) -> list[dict[str, Any]]:
-    """Return template rows for jobs that deliver events. Links and buttons are included only if the user has permission."""
+    """
+    Return template rows for jobs that deliver events. Links and buttons are included only if the user has permission.
+
+    `errors` has the masked contents of the dead letters whose last error is to be shown, by id.
+    """
     codes = Codes()
     rows = []
     for copy in copies:
         code = codes.of(copy.task, copy.topic, copy.event_id)
-        other = jobs_page(page, job_labels.MODELS[copy.place])
+        model = job_labels.MODELS[copy.place]
+        table_admin = jobs_page(page, model)  # None if the site has not registered that table
+        age = formatting.between(copy.enqueued_at, situation.pauses.now)
         rows.append(
             {
                 "job": str(copy.id),
-                "url": page.link(request, job_labels.MODELS[copy.place], "change", quote(copy.id)),
+                "url": page.link(request, model, "change", quote(copy.id)),
                 "topic": topic_html(copy.topic),
                 "path": path_html(copy.task),
                 "name": formatting.printable(copy.task),
@@ -73,11 +82,10 @@ def copy_rows(
                 "standing": job_labels.standing(copy, situation),
                 "due": _due(copy, code),
                 "error": job_labels.last_error(errors[copy.id]) if copy.id in errors else "",
-                "published": gettext("%(age)s ago")
-                % {"age": formatting.between(copy.enqueued_at, situation.pauses.now)},
+                "published": gettext("%(age)s ago") % {"age": age},
                 "ended": formatting.timestamp(copy.ended_at),
                 "ran_for": formatting.between(copy.started_at, copy.ended_at),
-                "decisions": other.buttons(request, copy.id, copy) if other else [],
+                "decisions": table_admin.buttons(request, copy.id, copy) if table_admin else [],
             }
         )
     return rows
@@ -90,16 +98,19 @@ def _due(copy: Copy, code: Code) -> str:
     due = gettext("due %(time)s") % {"time": formatting.timestamp(copy.due_at)}
     if copy.reason != Delayed.Reason.RETRY:
         return due
-    numbers = {"number": formatting.number(copy.attempts + 1), "most": formatting.number(code.max_attempts or 0)}
-    attempt = gettext("attempt %(number)s")
+
+    number = formatting.number(copy.attempts + 1)
     if code.max_attempts:
-        attempt = ngettext("attempt %(number)s of %(most)s", "attempt %(number)s of %(most)s", code.max_attempts)
-    return gettext("%(attempt)s, %(due)s") % {"attempt": attempt % numbers, "due": due}
+        text = ngettext("attempt %(number)s of %(most)s", "attempt %(number)s of %(most)s", code.max_attempts)
+        attempt = text % {"number": number, "most": formatting.number(code.max_attempts)}
+    else:
+        attempt = gettext("attempt %(number)s") % {"number": number}
+    return gettext("%(attempt)s, %(due)s") % {"attempt": attempt, "due": due}
 
 
-def _part(job: Any, name: str) -> Any:
-    """Return the masked payload or headers of an event or a stream entry, or the mask if they are hidden."""
-    document = job.view.document
+def _event_part(job: Any, name: str) -> Any:
+    """Return the masked "payload" or "headers" of an event or a stream entry."""
+    document = job.view.document  # {"payload": ..., "headers": ...}, or only the mask if the contents are hidden
     return document.get(name) if isinstance(document, dict) else document
 
 
@@ -112,7 +123,7 @@ def _event_fields(job: Any) -> tuple[str, ...]:
     if job.view.external_id:
         fields.append("external_id")
     fields += ["event_text", "handler_path", "payload_text"]
-    if _part(job, "headers") and not job.view.hidden:
+    if _event_part(job, "headers") and not job.view.hidden:
         fields.append("headers_text")
     return tuple(fields)
 
@@ -138,8 +149,9 @@ class EventCopiesAdmin(JobActionAdmin):
         if job.event_id is None:
             return
         copies = stats.copies(job.event_id, MAX_COPIES + 1)
-        others = [copy for copy in visible(self, request, copies) if copy.id != job.pk]
-        context["pgbus_copies"] = formatting.first_rows(copy_rows(self, request, others, job.situation, {}), MAX_COPIES)
+        other_copies = [copy for copy in visible(self, request, copies) if copy.id != job.pk]
+        rows = copy_rows(self, request, other_copies, job.situation, errors={})
+        context["pgbus_copies"] = formatting.first_rows(rows, MAX_COPIES)
 
     @admin.display(description=_("topic"))
     def topic_text(self, obj: Any) -> SafeString:
@@ -154,10 +166,10 @@ class EventCopiesAdmin(JobActionAdmin):
     @admin.display(description=_("handler"))
     def handler_path(self, obj: Any) -> SafeString:
         """Return the handler's path, with a warning if it cannot be imported."""
-        shown = path_html(obj.task)
+        path = path_html(obj.task)
         if obj.code.importable:
-            return shown
-        return format_html('{} <span class="pgbus-mark">{}</span>', shown, _("cannot be imported here"))
+            return path
+        return format_html('{} <span class="pgbus-mark">{}</span>', path, _("cannot be imported here"))
 
     @admin.display(description=_("idempotent"))
     def counts_once(self, obj: Any) -> str:
@@ -171,13 +183,13 @@ class EventCopiesAdmin(JobActionAdmin):
     @admin.display(description=_("payload"))
     def payload_text(self, obj: Any) -> SafeString:
         """Return the event's payload with sensitive values masked."""
-        shown = format_html("<pre>{}</pre>", formatting.pretty(_part(obj, "payload")))
+        payload = format_html("<pre>{}</pre>", formatting.pretty(_event_part(obj, "payload")))
         if obj.code.importable:
-            return shown
-        hidden = _("its values are hidden: the handler cannot be imported here")
-        return format_html('{}<span class="pgbus-quiet">{}</span>', shown, hidden)
+            return payload
+        note = _("its values are hidden: the handler cannot be imported here")
+        return format_html('{}<span class="pgbus-quiet">{}</span>', payload, note)
 
     @admin.display(description=_("headers"))
     def headers_text(self, obj: Any) -> SafeString:
         """Return the event's headers with sensitive values masked."""
-        return format_html("<pre>{}</pre>", formatting.pretty(_part(obj, "headers")))
+        return format_html("<pre>{}</pre>", formatting.pretty(_event_part(obj, "headers")))

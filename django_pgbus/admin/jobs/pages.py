@@ -1,4 +1,10 @@
-"""The admin pages for ready and running jobs, delayed jobs and finished jobs."""
+"""
+The pages of a ready or running job, a delayed job and a finished job.
+
+The job is a model instance. `BaseJobAdmin.get_object()` has added `view` (its masked contents), `code` (its task or handler)
+and `situation` (the workers, the pauses, and the database's time as `pauses.now`). A job in a queue is running if it has
+a lease (`leased_until`), and otherwise ready.
+"""
 
 from __future__ import annotations
 
@@ -44,34 +50,32 @@ class MessageAdmin(AllJobsAdmin, MessageEntry):
 
     def standing(self, row: Any) -> DisplayStatus:
         """Return the status of a ready or running job."""
-        return job_status.flag_missing_task(
-            job_status.describe_queued(row, row.situation), has_code=row.code.importable
-        )
+        status = job_status.describe_queued(row, row.situation)
+        return job_status.flag_missing_task(status, has_code=row.code.importable)
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
         """Return the job. If it is ready, also attach the number of jobs ahead of it."""
         job = super().get_object(request, object_id, from_field)
         if job is not None:
-            waits = job.leased_until is None
-            job.ahead = stats.ahead(job.queue, job.priority, job.suspect, job.position) if waits else None
+            is_ready = job.leased_until is None
+            job.ahead = stats.ahead(job.queue, job.priority, job.suspect, job.position) if is_ready else None
         return job
 
     def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Add where a long job is."""
+        """Add the stack that the worker has recorded, if the job has been running for long."""
         super().extend_detail_context(request, context)
         job = context["original"]
         if stack := job.view.stack:
-            since = job_labels.since(stack.since, job.situation.pauses.now)
-            context |= {"pgbus_stack": stack, "pgbus_stack_since": since, "pgbus_unknown_place": UNKNOWN_PLACE}
+            context["pgbus_stack"] = stack
+            context["pgbus_stack_since"] = job_labels.since(stack.since, job.situation.pauses.now)
+            context["pgbus_unknown_place"] = UNKNOWN_PLACE  # the text for a stack that the worker could not see
 
     @admin.display(description=_("suspect"))
     def suspicion(self, obj: Any) -> str:
         """Return whether the job is a suspect: one that was running when its worker process died."""
-        return (
-            gettext("yes: a worker process exited while running this job, so it runs in isolation")
-            if obj.suspect
-            else gettext("no")
-        )
+        if obj.suspect:
+            return gettext("yes: a worker process exited while running this job, so it runs in isolation")
+        return gettext("no")
 
     @admin.display(description=_("position in queue"))
     def position_text(self, obj: Any) -> str:
@@ -96,11 +100,9 @@ class MessageAdmin(AllJobsAdmin, MessageEntry):
     @admin.display(description=_("claimed at"))
     def claimed(self, obj: Any) -> str:
         """Return when the worker claimed the job."""
-        return (
-            job_labels.since(obj.claimed_at, obj.situation.pauses.now)
-            if obj.leased_until
-            else self.get_empty_value_display()
-        )
+        if not obj.leased_until:
+            return self.get_empty_value_display()
+        return job_labels.since(obj.claimed_at, obj.situation.pauses.now)
 
     lease = timestamp_field("leased_until", _("leased until"))
 
@@ -121,15 +123,15 @@ class DelayedAdmin(AllJobsAdmin, DelayedEntry):
 
         The limit is read from the record of the job's last error, as in the job list.
         """
+        # `errors` is a JSON array with an object for each failed attempt, such as [{"max_attempts": 5, ...}].
         limit = Func("errors", template="(%(expressions)s -> -1 ->> 'max_attempts')", output_field=TextField())
         rows: QuerySet[Any] = super().get_queryset(request).annotate(own_max_attempts=limit)
         return rows
 
     def standing(self, row: Any) -> DisplayStatus:
         """Return the status of a delayed job. For a retry, include the next attempt."""
-        status = job_status.flag_missing_task(
-            job_status.describe_delayed(row, row.situation), has_code=row.code.importable
-        )
+        status = job_status.describe_delayed(row, row.situation)
+        status = job_status.flag_missing_task(status, has_code=row.code.importable)
         if status.kind is StatusKind.WAITING and row.reason == Delayed.Reason.RETRY:
             return replace(status, reason=f"{status.reason} {job_labels.next_attempt(row, row.code)}")
         return status
@@ -137,9 +139,10 @@ class DelayedAdmin(AllJobsAdmin, DelayedEntry):
     @admin.display(description=_("due at"))
     def due(self, obj: Any) -> str:
         """Return the job's due time, both as a timestamp and relative to now."""
-        if obj.situation.waits_without_timeout(obj):
+        if obj.situation.waits_without_timeout(obj):  # a workflow that waits for its children or for a message
             return gettext("no timeout")
-        return f"{formatting.timestamp(obj.due_at)} ({job_labels.relative(obj.due_at, obj.situation.pauses.now)})"
+        relative = job_labels.relative(obj.due_at, obj.situation.pauses.now)
+        return f"{formatting.timestamp(obj.due_at)} ({relative})"
 
 
 class ArchivedAdmin(AllJobsAdmin, ArchivedEntry):
@@ -162,7 +165,9 @@ class ArchivedAdmin(AllJobsAdmin, ArchivedEntry):
         if job is None:
             return None
         if duplicates.was_dropped(job.note):
-            job.started_at = None  # Up to 0.5.0, the time of the claim was stored.
+            job.started_at = (
+                None  # A dropped duplicate never ran, but releases up to 0.5.0 stored the time of its claim.
+            )
         if id := duplicates.replacement(job.note):
             link = formatting.link(self.current_url(request, id), gettext("Job %(id)s took its place.") % {"id": id})
             job.standing = replace(job.standing, reason=format_html("{} {}", job.standing.reason, link))
@@ -170,7 +175,7 @@ class ArchivedAdmin(AllJobsAdmin, ArchivedEntry):
 
     def standing(self, row: Any) -> DisplayStatus:
         """Return the job's outcome as a status."""
-        if discard_reason(row.outcome, row.note) == "other":
+        if discard_reason(row.outcome, row.note) == "other":  # a duplicate, or a dead letter that was given up
             return job_status.describe_finished(row.outcome, _("The job was discarded and will not run again."))
         if row.outcome != Archived.Outcome.SUCCEEDED:
             return job_labels.ended(row.outcome, row.note)
@@ -193,6 +198,6 @@ class ArchivedAdmin(AllJobsAdmin, ArchivedEntry):
         """Return the task's return value, with the values of sensitive arguments removed."""
         if obj.outcome != Archived.Outcome.SUCCEEDED:
             return self.get_empty_value_display()
-        if obj.view.result_note:
+        if obj.view.result_note:  # It says why a result that another library keeps cannot be shown.
             return format_html('<span class="pgbus-quiet">{}</span>', obj.view.result_note)
         return format_html("<pre>{}</pre>", "" if obj.result is None else formatting.pretty(obj.view.result))

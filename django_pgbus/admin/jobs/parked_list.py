@@ -1,4 +1,9 @@
-"""What the job list adds for parked jobs: the holder of each job's key, and the actions on one key."""
+"""
+What the job list adds for parked jobs: the holder of each job's key, and the actions on one key.
+
+A parked job's `waits_for` is the kind of its `key`: "semaphore" for a concurrency key and "key" for a uniqueness key. Other
+kinds, such as a rate limit or newer code, have no holder. `page.link()` returns "" if the user may not view its target.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +20,7 @@ from django_pgbus.actions.keys import DISCARD_LOCK, DISCARD_PARKED, RELEASE, VIE
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.jobs import labels as job_labels
-from django_pgbus.admin.jobs.search_form import JobSearch
+from django_pgbus.admin.jobs.search import JobSearch
 from django_pgbus.admin.jobs.selection import permitted_states
 from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import Semaphore
@@ -31,43 +36,63 @@ from django_pgbus.reporting.holders_sql import HELD_KEYS
 from django_pgbus.reporting.job_status import SystemSnapshot
 
 MAX_HOLDERS: Final = 101  # One is named, and the others are counted.
-VIEW_PERMISSIONS: Final = {"semaphore": VIEW_LIMITED, "key": VIEW_UNIQUE}  # Other kinds of key have no holder.
+VIEW_PERMISSIONS: Final = {"semaphore": VIEW_LIMITED, "key": VIEW_UNIQUE}  # by `waits_for`
 
 
 class ParkedList:
     """One page of parked jobs, with the holders that the user may view. The number of queries is fixed."""
 
-    def __init__(self, page: PgbusAdmin, request: HttpRequest, jobs: Sequence[ListedJob], now: SystemSnapshot) -> None:
+    def __init__(
+        self, page: PgbusAdmin, request: HttpRequest, jobs: Sequence[ListedJob], snapshot: SystemSnapshot
+    ) -> None:
         self.page = page
         self.request = request
         self.jobs = jobs
-        self.kinds = {kind for kind, permission in VIEW_PERMISSIONS.items() if page.has_all(request, permission)}
-        keys = sorted({job.key for job in jobs if job.key and job.waits_for in self.kinds})
-        found = HELD_KEYS.rows(keys=keys, limit=MAX_HOLDERS) if keys else []
-        self.held = {(row.waits_for, row.key): row for row in found}
+        self.visible_kinds = {
+            kind for kind, permission in VIEW_PERMISSIONS.items() if page.has_all(request, permission)
+        }
         self.stuck = Stuck()
-        self.named_jobs = self._named_jobs()
-        self.holders = describe_holders(list(self.named_jobs.values()), stuck=self.stuck, now=now)
+        self.held_keys = self._read_held_keys()
+        self.holder_ids = self._read_holder_ids()
+        self.holders = describe_holders(list(self.holder_ids.values()), stuck=self.stuck, now=snapshot)
 
-    def _named_jobs(self) -> dict[tuple[str, str], int]:
-        """Return the job to name for each key that jobs hold. It is the one that Locks names."""
-        named = {awaited: row.id for awaited, row in self.held.items() if row.waits_for == "key" and not row.is_batch}
-        if limited := [key for waits_for, key in self.held if waits_for == "semaphore"]:
-            for key, holders in concurrency_stats.slot_holders(limited).items():
-                named["semaphore", key] = longest_first(holders, self.stuck)[0]
-        return named
+    def _read_held_keys(self) -> dict[tuple[str, str], Any]:
+        """
+        Return a row for each key that is held, by (waits_for, key).
+
+        `holders` is their number, and `ordered` says whether a concurrency key's jobs run in order. A uniqueness key has
+        the `id` of its holder, which is a job unless `is_batch`.
+        """
+        keys = sorted({job.key for job in self.jobs if job.key and job.waits_for in self.visible_kinds})
+        rows = HELD_KEYS.rows(keys=keys, limit=MAX_HOLDERS) if keys else []
+        return {(row.waits_for, row.key): row for row in rows}
+
+    def _read_holder_ids(self) -> dict[tuple[str, str], int]:
+        """Return the job to name for each key that jobs hold, by (waits_for, key). It is the one that Locks names."""
+        holder_ids = {}
+        concurrency_keys = []
+        for held_key in self.held_keys.values():
+            if held_key.waits_for == "semaphore":
+                concurrency_keys.append(held_key.key)
+            elif not held_key.is_batch:
+                holder_ids["key", held_key.key] = held_key.id
+        if concurrency_keys:
+            for key, holders in concurrency_stats.slot_holders(concurrency_keys).items():
+                holder_ids["semaphore", key] = longest_first(holders, self.stuck)[0]
+        return holder_ids
 
     def context(self, search: JobSearch, rows: Sequence[dict[str, Any]]) -> dict[str, Any]:
         """Return the context that differs from that of other job lists. `rows` has the template row of each job."""
+        # Keys of different kinds can have the same name.
         is_one_key = "key" in search.values and len({job.waits_for for job in self.jobs}) == 1
-        # These actions ignore the list's filters, so a list that shows only some of the key's jobs does not offer them.
+        # A key's actions ignore the list's filters, so a list that shows only some of its jobs does not offer them.
         is_whole_key = is_one_key and search.values.keys() <= {"state", "key", "waits_for"}
-        buttons = [button for button in self._buttons(self.jobs[0]) if button["url"]] if is_whole_key else []
+        buttons = [button for button in self._key_buttons(self.jobs[0]) if button["url"]] if is_whole_key else []
         return {
             "title": gettext("Parked jobs"),
-            "rows": [self._row(job, row) for job, row in zip(self.jobs, rows, strict=True)],
+            "rows": [row | self._parked_cells(job, row) for job, row in zip(self.jobs, rows, strict=True)],
             "key_buttons": buttons,
-            "discards_key": any(button.get("destroys") for button in buttons),
+            "discards_key": any(button.get("destroys") for button in buttons),  # "Discard" then replaces "Cancel all".
             "cancel_awaiting_url": self._cancel_awaiting_url(search),
         }
 
@@ -78,59 +103,57 @@ class ParkedList:
             return search.query_string(waits_for=requirements.WAITS_FOR)
         return ""
 
-    def _row(self, job: ListedJob, row: dict[str, Any]) -> dict[str, Any]:
-        repeats_state = row["why"] == texts_for(job.waits_for).before_key
-        has_holder = job.waits_for in self.kinds
-        return row | {
-            **self._key_cell(job),
-            "why": "" if repeats_state else row["why"],
-            "holder": self._holder(job) if has_holder else None,
-            "stuck": stuck_for(self.stuck.seconds(job.waits_for, job.key)) if has_holder else "",
-        }
+    def _parked_cells(self, job: ListedJob, row: dict[str, Any]) -> dict[str, Any]:
+        """Return the cells that a parked job adds to its row in the job list, or changes."""
+        cells: dict[str, Any] = {**self._key_cell(job), "holder": None, "stuck": ""}
+        if row["why"] == texts_for(job.waits_for).before_key:
+            cells["why"] = ""  # A text such as "Waiting for the uniqueness key" would only repeat the state.
+        if job.waits_for in self.visible_kinds:
+            cells["holder"] = self._holder_cell(job)
+            cells["stuck"] = stuck_for(self.stuck.seconds(job.waits_for, job.key))
+        return cells
 
     def _key_cell(self, job: ListedJob) -> dict[str, str]:
         """Link to the jobs with the same key. The key of a job that waits for code is internal, so name the code instead."""
-        link = partial(self.page.link, self.request, BlockedExecution, waits_for=job.waits_for)
-        if need := need_of(job.waits_for, job.key):
-            return {
-                "key": formatting.shortened(need.name, job_labels.MAX_KEY_CHARACTERS),
-                "key_url": link(task=job.task),
-            }
-        return {"key_url": link(key=_reference(job))}
+        list_url = partial(self.page.link, self.request, BlockedExecution, waits_for=job.waits_for)
+        if awaited_code := need_of(job.waits_for, job.key):
+            name = formatting.shortened(awaited_code.name, job_labels.MAX_KEY_CHARACTERS)
+            return {"key": name, "key_url": list_url(task=job.task)}
+        return {"key_url": list_url(key=_reference(job))}
 
-    def _holder(self, job: ListedJob) -> dict[str, Any]:
+    def _holder_cell(self, job: ListedJob) -> dict[str, Any]:
         """Return the cell of the key's holder. Its task and status are shown only to a user who may view its page."""
-        held = self.held.get((job.waits_for, job.key))
-        if held and held.is_batch:
+        held_key = self.held_keys.get((job.waits_for, job.key))
+        if held_key and held_key.is_batch:
             return {
-                "name": gettext("Batch %(id)s") % {"id": held.id},
-                "url": self.page.link(self.request, Batch, "change", held.id),
+                "name": gettext("Batch %(id)s") % {"id": held_key.id},
+                "url": self.page.link(self.request, Batch, "change", held_key.id),
             }
-        id = self.named_jobs.get((job.waits_for, job.key))
-        if held is None or id is None:
+        holder_id = self.holder_ids.get((job.waits_for, job.key))
+        if held_key is None or holder_id is None:
             return {"name": gettext("no holder")}
 
-        cell: dict[str, Any] = {"name": gettext("Job %(id)s") % {"id": id}}
-        if held.holders > 1:
-            cell["others"] = formatting.count(Count(held.holders - 1, more=held.holders == MAX_HOLDERS))
-        holder = self.holders.get(id)
-        if holder and (url := self.page.link(self.request, job_labels.MODELS[holder.job.place], "change", id)):
+        cell: dict[str, Any] = {"name": gettext("Job %(id)s") % {"id": holder_id}}
+        if held_key.holders > 1:
+            cell["others"] = formatting.count(Count(held_key.holders - 1, more=held_key.holders == MAX_HOLDERS))
+        holder = self.holders.get(holder_id)
+        if holder and (url := self.page.link(self.request, job_labels.MODELS[holder.job.place], "change", holder_id)):
             cell["url"] = url
             cell["task"] = formatting.path_html(holder.job.task)
             cell["standing"] = holder.status
             cell["is_long"] = holder.is_long
         return cell
 
-    def _buttons(self, job: ListedJob) -> Iterator[dict[str, Any]]:
+    def _key_buttons(self, job: ListedJob) -> Iterator[dict[str, Any]]:
         """Yield the Locks page's actions on the job's key. The URL is empty if the user lacks a permission."""
         key = _reference(job)
-        held = self.held.get((job.waits_for, job.key))
+        held_key = self.held_keys.get((job.waits_for, job.key))
         if job.waits_for == "semaphore":
-            if held and not held.ordered:
+            if held_key and not held_key.ordered:  # Releasing the slot of an ordered key would break its order.
                 yield {"label": gettext("Release"), "url": self._action_url(RELEASE, key=key)}
             yield {"label": gettext("Discard"), "url": self._action_url(DISCARD_PARKED, key=key), "destroys": True}
-        elif held:
-            yield {"label": gettext("Release lock"), "url": self._action_url(DISCARD_LOCK, key=key, job=held.id)}
+        elif held_key:
+            yield {"label": gettext("Release lock"), "url": self._action_url(DISCARD_LOCK, key=key, job=held_key.id)}
         yield {"label": gettext("Locks"), "url": self.page.link(self.request, Semaphore, q=key)}
 
     def _action_url(self, action: Action, **query: Any) -> str:
@@ -140,4 +163,5 @@ class ParkedList:
 
 
 def _reference(job: ListedJob) -> str:
+    """Return the job's key for a URL, encrypted if it contains a secret."""
     return job_labels.key_reference(job.key or "", job)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from django.db.models import Model
@@ -12,24 +12,38 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 from django_pgbus.admin.errors.entry import Error
-from django_pgbus.admin.jobs.search_form import FINISHED, OUTCOMES, JobSearch
+from django_pgbus.admin.jobs.search import FINISHED, OUTCOMES, JobSearch
 from django_pgbus.jobs import stats
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting.job_status import Text
 
 QUICK_TIMEOUT_MS: Final = 2_000  # If counting the jobs takes longer, the tabs are shown without counts.
 ALL: Final = "all"
-OF_ONE_STATE: Final = ("state", "reason", "waits_for", "key", "error_group")  # the filters that a tab does not keep
-TABS: Final[tuple[tuple[str, Text, type[Model], dict[str, str]], ...]] = (
-    (ALL, _("All"), Message, {}),
-    ("ready", _("Ready"), Message, {"state": "ready"}),
-    ("running", _("Running"), Message, {"state": "running"}),
-    ("delayed", _("Delayed"), Delayed, {"state": "delayed"}),
-    ("retrying", _("Retrying"), Delayed, {"state": "delayed", "reason": "retry"}),
-    ("parked", _("Parked"), BlockedExecution, {"state": "parked"}),
-    ("dead", _("Dead"), DeadLetter, {"state": "dead"}),
-    ("errors", _("Errors"), Error, {}),
-    ("finished", _("Finished"), Archived, {"state": "finished"}),
+ERRORS: Final = "errors"
+# These filters make sense in only one state, so the link to another tab drops them.
+STATE_FILTERS: Final = ("state", "reason", "waits_for", "key", "error_group")
+
+
+@dataclass(frozen=True, slots=True)
+class Tab:
+    """A link to the list URL of `model` with the filters `query`. The user needs the permission to view that model."""
+
+    name: str  # For the tab of a state, this is also its field in `stats.counts()`.
+    label: Text
+    model: type[Model]
+    query: dict[str, str] = field(default_factory=dict)
+
+
+TABS: Final = (
+    Tab(ALL, _("All"), Message),
+    Tab("ready", _("Ready"), Message, {"state": "ready"}),
+    Tab("running", _("Running"), Message, {"state": "running"}),
+    Tab("delayed", _("Delayed"), Delayed, {"state": "delayed"}),
+    Tab("retrying", _("Retrying"), Delayed, {"state": "delayed", "reason": "retry"}),
+    Tab("parked", _("Parked"), BlockedExecution, {"state": "parked"}),
+    Tab("dead", _("Dead"), DeadLetter, {"state": "dead"}),
+    Tab(ERRORS, _("Errors"), Error),
+    Tab(FINISHED, _("Finished"), Archived, {"state": "finished"}),
 )
 
 
@@ -39,36 +53,51 @@ def tabs(
     """
     Return the tabs that the user may view. `current` names the active tab.
 
-    The list itself passes its URL and its search. Tabs that keep a search have no counts, which are those of all jobs.
+    The job list passes its own URL as `all_url`, because any job table's permission opens it. It also passes its `search`,
+    whose filters the tabs then keep.
     """
-    kept = {name: value for name, value in search.values.items() if name not in OF_ONE_STATE} if search else {}
-    counts = None
-    if not kept:
-        with suppress(PageTimeoutError), bounded(QUICK_TIMEOUT_MS):
-            counts = stats.counts()
-    found = [
-        (name, label, (name == ALL and all_url) or page.link(request, model, **query), query)
-        for name, label, model, query in TABS
-    ]
+    filters = search.values if search else {}
+    kept_filters = {name: value for name, value in filters.items() if name not in STATE_FILTERS}
+    counts = None if kept_filters else _counts()  # They count all jobs, so they would not match a filtered tab.
+
+    urls = {tab.name: page.link(request, tab.model, **tab.query) for tab in TABS}
+    if all_url:
+        urls[ALL] = all_url
+    visible_tabs = [tab for tab in TABS if urls[tab.name]]
     # Without a search, the first tab omits finished jobs, unless the user may view no others.
-    is_all = kept or not any(url for name, _label, url, _query in found if name not in {ALL, FINISHED})
-    return [
-        {
-            "label": _("Unfinished") if name == ALL and not is_all else label,
-            "url": page.list_url(JobSearch(query)) + JobSearch(kept).query_string(**query)
-            if kept and name != "errors"
-            else url,
-            "number": "" if counts is None or name in {ALL, "errors"} else formatting.count(getattr(counts, name)),
-            "current": name == current,
-        }
-        for name, label, url, query in found
-        if url
-    ]
+    omits_finished = not kept_filters and any(tab.name not in {ALL, FINISHED} for tab in visible_tabs)
+
+    links = []
+    for tab in visible_tabs:
+        url = urls[tab.name]
+        if kept_filters and tab.name != ERRORS:  # The Errors page has other filters.
+            url = page.list_url(JobSearch(tab.query)) + JobSearch(kept_filters).query_string(**tab.query)
+        label = _("Unfinished") if tab.name == ALL and omits_finished else tab.label
+        links.append({"label": label, "url": url, "number": _number(tab, counts), "current": tab.name == current})
+    return links
+
+
+def _counts() -> stats.JobCounts | None:
+    """Return the number of jobs in each state, or None if counting takes too long."""
+    try:
+        with bounded(QUICK_TIMEOUT_MS):
+            return stats.counts()
+    except PageTimeoutError:
+        return None
+
+
+def _number(tab: Tab, counts: stats.JobCounts | None) -> str:
+    if counts is None or tab.name in {ALL, ERRORS}:
+        return ""
+    return formatting.count(getattr(counts, tab.name))
 
 
 def tab_of(search: JobSearch) -> str:
     """Return the name of the tab that has the search's state and reason, or else its state."""
-    asked = {name: search.values[name] for name in ("state", "reason") if name in search.values}
-    if asked.setdefault("state", ALL) in OUTCOMES:
+    state = search.values.get("state", ALL)
+    if state in OUTCOMES:
         return FINISHED
-    return next((name for name, _label, _model, query in TABS if query == asked), asked["state"])
+    for tab in TABS:
+        if tab.query == {"state": state, "reason": search.values.get("reason")}:
+            return tab.name
+    return state

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 from django_pgbus.admin.common import formatting
@@ -12,6 +12,7 @@ from django_pgbus.reporting.formatting import aware
 from django_pgbus.reporting.job_status import Text
 
 MIN_WIDTH: Final = 0.6  # percent of the axis, so that an instant stays visible
+MIN_AXIS_SECONDS: Final = 0.002  # A timeline of a single instant still needs a length to divide by.
 
 
 @dataclass(kw_only=True)
@@ -22,6 +23,8 @@ class Row:
     kind: selects the colour, as it does for status labels.
     waits: whether the time was spent waiting, which is drawn as a thin bar.
     queued: the start of a wait that precedes `start`.
+    state, reason: a label after the text, and its tooltip.
+    current: whether this is the job whose page shows the timeline.
     value: the template context for a step's value.
     children: the rows that are indented below this one.
     """
@@ -43,45 +46,94 @@ class Row:
 
     def __post_init__(self) -> None:
         # Without USE_TZ, the database's times are naive but those of failed attempts are not.
-        self.start, self.end, self.queued = (at and aware(at) for at in (self.start, self.end, self.queued))
+        self.start = aware(self.start) if self.start else None
+        self.end = aware(self.end) if self.end else None
+        self.queued = aware(self.queued) if self.queued else None
+
+    def is_ahead(self, now: datetime) -> bool:
+        """Return whether the row is an instant in the future, such as a deadline."""
+        return self.start is not None and self.end is None and self.start > now
+
+
+@dataclass(frozen=True, slots=True)
+class Axis:
+    """The period that the width of the chart stands for."""
+
+    start: datetime
+    seconds: float
+
+    @classmethod
+    def covering(cls, rows: Sequence[Row], now: datetime) -> Axis:
+        """Return the axis for these rows. It omits the future, where a far deadline would shrink every bar."""
+        times = []
+        for row in rows:
+            if row.start and not row.is_ahead(now):
+                times += [time for time in (row.queued, row.start, row.end) if time]
+        start = min(times, default=now)
+        end = max(times, default=now)
+        return cls(start, max((end - start).total_seconds(), MIN_AXIS_SECONDS))
+
+    def bar(self, start: datetime, end: datetime, *, waits: bool) -> dict[str, Any]:
+        """Return the position and width of a bar in percent, as strings, because a template would localize floats."""
+        width = max(self._percent(end - start), MIN_WIDTH)
+        left = min(self._percent(start - self.start), 100 - width)
+        return {"x": f"{left:.2f}", "width": f"{width:.2f}", "waits": waits}
+
+    def ticks(self) -> list[str]:
+        """Return the labels of the start, the middle and the end."""
+        return ["0", f"+{formatting.age(self.seconds / 2)}", f"+{formatting.age(self.seconds)}"]
+
+    def _percent(self, duration: timedelta) -> float:
+        return 100 * duration.total_seconds() / self.seconds
 
 
 def chart(rows: Sequence[Row], now: datetime, notes: Sequence[Text] = ()) -> dict[str, Any]:
-    """Return the context of `timeline.html`. The axis omits the future, where a far deadline would shrink every bar."""
-    now, flat = aware(now), _flattened(rows)
-    past = [row for row, _ in flat if row.start and (row.end or row.start <= now)]
-    times = [at for row in past for at in (row.queued, row.start, row.end) if at] or [now]
-    first = min(times)
-    seconds = max((max(times) - first).total_seconds(), 0.002)
-    days = [formatting.dated_timestamp(now).rpartition(" ")[0]]  # A row shows its date only where the date changes.
+    """Return the context of `timeline.html`."""
+    now = aware(now)
+    rows_with_depths = list(_flattened(rows))
+    axis = Axis.covering([row for row, _depth in rows_with_depths], now)
 
-    def bar(start: datetime, end: datetime, *, waits: bool) -> dict[str, Any]:
-        width = max(100 * (end - start).total_seconds() / seconds, MIN_WIDTH)
-        left = min(100 * (start - first).total_seconds() / seconds, 100 - width)
-        return {"x": f"{left:.2f}", "width": f"{width:.2f}", "waits": waits}  # A template would localize floats.
-
-    def drawn(row: Row, depth: int) -> dict[str, Any]:
-        day, _, time = formatting.dated_timestamp(row.start).rpartition(" ")
-        days.append(day or days[-1])
-        ahead = bool(row.start and not row.end and row.start > now)
-        bars = [bar(row.queued, row.start, waits=True)] if row.queued and row.start else []
-        if row.start and not ahead:
-            bars.append(bar(row.start, row.end or row.start, waits=row.waits))
-        return vars(row) | {
-            "depth": depth,
-            "ahead": ahead,
-            "bars": bars,
-            "time": time if days[-1] == days[-2] else f"{day} {time}".replace("\xa0", " "),
-            "took": formatting.between(row.start, row.end),
-            "waited": formatting.between(row.queued, row.start),
-        }
-
-    return {
-        "rows": [drawn(*row_and_depth) for row_and_depth in flat],
-        "ticks": ["0", f"+{formatting.age(seconds / 2)}", f"+{formatting.age(seconds)}"],
-        "notes": [note for note in notes if note],
-    }
+    template_rows = []
+    previous_day, _time = _day_and_time(now)
+    for row, depth in rows_with_depths:
+        day, time = _day_and_time(row.start)
+        if day and day != previous_day:  # A row shows its date only where the date changes.
+            time = f"{day} {time}".replace("\xa0", " ")  # Let the longer text wrap.
+            previous_day = day
+        template_rows.append(
+            {
+                **vars(row),
+                "depth": depth,
+                "ahead": row.is_ahead(now),
+                "bars": _bars(row, axis, now),
+                "time": time,
+                "took": formatting.between(row.start, row.end),
+                "waited": formatting.between(row.queued, row.start),
+            }
+        )
+    return {"rows": template_rows, "ticks": axis.ticks(), "notes": [note for note in notes if note]}
 
 
-def _flattened(rows: Sequence[Row], depth: int = 0) -> list[tuple[Row, int]]:
-    return [row_and_depth for row in rows for row_and_depth in [(row, depth), *_flattened(row.children, depth + 1)]]
+def _bars(row: Row, axis: Axis, now: datetime) -> list[dict[str, Any]]:
+    """Return the bar of the wait before a row, and that of the row itself, as far as it has them."""
+    if row.start is None:
+        return []
+    bars = []
+    if row.queued:
+        bars.append(axis.bar(row.queued, row.start, waits=True))
+    if not row.is_ahead(now):
+        bars.append(axis.bar(row.start, row.end or row.start, waits=row.waits))
+    return bars
+
+
+def _day_and_time(at: datetime | None) -> tuple[str, str]:
+    """Return the local date and the time of day as texts, both empty for None."""
+    day, _space, time = formatting.dated_timestamp(at).rpartition(" ")
+    return day, time
+
+
+def _flattened(rows: Sequence[Row], depth: int = 0) -> Iterator[tuple[Row, int]]:
+    """Yield each row and then its children, with the depth of their indentation."""
+    for row in rows:
+        yield row, depth
+        yield from _flattened(row.children, depth + 1)

@@ -1,4 +1,13 @@
-"""The timeline's rows for the life of one job: its waits, its attempts and what comes next."""
+"""
+The timeline's rows for the life of one job: its waits, its attempts and what comes next.
+
+Only failed attempts and the current state are stored, so the waits are inferred from the gaps between them. A row's `kind`
+names a colour, and a row without an `end` is an instant.
+
+The job is a model instance. `BaseJobAdmin.get_object()` has added `view` (its masked contents), `code` (its task or handler)
+and `situation` (the workers, the pauses, and the database's time as `pauses.now`).
+`view.attempts` has the latest failure first.
+"""
 
 from __future__ import annotations
 
@@ -22,56 +31,83 @@ from django_pgbus.reporting.formatting import aware
 
 def history_rows(job: Any, steps: Sequence[Row], until: datetime) -> list[Row]:
     """Return the job's rows in order of time. `until` is when the job ended, or else the current time."""
-    failures, present = list(_failures(job)), list(PRESENT_ROWS[job._meta.concrete_model](job))
-    spans = [(row.start, row.end) for row in (*failures, *present, *steps) if row.start and row.end]
+    failures = list(_failures(job))
+    rows_of_state = STATE_ROWS[job._meta.concrete_model]
+    state_rows = list(rows_of_state(job))
+    stored_rows = [*failures, *state_rows, *steps]
 
-    def wait_end(since: datetime) -> datetime:
-        """Return when a wait ended. Waits are not stored, so each lasts until the next thing that is."""
-        return min((max(start, since) for start, end in spans if end > since), default=aware(until))
-
-    # A job keeps only its latest failures. The time before them was not all spent waiting.
-    has_first_attempt = not job.view.attempts or (job.view.attempts[-1].number or 1) == 1
+    # A job keeps only its latest failures. If earlier ones are lost, the time before the rest was not all spent waiting.
+    oldest_attempt_number = job.view.attempts[-1].number if job.view.attempts else None
+    has_all_failures = (oldest_attempt_number or 1) == 1
     # A run that was interrupted or snoozed leaves no times, so it may lie in any gap between the rows.
-    has_unknown_runs = has_first_attempt and job.delivery > _known_deliveries(job)
-    complete = has_first_attempt and not has_unknown_runs
-    overrides = ", ".join(f"{name}={value:.10g}" for name, value in options_in(job.payload).overrides().items())
-    gaps = gettext("the gaps below may include runs that were interrupted or snoozed") if has_unknown_runs else ""
-    began = Row(
-        start=job.enqueued_at,
-        end=wait_end(aware(job.enqueued_at)) if complete else None,
-        waits=complete,
-        text=_("Published") if job_labels.is_event_copy(job) else _("Enqueued"),
-        detail="; ".join(filter(None, (overrides, gaps))),
-    )
-    retried = failures[:-1] if isinstance(job, DeadLetter) else failures
-    waits = [
-        Row(start=row.end, end=end, waits=True, text=_("Waiting for the next attempt"))
-        for row in retried
-        if row.end and not has_unknown_runs and (end := wait_end(row.end)) > row.end
-    ]
-    return sorted([began, *failures, *waits, *present, *_deadline(job)], key=attrgetter("start"))
+    has_unknown_runs = has_all_failures and job.delivery > _known_deliveries(job)
+
+    enqueued = _enqueued(job, has_unknown_runs=has_unknown_runs)
+    if has_all_failures and not has_unknown_runs:
+        enqueued.end = _end_of_wait(aware(job.enqueued_at), stored_rows, until)
+        enqueued.waits = True
+    retried_failures = failures[:-1] if isinstance(job, DeadLetter) else failures
+    waits = [] if has_unknown_runs else _waits_after(retried_failures, stored_rows, until)
+    return sorted([enqueued, *failures, *waits, *state_rows, *_deadline(job)], key=attrgetter("start"))
+
+
+def _enqueued(job: Any, *, has_unknown_runs: bool) -> Row:
+    """Return the first row, with the options that were given for this job alone, such as "timeout=30"."""
+    details = []
+    if overrides := options_in(job.payload).overrides():
+        details.append(", ".join(f"{name}={value:.10g}" for name, value in overrides.items()))
+    if has_unknown_runs:
+        details.append(gettext("the gaps below may include runs that were interrupted or snoozed"))
+    text = _("Published") if job_labels.is_event_copy(job) else _("Enqueued")
+    return Row(start=job.enqueued_at, text=text, detail="; ".join(details))
+
+
+def _waits_after(failures: Sequence[Row], stored_rows: Sequence[Row], until: datetime) -> list[Row]:
+    """Return a row for the wait after each failure, unless the next thing followed at once."""
+    waits = []
+    for failed_at in [failure.end for failure in failures if failure.end]:
+        end = _end_of_wait(failed_at, stored_rows, until)
+        if end > failed_at:
+            waits.append(Row(start=failed_at, end=end, waits=True, text=_("Waiting for the next attempt")))
+    return waits
+
+
+def _end_of_wait(since: datetime, stored_rows: Sequence[Row], until: datetime) -> datetime:
+    """Return when a wait ended: at the start of the next stored period, or at `until` if there is none."""
+    starts = [row.start for row in stored_rows if row.start and row.end and row.end > since]
+    if not starts:
+        return aware(until)
+    return max(min(starts), since)  # A period may already have been under way.
 
 
 def _known_deliveries(job: Any) -> int:
     """Return the highest delivery number that the job's failures, suspensions and last run explain."""
-    attempts, steps = job.view.attempts, job.view.steps
+    failures = job.view.attempts
     # The supervisor uses another number when it requeues the job of a crashed process.
-    crashes = sum(attempt.exception.endswith(".WorkerLost") for attempt in attempts)
+    crashes = sum(failure.exception.endswith(".WorkerLost") for failure in failures)
+    # Any step of a workflow may have suspended it, except those that are known to be a plain `step()`.
+    steps = job.view.steps
     suspensions = steps.total - sum(step.kind == "step" for step in steps.steps)
     has_last_run = job.leased_until is not None if isinstance(job, Message) else _has_unfailed_run(job)
-    return int(len(attempts) + crashes + suspensions + has_last_run)
+    return int(len(failures) + crashes + suspensions + has_last_run)
 
 
 def _failures(job: Any) -> Iterator[Row]:
+    """Yield the failed attempts, oldest first. Any field of their stored records may be missing."""
     for attempt in reversed(job.view.attempts):
         if attempt.failed_at is None:
             continue
-        number = "" if attempt.number is None else formatting.number(attempt.number)
-        text = gettext("Attempt %(number)s failed") % {"number": number} if number else gettext("An attempt failed")
-        summary = formatting.error_summary(attempt.exception, attempt.traceback)
-        detail = ": ".join(filter(None, (_on_worker(job, attempt.worker), summary)))
+        if attempt.number is None:
+            text = gettext("An attempt failed")
+        else:
+            text = gettext("Attempt %(number)s failed") % {"number": formatting.number(attempt.number)}
+        details = [_on_worker(job, attempt.worker), formatting.error_summary(attempt.exception, attempt.traceback)]
         yield Row(
-            start=attempt.started_at or attempt.failed_at, end=attempt.failed_at, text=text, detail=detail, kind="lost"
+            start=attempt.started_at or attempt.failed_at,
+            end=attempt.failed_at,
+            text=text,
+            detail=": ".join(detail for detail in details if detail),
+            kind="lost",
         )
 
 
@@ -79,22 +115,21 @@ def _deadline(job: Any) -> Iterator[Row]:
     """Yield the deadline of a job that can still expire, or has expired."""
     if isinstance(job, DeadLetter) or (isinstance(job, Archived) and job.note != EXPIRED):
         return
-    if (at := options_in(job.payload).expires_at(job.enqueued_at)) is not None:
-        yield Row(
-            start=at,
-            text=_("Deadline"),
-            detail=gettext("no run starts after this time"),
-            kind="waiting",
-        )
+    expires_at = options_in(job.payload).expires_at(job.enqueued_at)
+    if expires_at is not None:
+        detail = gettext("no run starts after this time")
+        yield Row(start=expires_at, text=_("Deadline"), detail=detail, kind="waiting")
 
 
 def _ready_or_running(job: Any) -> Iterator[Row]:
-    of_queue = gettext("in queue %(queue)s") % {"queue": formatting.printable(job.queue)}
     now = job.situation.pauses.now
-    claimed_at = job.claimed_at if job.leased_until else None
-    yield Row(start=job.ready_at, end=claimed_at or now, waits=True, text=_("Ready"), detail=of_queue, kind="ready")
-    if job.leased_until is None:
+    is_running = job.leased_until is not None
+    ready_until = job.claimed_at if is_running and job.claimed_at else now
+    in_queue = gettext("in queue %(queue)s") % {"queue": formatting.printable(job.queue)}
+    yield Row(start=job.ready_at, end=ready_until, waits=True, text=_("Ready"), detail=in_queue, kind="ready")
+    if not is_running:
         return
+
     if job.claimed_at is not None:
         yield Row(
             start=job.claimed_at,
@@ -110,7 +145,7 @@ def _ready_or_running(job: Any) -> Iterator[Row]:
 
 
 def _delayed(job: Any) -> Iterator[Row]:
-    if job.situation.waits_without_timeout(job):
+    if job.situation.waits_without_timeout(job):  # The due time of such a workflow is internal.
         return
     detail = ""
     if job.reason == Delayed.Reason.RETRY:
@@ -139,7 +174,7 @@ def _parked(job: Any) -> Iterator[Row]:
 
 
 def _finished(job: Any) -> Iterator[Row]:
-    yield from _run(job, job.finished_at)
+    yield from _last_run(job, job.finished_at)
     note = job_labels.note(job.outcome, job.note)
     if job.outcome == Archived.Outcome.DISCARDED:
         yield Row(start=job.finished_at, text=job_labels.discarded(job.note).state, detail=note, kind="waiting")
@@ -148,12 +183,12 @@ def _finished(job: Any) -> Iterator[Row]:
 
 
 def _died(job: Any) -> Iterator[Row]:
-    yield from _run(job, job.died_at)
+    yield from _last_run(job, job.died_at)
     yield Row(start=job.died_at, text=_("Became a dead letter"), detail=str(job.get_reason_display()), kind="lost")
 
 
 # For each table, the events that led to the job's current state, and any known upcoming event.
-PRESENT_ROWS: Final = {
+STATE_ROWS: Final = {
     Message: _ready_or_running,
     Delayed: _delayed,
     BlockedExecution: _parked,
@@ -162,7 +197,7 @@ PRESENT_ROWS: Final = {
 }
 
 
-def _run(job: Any, end: datetime) -> Iterator[Row]:
+def _last_run(job: Any, end: datetime) -> Iterator[Row]:
     """Yield the job's last run, unless it is already shown as a failed attempt."""
     if _has_unfailed_run(job):
         yield Row(
@@ -176,9 +211,10 @@ def _run(job: Any, end: datetime) -> Iterator[Row]:
 
 def _has_unfailed_run(job: Any) -> bool:
     """Return whether the job has ended with a run that is not among its failed attempts."""
-    if getattr(job, "started_at", None) is None:
+    started_at = getattr(job, "started_at", None)  # Only finished jobs and dead letters have this column.
+    if started_at is None:
         return False
-    return not any(attempt.failed_at and attempt.failed_at >= aware(job.started_at) for attempt in job.view.attempts)
+    return not any(attempt.failed_at and attempt.failed_at >= aware(started_at) for attempt in job.view.attempts)
 
 
 def _on_worker(job: Any, worker: Any) -> str:

@@ -1,11 +1,17 @@
-"""The timeline of a job: its own history and steps, among the other jobs of its chain or canvas."""
+"""
+The timeline of a job: its own history and steps, among the other jobs of its chain or Celery canvas.
+
+The job is a model instance. `BaseJobAdmin.get_object()` has added `view` (its masked contents), `code` (its task or handler)
+and `situation` (the workers, the pauses, and the database's time as `pauses.now`).
+"""
 
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import datetime
 from heapq import merge
 from operator import attrgetter
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from django.http import HttpRequest
 from django.utils.html import format_html
@@ -26,39 +32,60 @@ from django_pgbus.reporting.job import MAX_NEIGHBOURS
 MAX_ARGUMENT_CHARACTERS: Final = 300
 
 
+class Members(NamedTuple):
+    """The part of a chain or a canvas that a job's timeline shows."""
+
+    rows: dict[int, Row]  # by job id, in the order of display
+    note: str  # such as "Chain: link 2 of 5"
+
+
 def job_timeline(page: PgbusAdmin, request: HttpRequest, job: Any) -> dict[str, Any]:
     """Return the context of `timeline.html` for a job's page."""
     now = job.situation.pauses.now
-    until = getattr(job, "finished_at", None) or getattr(job, "died_at", now)
-    steps, notes = step_rows(page, request, job, until)
-    own = list(merge(history_rows(job, steps, until), steps, key=attrgetter("start")))
-    members, position = (_canvas if job.view.canvas else _chain)(page, request, job)
-    if job.pk not in members:
-        return chart([*own, *members.values()], now, notes)
-    members[job.pk] = replace(members[job.pk], current=True, url="", detail="", children=own)
-    return chart(list(members.values()), now, [position, *notes])
+    until = _ended_at(job) or now
+    steps, step_notes = step_rows(page, request, job, until)
+    own_rows = list(merge(history_rows(job, steps, until), steps, key=attrgetter("start")))
+
+    members = _canvas_members(page, request, job) if job.view.canvas else _chain_members(page, request, job)
+    if job.pk not in members.rows:  # Most jobs are in neither, and then there are no members.
+        return chart([*own_rows, *members.rows.values()], now, step_notes)
+    # The job's own rows go below its row among the members, and make that row's link and summary unnecessary.
+    members.rows[job.pk] = replace(members.rows[job.pk], current=True, url="", detail="", children=own_rows)
+    return chart(list(members.rows.values()), now, [members.note, *step_notes])
 
 
-def _canvas(page: PgbusAdmin, request: HttpRequest, job: Any) -> tuple[dict[int, Row], str]:
-    """Return the rows of the job's neighbours in its Celery canvas and of the first dead members by id, and a note."""
-    ids = job.view.canvas
-    here = ids.index(job.pk)
-    dead = DeadLetter.objects.using(database()).filter(pk__in=ids).order_by("pk").values_list("pk", flat=True)
-    shown = [*ids[max(here - MAX_NEIGHBOURS, 0) : here + MAX_NEIGHBOURS + 1], *dead[:MAX_NEIGHBOURS]]
-    rows = job_rows(page, request, shown, job.situation)
-    numbers = {"shown": len(rows), "total": formatting.count(Count(len(ids), len(ids) >= MAX_MEMBERS))}
-    return dict(sorted(rows.items())), gettext("Jobs of this Celery canvas: %(shown)s of %(total)s") % numbers
+def _ended_at(job: Any) -> datetime | None:
+    """Return when the job finished or became a dead letter. The other tables have neither column."""
+    return getattr(job, "finished_at", None) or getattr(job, "died_at", None)
 
 
-def _chain(page: PgbusAdmin, request: HttpRequest, job: Any) -> tuple[dict[int, Row], str]:
-    """Return the rows of the links around the job by id, and a note on the job's position among them."""
+def _canvas_members(page: PgbusAdmin, request: HttpRequest, job: Any) -> Members:
+    """Return the job's neighbours in its Celery canvas, and the first dead letters of that canvas wherever they are."""
+    ids = job.view.canvas  # at most `MAX_MEMBERS`, oldest first
+    position = ids.index(job.pk)
+    neighbour_ids = ids[max(position - MAX_NEIGHBOURS, 0) : position + MAX_NEIGHBOURS + 1]
+    dead_ids = DeadLetter.objects.using(database()).filter(pk__in=ids).order_by("pk").values_list("pk", flat=True)
+    rows = job_rows(page, request, [*neighbour_ids, *dead_ids[:MAX_NEIGHBOURS]], job.situation)
+
+    total = formatting.count(Count(len(ids), more=len(ids) >= MAX_MEMBERS))
+    note = gettext("Jobs of this Celery canvas: %(shown)s of %(total)s") % {"shown": len(rows), "total": total}
+    return Members({id: rows[id] for id in sorted(rows)}, note)
+
+
+def _chain_members(page: PgbusAdmin, request: HttpRequest, job: Any) -> Members:
+    """Return the links around the job in its chain, including those that have no job yet or have none any more."""
     links, total = job.view.chain()
-    stored = job_rows(page, request, [link.id for link in links], job.situation)
+    rows_of_jobs = job_rows(page, request, [link.id for link in links], job.situation)
     rows = {}
     for link in links:
-        absent = gettext("not enqueued") if link.state == "pending" else gettext("finished and since deleted")
         task = formatting.path_html(formatting.shortened(link.task, MAX_ARGUMENT_CHARACTERS))
-        text = format_html("{}. {}{}", link.number, task, formatting.shortened(link.arguments, MAX_ARGUMENT_CHARACTERS))
-        rows[link.id] = replace(stored[link.id], text=text) if link.id in stored else Row(text=text, state=absent)
+        arguments = formatting.shortened(link.arguments, MAX_ARGUMENT_CHARACTERS)
+        text = format_html("{}. {}{}", link.number, task, arguments)
+        if link.id in rows_of_jobs:
+            rows[link.id] = replace(rows_of_jobs[link.id], text=text)
+        elif link.state == "pending":
+            rows[link.id] = Row(text=text, state=gettext("not enqueued"))
+        else:
+            rows[link.id] = Row(text=text, state=gettext("finished and since deleted"))
     number = next((link.number for link in links if link.id == job.pk), 1)
-    return rows, gettext("Chain: link %(number)s of %(total)s") % {"number": number, "total": total}
+    return Members(rows, gettext("Chain: link %(number)s of %(total)s") % {"number": number, "total": total})

@@ -11,63 +11,82 @@ from django.utils.translation import gettext, ngettext
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.jobs.labels import MODELS, last_error
-from django_pgbus.admin.jobs.search_form import ALL_STATES
+from django_pgbus.admin.jobs.search import ALL_STATES
 from django_pgbus.admin.timeline.chart import Row
 from django_pgbus.batches import stats as batch_stats
 from django_pgbus.jobs import stats
+from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.queues.models import DeadLetter, Message
+from django_pgbus.reporting.job_list import load_jobs
 from django_pgbus.reporting.job_status import SystemSnapshot, describe_job
-from django_pgbus.reporting.keys import masked_jobs
-from django_pgbus.reporting.masking import listed_contents
+from django_pgbus.reporting.masking import Contents, listed_contents
 
 
 def job_rows(page: PgbusAdmin, request: HttpRequest, ids: Sequence[int], situation: SystemSnapshot) -> dict[int, Row]:
     """Return a row for each of these jobs that still exists, by id. The number of queries does not depend on `ids`."""
-    jobs = masked_jobs(stats.jobs(ids)) if ids else []
+    jobs = load_jobs(ids)
     situation = situation.with_waits(jobs)
     # Only users who may view dead letters see their errors.
-    errors = listed_contents([job for job in jobs if job.place == stats.DEAD] if page.link(request, DeadLetter) else [])
+    dead_letters = [job for job in jobs if job.place == stats.DEAD] if page.link(request, DeadLetter) else []
+    dead_contents = listed_contents(dead_letters)
+
     rows = {}
     for job in jobs:
-        status, due = describe_job(job, situation), formatting.timestamp(situation.due_at(job))
-        url = page.link(request, MODELS[job.place], "change", quote(job.id))
-        attempts = ngettext("%(number)s attempt", "%(number)s attempts", job.attempts) % {"number": job.attempts}
-        if job.place == stats.DEAD:
-            attempts = formatting.dead_letter_summary(job.reason, job.attempts)
-        details = (
-            gettext("Job %(id)s") % {"id": job.id},
-            gettext("in queue %(queue)s") % {"queue": formatting.printable(job.queue)},
-            due and gettext("due %(time)s") % {"time": due},
-            attempts if job.attempts > 1 or job.exception else "",
-            last_error(errors[job.id]) if job.id in errors else "",
-        )
+        status = describe_job(job, situation)
+        url = page.link(request, MODELS[job.place], "change", quote(job.id))  # empty if the user may not view it
+        has_started = job.started_at is not None
+        has_ended = job.place in {stats.DONE, stats.DEAD}
         rows[job.id] = Row(
             text=formatting.path_html(job.task),
             url=url,
             anchor=f"job-{job.id}",
-            queued=job.started_at and job.enqueued_at,
-            start=job.started_at or job.enqueued_at,
-            end=job.since if job.place in {stats.DONE, stats.DEAD} else situation.pauses.now,
-            waits=job.started_at is None,
+            # A job that has started shows its wait and then its run. Any other job shows only its wait.
+            queued=job.enqueued_at if has_started else None,
+            start=job.started_at if has_started else job.enqueued_at,
+            end=job.since if has_ended else situation.pauses.now,
+            waits=not has_started,
             kind=status.kind.value,
             state=status.state,
             reason=status.reason if url else "",
-            detail=" · ".join(filter(None, details)),
+            detail=_detail(job, situation, dead_contents.get(job.id)),
         )
     return rows
+
+
+def _detail(job: ListedJob, situation: SystemSnapshot, dead_contents: Contents | None) -> str:
+    """Return a line such as "Job 7 · in queue mail · 3 attempts". It ends with the error in `dead_contents`, if any."""
+    parts = [
+        gettext("Job %(id)s") % {"id": job.id},
+        gettext("in queue %(queue)s") % {"queue": formatting.printable(job.queue)},
+    ]
+    if due_at := situation.due_at(job):
+        parts.append(gettext("due %(time)s") % {"time": formatting.timestamp(due_at)})
+    if job.attempts > 1 or job.exception:
+        parts.append(_attempts_text(job))
+    if dead_contents is not None:
+        parts.append(last_error(dead_contents))
+    return " · ".join(part for part in parts if part)
+
+
+def _attempts_text(job: ListedJob) -> str:
+    if job.place == stats.DEAD:
+        return formatting.dead_letter_summary(job.reason, job.attempts)
+    return ngettext("%(number)s attempt", "%(number)s attempts", job.attempts) % {"number": job.attempts}
 
 
 def batch_rows(
     page: PgbusAdmin, request: HttpRequest, batches: Sequence[int], most: int, situation: SystemSnapshot
 ) -> dict[int, list[Row]]:
     """Return, by batch, rows for its first `most` dead, unfinished and finished members, and a link to any others."""
+    # Each batch has up to three groups of (batch id, job ids). The extra id tells whether a group has more members.
     groups = batch_stats.first_members(batches, most + 1) if batches else []
-    jobs = job_rows(page, request, [id for _, ids in groups for id in ids[:most]], situation)
-    rows: dict[int, list[Row]] = {batch: [] for batch in batches}
+    listed_ids = [id for _batch, ids in groups for id in ids[:most]]
+    rows_by_job = job_rows(page, request, listed_ids, situation)
+
+    rows_by_batch: dict[int, list[Row]] = {batch: [] for batch in batches}
     for batch, ids in groups:
-        rows[batch] += [jobs[id] for id in ids if id in jobs]
+        rows_by_batch[batch] += [rows_by_job[id] for id in ids if id in rows_by_job]
         if len(ids) > most:
-            rows[batch].append(
-                Row(text=gettext("and more"), url=page.link(request, Message, batch=batch, state=ALL_STATES))
-            )
-    return rows
+            members_url = page.link(request, Message, batch=batch, state=ALL_STATES)
+            rows_by_batch[batch].append(Row(text=gettext("and more"), url=members_url))
+    return rows_by_batch

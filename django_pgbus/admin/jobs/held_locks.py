@@ -1,4 +1,9 @@
-"""The section of a job's page that lists the concurrency slots and uniqueness keys that it holds."""
+"""
+The section of a job's page that lists the concurrency slots and uniqueness keys that it holds.
+
+The job is a model instance. `BaseJobAdmin.get_object()` has added `view` (its masked contents), `code` (its task or handler)
+and `situation` (the workers, the pauses, and the database's time as `pauses.now`).
+"""
 
 from __future__ import annotations
 
@@ -20,21 +25,21 @@ from django_pgbus.tasks import secret_keys
 from django_pgbus.uniqueness.models import UniquenessKey
 
 MAX_LISTED_LOCKS: Final = 20  # The most uniqueness keys that a job's page lists.
-UNTIL_FINISHED: Final = UniquenessKey.Strategy.UNTIL_FINISHED
+# A uniqueness key with this strategy is held by a batch, and its `message_id` is the id of that batch.
+BATCH_STRATEGY: Final = UniquenessKey.Strategy.UNTIL_FINISHED
 
 
 def lock_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> list[dict[str, Any]]:
     """Return rows for the locks that a job holds, limited to the kinds that the user may view."""
-    kinds = {"pgbus.view_semaphore": _slots, "pgbus.view_uniquenesskey": _keys}
-    return [
-        row
-        for permission, rows in kinds.items()
-        if page.has_all(request, permission)
-        for row in rows(page, request, job)
-    ]
+    rows: list[dict[str, Any]] = []
+    if page.has_all(request, "pgbus.view_semaphore"):
+        rows += _slot_rows(page, request, job)
+    if page.has_all(request, "pgbus.view_uniquenesskey"):
+        rows += _uniqueness_key_rows(page, request, job)
+    return rows
 
 
-def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str, Any]]:
+def _slot_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str, Any]]:
     """Yield a table row for the concurrency slot that the job holds, if any."""
     if concurrency_stats.slot_of(job.pk) is None:  # Most jobs have none, and then one query is enough.
         return
@@ -49,12 +54,12 @@ def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[st
         }
 
 
-def _keys(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str, Any]]:
+def _uniqueness_key_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str, Any]]:
     """Yield a row for each uniqueness key that the job holds."""
-    mine = UniquenessKey.objects.using(database()).filter(message_id=job.pk).exclude(strategy=UNTIL_FINISHED)
-    for lock in mine.order_by("key")[:MAX_LISTED_LOCKS]:
+    locks = UniquenessKey.objects.using(database()).filter(message_id=job.pk).exclude(strategy=BATCH_STRATEGY)
+    for lock in locks.order_by("key")[:MAX_LISTED_LOCKS]:
         name = job_labels.key_name(lock.key, job)
-        if name == lock.key:
+        if name == lock.key:  # The job has no other name for the key, but the lock may have one.
             name = formatting.printable(lock.name or lock.key)
         yield {
             "what": _("Uniqueness key"),

@@ -1,0 +1,216 @@
+"""
+The rows of the job list, for `jobs.html`: each job with its status and the reason for it.
+
+A job's `place` is its table. The `snapshot` has the database's current time (`pauses.now`), the pauses and the workers.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final, NamedTuple
+
+from django.contrib.admin.utils import quote
+from django.http import HttpRequest
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.jobs import labels as job_labels
+from django_pgbus.admin.jobs.actions import JobActionAdmin
+from django_pgbus.admin.jobs.paging import JobPage
+from django_pgbus.admin.jobs.search import JobSearch
+from django_pgbus.concurrency.models import Semaphore
+from django_pgbus.jobs import stats
+from django_pgbus.jobs.constraints import texts_for
+from django_pgbus.jobs.stats import KeyUsers, ListedJob
+from django_pgbus.progress import reporting as progress_reports
+from django_pgbus.progress.reporting import JobProgress
+from django_pgbus.queues.models import Delayed, Message
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.awaited_code import need_of
+from django_pgbus.reporting.export import last_traceback
+from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
+from django_pgbus.reporting.masking import Code, Contents, exception_class, listed_contents
+from django_pgbus.worker.models import Worker
+
+MAX_NAME_CHARACTERS: Final = 200  # of the job's name in the label of its checkbox
+SHORT_ID_CHARACTERS: Final = 8
+DETAIL_CELLS: Final = ("key", "holds", "progress", "error")  # These share the second line of the State column.
+
+
+class JobRows:
+    """Build the rows of one page. The number of queries does not depend on the number of jobs."""
+
+    def __init__(
+        self,
+        admin: JobActionAdmin,
+        request: HttpRequest,
+        page: JobPage,
+        snapshot: SystemSnapshot,
+        *,
+        search: JobSearch,
+        list_url: str,
+    ) -> None:
+        self.admin = admin
+        self.request = request
+        self.page = page
+        self.snapshot = snapshot.with_waits(page.jobs)
+        self.search = search
+        self.list_url = list_url
+        self.workers_url = admin.link(request, Worker)  # empty if the user may not view that page
+        self.may_cancel = admin.has_all(request, "pgbus.discard_job")
+        self.offers_rerun = admin.offers_rerun(request, page.filter)
+
+    def build(self) -> list[dict[str, Any]]:
+        """Return a row for each job on the page."""
+        contents = listed_contents(self.page.jobs)
+        progress = progress_reports.read(job.id for job in self.page.jobs)
+        return [self._row(job, contents[job.id], progress.get(job.id)) for job in self.page.jobs]
+
+    def _row(self, job: ListedJob, contents: Contents, progress: JobProgress | None) -> dict[str, Any]:
+        status = job_labels.standing(job, self.snapshot, has_code=contents.code.importable)
+        time = _time(job, self.snapshot)
+        error = _error_summary(job, contents)
+        row = {
+            "id": str(job.id),
+            "text": formatting.shortened(str(job), MAX_NAME_CHARACTERS),
+            "url": self.admin.link(self.request, job_labels.MODELS[job.place], "change", quote(job.id)),
+            "path": self._filter_link(formatting.path_html(job.task), task=job.task),
+            "arguments": _arguments_html(contents.preview),
+            "found": contents.code.importable,
+            "topic": _topic(job),
+            "queue": self._filter_link(formatting.printable(job.queue), queue=job.queue),
+            "worker": self._worker_link(job),
+            "standing": status,
+            "progress": job_labels.progress_bar(job.id, progress, status, contents, in_list=True),
+            "why": _explanation(job, status, contents.code, self.snapshot),
+            # If the status says only what a parked job waits for, the template can omit `why`.
+            "repeats_state": job.place == stats.PARKED and status.state == texts_for(job.waits_for).state,
+            "key": _awaited_key(job),
+            "key_url": self._locks_url(job),
+            "holds": _holding_text(job, self.page.key_users),
+            "error": error,
+            "error_html": self._error_html(job, error),
+            "attempts": formatting.number(job.attempts),
+            "when": time.relative,
+            "moment": time.absolute,
+            "cancel_url": self._cancel_url(job),
+            "selectable": job.place != stats.DONE or self.offers_rerun,
+        }
+        row["has_details"] = any(row[name] for name in DETAIL_CELLS)
+        return row
+
+    def _locks_url(self, job: ListedJob) -> str:
+        if not job.key:
+            return ""
+        return self.admin.link(self.request, Semaphore, q=job_labels.key_reference(job.key, job))
+
+    def _cancel_url(self, job: ListedJob) -> str:
+        """Return the link that cancels a running job, unless its worker has already been asked to stop it."""
+        if self.may_cancel and job.state == "running" and not job.discard_requested:
+            return self.admin.link(self.request, Message, "discard", quote(job.id))
+        return ""
+
+    def _error_html(self, job: ListedJob, summary: str) -> SafeString | str:
+        """Return a summary such as "ValueError: no such order", in which the class links to the jobs with that error."""
+        if not job.exception:
+            return summary
+        class_name = formatting.printable(job.exception.rpartition(".")[2])
+        if not class_name or not summary.startswith(class_name):
+            return summary
+        link = self._filter_link(class_name, exception=job.exception)
+        return format_html("{}{}", link, summary.removeprefix(class_name))
+
+    def _worker_link(self, job: ListedJob) -> SafeString | str:
+        """Return the worker's name, linked to its row on the Workers page. A worker without a row links to its jobs."""
+        if job.worker is None or job.state == "ready":
+            return ""
+        name = self.snapshot.name_of(job.worker)
+        if name == str(job.worker):  # Only its id is known.
+            return self._filter_link(name[:SHORT_ID_CHARACTERS], worker=name)
+        url = f"{self.workers_url}#worker-{job.worker}" if self.workers_url else ""
+        return formatting.link(url, formatting.printable(name))
+
+    def _filter_link(self, content: SafeString | str, **filter: str) -> SafeString | str:
+        """Return the content as a link to this list with one more filter."""
+        url = self.list_url + self.search.query_string(**filter)
+        title = gettext("Filter by this value")
+        return format_html('<a class="pgbus-filter-link" href="{}" title="{}">{}</a>', url, title, content)
+
+
+class Time(NamedTuple):
+    """The two lines of the Time column."""
+
+    relative: str = ""  # such as "in 5 min"
+    absolute: str = ""  # such as "14:30:00"
+
+
+def _time(job: ListedJob, snapshot: SystemSnapshot) -> Time:
+    """Return when the job is due or, if it does not wait for a time, when it entered its state."""
+    if snapshot.waits_without_timeout(job):
+        return Time(gettext("no timeout"))
+    now = snapshot.pauses.now
+    if job.due_at is not None and (job.place == stats.DELAYED or job.due_at > now):
+        return Time(job_labels.relative(job.due_at, now), formatting.timestamp(job.due_at))
+    if job.since is None:
+        return Time()
+    has_ended = job.place in {stats.DEAD, stats.DONE}
+    text = gettext("%(age)s ago") if has_ended else gettext("for %(age)s")
+    return Time(text % {"age": formatting.between(job.since, now)}, formatting.timestamp(job.since))
+
+
+def _explanation(job: ListedJob, status: DisplayStatus, code: Code, snapshot: SystemSnapshot) -> str:
+    """Return why the job is in its state: the status's own reason, unless the list has a shorter or more exact one."""
+    if job.place == stats.DELAYED and status.kind in {StatusKind.WAITING, StatusKind.PLANNED}:
+        if job.reason == Delayed.Reason.RETRY:
+            return job_labels.next_attempt(job, code)
+        if job.reason == Delayed.Reason.SCHEDULED:
+            return gettext("Waits until %(time)s.") % {"time": formatting.timestamp(job.due_at)}
+
+    if need_of(job.waits_for, job.key):  # The job waits for newer code, which the reason names.
+        return str(status.reason)
+    is_parked_and_due = job.place == stats.PARKED and job.due_at is None
+    if is_parked_and_due and status.kind is StatusKind.WAITING and not snapshot.stop_of(job):
+        return str(texts_for(job.waits_for).before_key)  # The row shows the key after these words.
+    if status.reason is job_status.TASK_NOT_FOUND:
+        return gettext(
+            "The job's code cannot be imported. It may have been renamed or removed, or is not deployed here yet."
+        )
+    return str(status.reason)
+
+
+def _awaited_key(job: ListedJob) -> str:
+    """Return the shortened name of the concurrency or uniqueness key that the job is waiting for."""
+    if not job.key or need_of(job.waits_for, job.key):  # The key of a job that waits for code is internal.
+        return ""
+    return formatting.shortened(job_labels.key_name(job.key, job), job_labels.MAX_KEY_CHARACTERS)
+
+
+def _holding_text(job: ListedJob, users: KeyUsers) -> str:
+    """Return a sentence if the job holds the key that was searched for, or else ""."""
+    if job.id in users.slots:
+        return gettext("Holds a concurrency slot of this key.")
+    if job.id in users.locks:
+        return gettext("Holds this uniqueness key.")
+    return ""
+
+
+def _error_summary(job: ListedJob, contents: Contents) -> str:
+    """Return a masked summary of the job's last error, or "" if the job has not failed or is finished."""
+    if job.place == stats.DONE or not job.exception:
+        return ""
+    return formatting.error_summary(exception_class(job.exception), last_traceback(job, contents))
+
+
+def _topic(job: ListedJob) -> Text:
+    """Return the topic of the event that the job delivers, or "" if the job runs a task."""
+    if not job_labels.is_event_copy(job):
+        return ""
+    return _("without a topic") if job.topic is None else formatting.printable(job.topic)
+
+
+def _arguments_html(preview: str) -> SafeString | str:
+    """Return a job's masked arguments as one line, or "" if it has none."""
+    text = formatting.printable(preview)
+    return format_html('<code class="pgbus-arguments" title="{}">{}</code>', text, text) if text else ""
