@@ -38,7 +38,11 @@ View = Callable[Concatenate[Self, HttpRequest, P], HttpResponse]
 
 
 def with_statement_timeout(view: View[Self, P]) -> View[Self, P]:
-    """Run a view with a statement timeout, and return a 503 page if it is exceeded. POST requests are exempt."""
+    """
+    Run a view with a statement timeout, and return a 503 page if it is exceeded.
+
+    POST requests are exempt. The timeout puts the whole view in one transaction, whereas an action commits its own.
+    """
 
     @wraps(view)
     def wrapper(self: Self, request: HttpRequest, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
@@ -127,9 +131,11 @@ class PgbusAdmin(Entry):
     ) -> HttpResponse:
         """Render the detail page of one row."""
         response = super().change_view(request, object_id, form_url, extra_context)
-        if isinstance(response, TemplateResponse) and "original" in (context := response.context_data or {}):
-            context["pgbus_has_new_markup"] = NEW_ADMIN_MARKUP
-            self.extend_detail_context(request, context)
+        if isinstance(response, TemplateResponse):  # A missing row gives a redirect instead.
+            context = response.context_data or {}
+            if "original" in context:  # Django's name for the row
+                context["pgbus_has_new_markup"] = NEW_ADMIN_MARKUP
+                self.extend_detail_context(request, context)
         return response
 
     def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
@@ -149,13 +155,13 @@ class PgbusAdmin(Entry):
     ) -> TemplateResponse:
         """Render a pgbus template with the admin site's context."""
         request.current_app = self.admin_site.name
-        frame = {
+        site_context = {
             **self.admin_site.each_context(request),
             "opts": self.opts,
             "media": self.media,
             "pgbus_has_new_markup": NEW_ADMIN_MARKUP,
         }
-        return TemplateResponse(request, f"admin/pgbus/{template}", {**frame, **context}, status=status)
+        return TemplateResponse(request, f"admin/pgbus/{template}", {**site_context, **context}, status=status)
 
     def url(self, name: str, *args: Any) -> str:
         """Return the URL of one of this model's admin views."""
@@ -164,16 +170,19 @@ class PgbusAdmin(Entry):
     def link(self, request: HttpRequest, model: type[Model], name: str = "changelist", *args: Any, **query: Any) -> str:
         """Return the URL of another model's admin view, or "" if it is not registered or the user may not view it."""
         try:
-            other = self.admin_site.get_model_admin(model)
-            if not other.has_view_permission(request):
+            model_admin = self.admin_site.get_model_admin(model)
+            if not model_admin.has_view_permission(request):
                 return ""
-            path = f"admin:{model._meta.app_label}_{model._meta.model_name}_{name}"
-            address = reverse(path, args=args, current_app=self.admin_site.name)
+            view_name = f"admin:{model._meta.app_label}_{model._meta.model_name}_{name}"
+            url = reverse(view_name, args=args, current_app=self.admin_site.name)
         except (NoReverseMatch, NotRegistered):
             return ""
-        if query and name == "changelist" and hasattr(other, "search_url"):  # The job tables share one list.
-            return str(other.search_url(urlencode(query)))
-        return f"{address}?{urlencode(query)}" if query else address
+        if not query:
+            return url
+        # The job tables share one list, to which their own list URLs would only redirect.
+        if name == "changelist" and hasattr(model_admin, "search_url"):
+            return str(model_admin.search_url(urlencode(query)))
+        return f"{url}?{urlencode(query)}"
 
     def card(self, request: HttpRequest, label: str, number: Count, model: type[Model], **query: Any) -> dict[str, Any]:
         """Return a card with a number of jobs. It links to their list, unless there are none."""

@@ -23,7 +23,7 @@ from django_pgbus.postgres.sql import ESTIMATE
 from django_pgbus.postgres.timeouts import CANCELED, time_limited
 from django_pgbus.queues.stats import MAX_COUNT, Count
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:  # Only the type stubs make `Paginator` generic.
     AnyPaginator = Paginator[Any]
 else:
     AnyPaginator = Paginator
@@ -38,12 +38,12 @@ class PageTimeoutError(Exception):
 @contextmanager
 def bounded(timeout_ms: int | None = None) -> Iterator[None]:
     """Run the block in a transaction with a statement timeout. Raise `PageTimeoutError` if it is exceeded."""
+    if timeout_ms is None:
+        timeout_ms = STATEMENT_TIMEOUT_MS
     try:
-        nested = not transaction.get_autocommit(using=database())  # Then the caller's transaction continues.
-        with (
-            transaction.atomic(using=database()),
-            time_limited(STATEMENT_TIMEOUT_MS if timeout_ms is None else timeout_ms, restore=nested),
-        ):
+        # A caller's transaction continues after the block, so it must get its own timeout back.
+        in_callers_transaction = not transaction.get_autocommit(using=database())
+        with transaction.atomic(using=database()), time_limited(timeout_ms, restore=in_callers_transaction):
             yield
     except OperationalError as error:
         if sqlstate(error) == CANCELED:
@@ -74,9 +74,9 @@ class BoundedPaginator(AnyPaginator):
     def shown(self) -> str:
         """Return the row count for display. Above `MAX_COUNT`, an unfiltered list shows PostgreSQL's estimate."""
         rows: Any = self.object_list
-        # Fetch PostgreSQL's row estimate even for small tables, so that the number of queries does not depend on the
-        # table size.
-        estimate = 0 if rows.query.where else int(ESTIMATE.row(table=rows.model._meta.db_table).number)
+        is_filtered = bool(rows.query.where)
+        # Fetch the estimate even for a small table, so that the number of queries does not depend on the table's size.
+        estimate = 0 if is_filtered else int(ESTIMATE.row(table=rows.model._meta.db_table).number)
         if not self.more:
             return formatting.number(self.found)
         if estimate > MAX_COUNT:

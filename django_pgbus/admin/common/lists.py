@@ -31,23 +31,25 @@ class BoundedChangeList(ChangeList):
     def __init__(self, request: HttpRequest, *args: Any, **kwargs: Any) -> None:
         # Reject query parameters that contain NUL or a lone Unicode surrogate. This cannot be left to the database, because
         # Django puts the parameters into links before it runs any query.
-        if any(INVALID_CHARACTERS.search(text) for name, values in request.GET.lists() for text in (name, *values)):
-            raise IncorrectLookupParameters("unreadable")
+        for name, values in request.GET.lists():
+            if any(INVALID_CHARACTERS.search(text) for text in (name, *values)):
+                raise IncorrectLookupParameters("unreadable")
         super().__init__(request, *args, **kwargs)
         self.title = str(capfirst(self.opts.verbose_name_plural))
         self.search_label = gettext("Search") if self.search_fields else ""
 
     def filter_choices(self) -> list[tuple[Any, list[Any]]]:
         """Return each filter with the choices that the toolbar links to. A filter with its own template has none."""
-        return [
-            (spec, list(spec.choices(self)) if spec.template == SimpleListFilter.template else [])
-            for spec in self.filter_specs
-        ]
+        filters: list[tuple[Any, list[Any]]] = []
+        for spec in self.filter_specs:
+            has_own_template = spec.template != SimpleListFilter.template
+            filters.append((spec, [] if has_own_template else list(spec.choices(self))))
+        return filters
 
     def get_ordering_field(self, field_name: Any) -> Any:
         """Return the field to sort by, or None for one that cannot be sorted by."""
-        allowed = self.sortable_by or ()
-        return super().get_ordering_field(field_name) if field_name in allowed else None
+        sortable_fields = self.sortable_by or ()
+        return super().get_ordering_field(field_name) if field_name in sortable_fields else None
 
     def get_queryset(self, request: HttpRequest, exclude_parameters: Any = None) -> QuerySet[Any]:
         """Return the filtered rows without their large columns."""
@@ -57,13 +59,17 @@ class BoundedChangeList(ChangeList):
         """Load one page of rows and attach their display data."""
         super().get_results(request)
         assert isinstance(self.paginator, BoundedPaginator)
-        self.shown = self.paginator.shown
+        # These three are for pgbus's own templates.
+        self.shown = self.paginator.shown  # the number of rows as a text, such as "about 1,230,000"
         self.paging_limit = formatting.number(self.result_count)
         self.has_new_markup = NEW_ADMIN_MARKUP
+
         self.result_list = list(self.result_list)
         self.show_admin_actions = bool(self.result_list)
-        if self.paginator.more or not (self.query or self.has_active_filters):
-            # Make Django hide the result count beside the search field, because counting stops at a limit and could mislead.
+        # Django shows the result count beside the search field unless these two are equal. Hide a count that has stopped
+        # at its limit, which could mislead, and that of a list which nothing narrows.
+        is_narrowed = self.query or self.has_active_filters
+        if self.paginator.more or not is_narrowed:
             self.full_result_count = self.result_count
         self.model_admin.attach_display_data(request, self.result_list)  # type: ignore[attr-defined]
 

@@ -1,4 +1,9 @@
-"""Admin pages and actions for objects that have no detail page, such as keys and consumer groups."""
+"""
+The view of an action on one object, such as a key or a consumer group, and the base class of the pages that offer these.
+
+An `Action` loads its target (`get()`), returns a `Confirmation` to show (`ask()`), and is run once that is posted
+(`carry_out()`). Each of these may raise RefusedError, with a message for the operator.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +17,7 @@ from django.contrib import messages
 from django.contrib.admin.models import CHANGE, DELETION, LogEntry
 from django.core.exceptions import PermissionDenied
 from django.db.models import Model
+from django.forms import Form
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
 from django.utils.translation import gettext
 
@@ -20,11 +26,13 @@ from django_pgbus.admin.common.base import METHODS, PgbusAdmin, SinglePageAdmin,
 from django_pgbus.reprs import escaped
 
 
-class Logged:
-    """Stands for a row in `log_actions()`. The site's index shows the logged name without escaping control characters."""
+class LoggedRow:
+    """Stands for a row in `log_actions()`, with an escaped name. The site's index would show its control characters."""
 
     def __init__(self, row: Model) -> None:
-        self._meta, self.pk, self._name = row._meta, row.pk, escaped(str(row))
+        self._meta = row._meta
+        self.pk = row.pk
+        self._name = escaped(str(row))
 
     def __str__(self) -> str:
         return self._name
@@ -43,14 +51,17 @@ class AdminLog(Operator):
 
     def __call__(self, about: Model, text: str, *, deleted: bool = False) -> None:
         """Write one log entry about the object."""
-        rows: Any = [Logged(about)]
+        rows: Any = [LoggedRow(about)]
         LogEntry.objects.log_actions(self.user.pk, rows, DELETION if deleted else CHANGE, text)
 
 
 def wrong_number(data: Data) -> str:
     """Return an error if the confirmation page asked for the number of jobs and the operator typed another, else ""."""
-    shown, typed = data.get("number_shown"), re.sub(r"[\s,.+]", "", data.get("number_typed", ""))
-    return "" if shown in {None, typed} else gettext("Nothing was changed: type the number of jobs to confirm.")
+    number_shown = data.get("number_shown")
+    number_typed = re.sub(r"[\s,.+]", "", data.get("number_typed", ""))  # Accept "10,000+" for 10000.
+    if number_shown is None or number_typed == number_shown:
+        return ""
+    return gettext("Nothing was changed: type the number of jobs to confirm.")
 
 
 @with_statement_timeout
@@ -65,40 +76,68 @@ def action_view(
     """
     Show the confirmation page of an action on the object that `query` names, or carry it out and go `back`.
 
-    `then` takes the result's document, and returns another address to go to.
+    `then` takes the result's document, such as {"id": 7}, and returns another address to go to.
     """
     if not admin.has_all(request, *action.permissions):
         raise PermissionDenied
     if request.method not in METHODS:
         return HttpResponseNotAllowed(METHODS)
-    posted = request.POST.dict() if request.POST.get("post") == "yes" and action.confirmed(request.POST) else None
+
+    is_confirmed = request.POST.get("post") == "yes" and action.confirmed(request.POST)
     try:
-        found = action.get(query)
-        form, error = action.form(found, posted), wrong_number(posted or {})
-        outcome: Result | Confirmation | None = None
-        if posted is not None and not error and (form is None or form.is_valid()):
-            try:
-                outcome = action.carry_out(found, posted | (form.cleaned_data if form else {}), AdminLog.of(request))
-            except RefusedError as refusal:
-                if not (form and refusal.invalid):
-                    raise
-                error = str(refusal)  # Show the form again, so that the input is not lost.
-        outcome = outcome or action.ask(found)
+        target = action.get(query)
+        if is_confirmed:
+            form = action.form(target, request.POST.dict())
+            outcome, error = _carry_out(request, action, target, form)
+        else:
+            form = action.form(target, None)
+            outcome = action.ask(target)
+            error = ""
     except RefusedError as refusal:
         admin.message_user(request, str(refusal), messages.ERROR if refusal.failed else messages.WARNING)
         return HttpResponseRedirect(back)
+
     if isinstance(outcome, Confirmation):
-        context = {field.name: getattr(outcome, field.name) for field in fields(outcome)}
-        context |= {"crumb": action.label, "back": back, "form": form, "error": error, **outcome.context}
-        if outcome.parked and not admin.has_all(request, "pgbus.view_blockedexecution"):
-            context["parked"] = None
-        if outcome.cancel_instead and isinstance(admin, ObjectActionAdmin):
-            context["instead"] = admin.cancel_links(request, outcome.cancel_instead)
-        return admin.page(request, outcome.template, context)
+        context = {"crumb": action.label, "back": back, "form": form, "error": error}
+        return _confirmation_page(admin, request, outcome, context)
     admin.message_user(request, str(outcome.text), messages.SUCCESS if outcome.changed else messages.WARNING)
     for note in outcome.notes:
         admin.message_user(request, str(note), messages.WARNING)
     return HttpResponseRedirect(then(outcome.document) if then else back)
+
+
+def _carry_out(
+    request: HttpRequest, action: Action, target: Any, form: Form | None
+) -> tuple[Result | Confirmation, str]:
+    """Run a confirmed action or, if the operator's input is wrong, ask again. Also return the error to show, or ""."""
+    data: dict[str, Any] = request.POST.dict()
+    if error := wrong_number(data):
+        return action.ask(target), error
+    if form is not None:
+        if not form.is_valid():
+            return action.ask(target), ""  # The form shows its own errors.
+        data |= form.cleaned_data
+
+    try:
+        return action.carry_out(target, data, AdminLog.of(request)), ""
+    except RefusedError as refusal:
+        if form is not None and refusal.invalid:  # Show the form again, so that the input is not lost.
+            return action.ask(target), str(refusal)
+        raise
+
+
+def _confirmation_page(
+    admin: PgbusAdmin, request: HttpRequest, confirmation: Confirmation, extra_context: dict[str, Any]
+) -> HttpResponse:
+    """Render a confirmation. Each of its fields is a variable of the template."""
+    context = {field.name: getattr(confirmation, field.name) for field in fields(confirmation)}
+    context.update(extra_context)
+    context.update(confirmation.context)
+    if confirmation.parked and not admin.has_all(request, "pgbus.view_blockedexecution"):
+        context["parked"] = None  # This summary names the tasks and arguments of parked jobs.
+    if confirmation.cancel_instead and isinstance(admin, ObjectActionAdmin):
+        context["instead"] = admin.cancel_links(request, confirmation.cancel_instead)
+    return admin.page(request, confirmation.template, context)
 
 
 class ObjectActionAdmin(SinglePageAdmin):

@@ -13,5 +13,5 @@ INVALID_CHARACTERS: Final = re.compile("[\x00\ud800-\udfff]")
 
 
 def clean_parameter(query: QueryDict, name: str, most: int | None = None) -> str:
-    """Return a query parameter without the characters that PostgreSQL rejects, or "" if it is missing."""
+    """Return a query parameter without the characters that PostgreSQL rejects, cut to the length `most`, or ""."""
     return INVALID_CHARACTERS.sub("", query.get(name, ""))[:most].strip()

@@ -10,48 +10,48 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, Final
 
 from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin.common import formatting
+from django_pgbus.jobs.stats import MAX_JOB_ID
+
+NUMBER_FIELDS: Final = ("total", "done", "left", "after")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ActionProgress:
-    """
-    The progress of an admin action that runs over several requests.
-
-    `done` counts the changed jobs and `left` the jobs left unchanged. `about` is true if `total` is a lower bound.
-    `after` is the last id processed, and `over` is true once the action has finished.
-    """
+    """The progress of an admin action that runs over several requests."""
 
     total: int
-    about: bool = False
-    done: int = 0
-    left: int = 0
-    after: int = 0
-    over: bool = False
+    about: bool = False  # whether `total` is only a lower bound
+    done: int = 0  # jobs that were changed
+    left: int = 0  # jobs that were left unchanged
+    after: int = 0  # the last id processed
+    over: bool = False  # whether the action has finished
 
     @classmethod
     def of(cls, data: Mapping[str, Any]) -> ActionProgress | None:
         """Read the progress from form data, or return None if its fields are missing or invalid."""
         try:
-            total, done, left, after = (int(data[name]) for name in ("total", "done", "left", "after"))
+            numbers = {name: int(data[name]) for name in NUMBER_FIELDS}
         except (KeyError, ValueError):
             return None
-        sane = all(0 <= number < 2**63 for number in (total, done, left, after))
-        return cls(total=total, about=data.get("about") == "1", done=done, left=left, after=after) if sane else None
+        if not all(0 <= number <= MAX_JOB_ID for number in numbers.values()):
+            return None
+        return cls(**numbers, about=data.get("about") == "1", over=False)
 
     def hidden(self) -> list[tuple[str, Any]]:
         """Return the hidden form fields that carry the progress to the next request."""
-        numbers = [(name, getattr(self, name)) for name in ("total", "done", "left", "after")]
+        numbers = [(name, getattr(self, name)) for name in NUMBER_FIELDS]
         return [*numbers, ("about", int(self.about))]
 
     def advance(self, ids: Sequence[int], done: int, *, over: bool) -> ActionProgress:
         """Return the progress after processing `ids`, of which `done` were changed."""
-        left = self.left + len(ids) - done
-        return replace(self, done=self.done + done, left=left, after=ids[-1] if ids else self.after, over=over)
+        unchanged = len(ids) - done
+        last_id = ids[-1] if ids else self.after
+        return replace(self, done=self.done + done, left=self.left + unchanged, after=last_id, over=over)
 
     @property
     def processed(self) -> int:
@@ -66,12 +66,12 @@ class ActionProgress:
     @property
     def text(self) -> str:
         """Return a sentence that describes the progress."""
-        number, total = formatting.number(self.done), formatting.number(self.total)
+        number = formatting.number(self.done)
         if self.over:
             return gettext("Finished: %(number)s done.") % {"number": number}
         if self.about:
             return gettext("%(number)s done so far.") % {"number": number}
-        return gettext("%(number)s of %(total)s done.") % {"number": number, "total": total}
+        return gettext("%(number)s of %(total)s done.") % {"number": number, "total": formatting.number(self.total)}
 
     @property
     def left_text(self) -> str:
