@@ -28,7 +28,7 @@ from django_pgbus.reporting import errors
 from django_pgbus.reporting.errors import GroupState
 from django_pgbus.reporting.job_status import Text
 
-MODELS: Final = ErrorsEntry.tables  # by the state of a group
+GROUP_STATES: Final = tuple(ErrorsEntry.tables)
 # By the state of a group and the name of the route.
 ACTIONS: Final[dict[tuple[GroupState, str], JobAction]] = {
     ("dead", "retry"): RETRY,
@@ -56,7 +56,7 @@ class GroupActionAdmin(SinglePageAdmin):
             group=ID&of=TASK              the jobs of one error group
             task=TASK&all=dead,retrying   all failed jobs of a task in these states (only for "retry")
         """
-        if not any(self.may(request, state, name) for state in MODELS):
+        if not any(self.may(request, state, name) for state in GROUP_STATES):
             raise PermissionDenied
 
         group_id = clean_parameter(request.GET, "group")
@@ -82,7 +82,7 @@ def _selected_states(query: QueryDict, name: str, group_id: str, filters: Mappin
     """Return the states of the jobs to act on. Raise ValueError if the query names neither a group nor a task to retry."""
     if name == "retry" and "task" in filters and not group_id:
         requested_states = query.get("all", "").split(",")
-        if states := [state for state in MODELS if state in requested_states]:
+        if states := [state for state in GROUP_STATES if state in requested_states]:
             return states
     return [errors.state_of(group_id)]  # A group's id begins with its state.
 

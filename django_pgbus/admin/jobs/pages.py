@@ -165,9 +165,8 @@ class ArchivedAdmin(AllJobsAdmin, ArchivedEntry):
         if job is None:
             return None
         if duplicates.was_dropped(job.note):
-            job.started_at = (
-                None  # A dropped duplicate never ran, but releases up to 0.5.0 stored the time of its claim.
-            )
+            # A dropped duplicate never ran, but releases up to 0.5.0 stored the time of its claim.
+            job.started_at = None
         if id := duplicates.replacement(job.note):
             link = formatting.link(self.current_url(request, id), gettext("Job %(id)s took its place.") % {"id": id})
             job.standing = replace(job.standing, reason=format_html("{} {}", job.standing.reason, link))

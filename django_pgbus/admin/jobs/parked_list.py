@@ -97,7 +97,11 @@ class ParkedList:
         }
 
     def _cancel_awaiting_url(self, search: JobSearch) -> str:
-        """If the page's jobs all wait for newer code, return the search for such jobs only. Later pages may have others."""
+        """
+        If the page's jobs all wait for newer code, return the URL to which its "Cancel all" is posted.
+
+        That URL selects only such jobs, because later pages may have others.
+        """
         all_await_code = {job.waits_for for job in self.jobs} == {requirements.WAITS_FOR}
         if all_await_code and "parked" in permitted_states(self.page, self.request, CANCEL):
             return search.query_string(waits_for=requirements.WAITS_FOR)
