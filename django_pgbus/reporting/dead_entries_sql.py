@@ -1,10 +1,14 @@
 """The read-only statements that group failed stream entries by their errors."""
 
 from django_pgbus.postgres import Statement
-from django_pgbus.reporting.errors_sql import LOCATION
+from django_pgbus.reporting.errors_sql import failing_line
 from django_pgbus.streams.stats_sql import HAS_FAILED
 
-# Groups the dead and retrying stream entries among the next `limit` rows, by descending id. It returns at least one row.
+# Groups the dead and retrying stream entries among the next `limit` rows, by descending id. An entry that only waits has no
+# `state`, and so is left out. A filter that is not set is passed as NULL, '' or an empty array.
+#
+# Returns one row for each group, with its `ids`, the latest failure first. Every row also has the page's size (`scanned`)
+# and its lowest id (`edge`). If no entry matched, one row has only those two.
 ENTRY_GROUPS = Statement(
     sql=f"""
     WITH page AS MATERIALIZED (
@@ -24,7 +28,7 @@ ENTRY_GROUPS = Statement(
         FROM page
         JOIN pgbus_stream_groups AS groups ON groups.id = page.group_id
         JOIN pgbus_streams AS log ON log.id = groups.stream_id
-        LEFT JOIN LATERAL ({LOCATION.format(traceback="page.traceback", code="groups.handler")}) AS frame ON true
+        LEFT JOIN LATERAL ({failing_line("page.traceback", "groups.handler")}) AS frame ON true
         WHERE page.state = ANY (%(states)s::text[])
           AND %(stream)s::text IN ('', log.name, log.name || '/' || groups.name)
           AND (%(handlers)s::text[] = '{{}}' OR groups.handler = ANY (%(handlers)s::text[]))
@@ -34,6 +38,9 @@ ENTRY_GROUPS = Statement(
     ) AS found ON true
     """
 )
+
+# Reads one entry's traceback, with its payload to mask it by. Only a dead letter has its own copy of the payload. That of
+# another entry is in the stream's own table (its log), which the current role may not be allowed to read.
 ENTRY_SAMPLE = Statement(
     sql="""
     SELECT entry.position, entry.traceback, entry.payload::text, groups.stream_id,
@@ -43,6 +50,8 @@ ENTRY_SAMPLE = Statement(
     WHERE entry.id = %(id)s::bigint
     """
 )
+
+# Lists all streams, and all consumer groups as "stream/group".
 STREAM_NAMES = Statement(
     sql="""
     SELECT name FROM pgbus_streams

@@ -1,113 +1,161 @@
-"""The read-only statements that group failed jobs by their errors."""
+"""
+The read-only statements that group failed jobs by their errors. Each one reads a bounded number of rows.
+
+`GROUPS` reads the next rows of one table: with `dead` the dead letters by (`died_at`, id), and otherwise the delayed jobs by
+id, both descending. It continues after the row that `at` and `below` name, or reads only the jobs in `ids`.
+A job's `errors` is a JSON array of {"exception", "traceback", "failed_at", ...}, so `errors -> -1` is its last error.
+A filter that is not set is passed as NULL, '' or an empty array.
+"""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import first_failure
 
-# Groups the next rows of one table: dead letters by `died_at`, or jobs waiting for a retry by id, both descending.
-#
-# It reads at most `reach` rows and parses at most `most` tracebacks. `kept` also has the last row that was read, even
-# if that row does not match, because the next statement continues from it. `#>` and `OFFSET 0` make PostgreSQL decompress
-# each error history once, not once per use.
-#
-# The index on `died_at` does not order the dead letters of one instant, and a bulk insert can create any number of those.
-# The first and the last instant are therefore read separately, by id, so that at most `reach` rows need sorting.
-#
-# A frame is outside the project if it belongs to Python, to pgbus or to an installed package other than the task's. A
-# location has only the last directory of the path, so that a new release directory does not split a group.
-_FIRST_FAILURE = first_failure("errors", "jsonb_build_object('exception', errors -> -1 -> 'exception')")
-_TIME = """(jsonb_path_query_first(
-    {}, '$.datetime() ? (@.type() == "timestamp with time zone")', '{{}}', true
-) #>> '{{}}')::timestamptz"""
-LOCATION = r"""
-    SELECT left(ltrim(split_part(path, '/', -2) || '/', '/') || split_part(path, '/', -1) || ':'
-                || replace(split_part(split_part(part, E'\n', 1), '", line ', 2), ', in ', ' in '), 300) AS location
+# True if a frame's file is outside the project: in an installed package, in Python, in pgbus, or a name such as "<string>".
+_IS_IN_LIBRARY = r"path LIKE ANY ('{%%-packages/%%,%%/lib/python3%%,%%/django\\_pgbus/%%,<%%}')"
+
+# Turns the frame `/srv/releases/41/shop/tasks.py", line 42, in send_invoice` into "shop/tasks.py:42 in send_invoice".
+# Only the last directory is kept, so that a new release directory does not split a group.
+_SHORT_LOCATION = r"""
+    left(ltrim(split_part(path, '/', -2) || '/', '/') || split_part(path, '/', -1) || ':'
+         || replace(split_part(split_part(part, E'\n', 1), '", line ', 2), ', in ', ' in '), 300)
+"""
+
+
+def failing_line(traceback: str, code_path: str) -> str:
+    """
+    Select the `location` of a traceback's innermost frame in the project, or else of its last frame.
+
+    Splitting the traceback at `File "` gives its heading, and then one `part` for each frame. The installed package that
+    contains the task or handler at `code_path` counts as part of the project.
+    """
+    is_outside_own_package = f"strpos(path, (SELECT '-packages/' || split_part({code_path}, '.', 1) || '/')) = 0"
+    return f"""
+    SELECT {_SHORT_LOCATION} AS location
     FROM (
         SELECT part, '/' || path AS path
         FROM (
             SELECT n, part, split_part(part, '"', 1) AS path
-            FROM unnest(string_to_array({traceback}, '  File "'))
-                 WITH ORDINALITY AS parts (part, n)
+            FROM unnest(string_to_array({traceback}, '  File "')) WITH ORDINALITY AS parts (part, n)
             WHERE n > 1 AND part LIKE '%%", line %%'
             OFFSET 0
         ) AS frames
-        ORDER BY path LIKE ANY ('{{%%-packages/%%,%%/lib/python3%%,%%/django\\_pgbus/%%,<%%}}')
-                 AND strpos(path, (SELECT '-packages/' || split_part({code}, '.', 1) || '/')) = 0,
-                 n DESC
+        ORDER BY {_IS_IN_LIBRARY} AND {is_outside_own_package}, n DESC
         LIMIT 1
     ) AS innermost
+    """
+
+
+def _as_timestamp(json_value: str) -> str:
+    """Convert a JSON string to a timestamp, or to NULL if it is not a valid time with a zone."""
+    return f"""(jsonb_path_query_first(
+        {json_value}, '$.datetime() ? (@.type() == "timestamp with time zone")', '{{}}', true
+    ) #>> '{{}}')::timestamptz"""
+
+
+# --- The parts of `GROUPS`, in the order in which they run --------------------------------------------------
+
+# `letters`: the dead letters of the period. A `candidate` is a job that has failed, which every dead letter has.
+_LETTERS = """
+    SELECT id, task, queue, died_at AS at, true AS candidate
+    FROM pgbus_dead_letters
+    WHERE %(dead)s::bool
+      AND died_at >= coalesce(%(since)s::timestamptz, '-infinity')
+      AND died_at < coalesce(%(until)s::timestamptz, 'infinity')
+      AND %(ids)s::bigint[] IS NULL
 """
-GROUPS = Statement(
-    sql=rf"""
-    WITH letters AS NOT MATERIALIZED (
-        SELECT id, task, queue, died_at AS at, true AS candidate
-        FROM pgbus_dead_letters
-        WHERE %(dead)s::bool
-          AND died_at >= coalesce(%(since)s::timestamptz, '-infinity')
-          AND died_at < coalesce(%(until)s::timestamptz, 'infinity')
-          AND %(ids)s::bigint[] IS NULL
-    ), beyond AS (
-        SELECT at FROM letters WHERE at < coalesce(%(at)s::timestamptz, 'infinity')
-        ORDER BY at DESC OFFSET %(reach)s::int LIMIT 1
-    ), kept AS MATERIALIZED (
-        SELECT id, at, n, final, wanted
-        FROM (
-            SELECT id, at, row_number() OVER w AS n, lead(id) OVER w IS NULL AS final,
-                   candidate AND (%(tasks)s::text[] = '{{}}' OR task = ANY (%(tasks)s::text[]))
-                   AND %(queue)s::text IN ('', queue) AS wanted
-            FROM (
-                (
-                    SELECT * FROM letters WHERE at = %(at)s::timestamptz AND id < %(below)s::bigint
-                    ORDER BY id DESC LIMIT %(reach)s::int + 1
-                )
-                UNION ALL
-                (
-                    SELECT * FROM letters
-                    WHERE at < coalesce(%(at)s::timestamptz, 'infinity')
-                      AND at > coalesce((SELECT at FROM beyond), '-infinity')
-                    ORDER BY at DESC, id DESC LIMIT %(reach)s::int
-                )
-                UNION ALL
-                (SELECT * FROM letters WHERE at = (SELECT at FROM beyond) ORDER BY id DESC LIMIT %(reach)s::int + 1)
-                UNION ALL
-                -- Given ids have their own branch. Ordered by time, they would be sought in the whole index on died_at.
-                SELECT id, task, queue, died_at, true
-                FROM pgbus_dead_letters
-                WHERE %(dead)s::bool AND id = ANY (%(ids)s::bigint[])
-                UNION ALL
-                (
-                    SELECT id, task, queue, NULL, reason = 'retry'
-                    FROM pgbus_delayed
-                    WHERE NOT %(dead)s::bool
-                      AND id < %(below)s::bigint
-                      AND (%(ids)s::bigint[] IS NULL OR id = ANY (%(ids)s::bigint[]))
-                    ORDER BY id DESC LIMIT %(reach)s::int + 1
-                )
-            ) AS ordered
-            WINDOW w AS (ROWS UNBOUNDED PRECEDING)
-            LIMIT %(reach)s::int
-        ) AS scanned
-        WHERE wanted OR final OR n = %(reach)s::int
-        LIMIT %(most)s::int
-    ), failures AS (
-        SELECT id, task, coalesce(errors -> -1 ->> 'exception', '') AS exception,
-               worker, coalesce(location, '') AS location,
-               coalesce(at, {_TIME.format("errors -> -1 -> 'failed_at'")}, enqueued_at) AS at,
-               {_TIME.format(_FIRST_FAILURE)} AS first
-        FROM kept
-        CROSS JOIN LATERAL (
-            SELECT task, worker::text, enqueued_at, errors #> '{{}}' AS errors
-            FROM pgbus_dead_letters WHERE %(dead)s::bool AND id = kept.id
-            UNION ALL
-            SELECT task, NULL, enqueued_at, errors #> '{{}}'
-            FROM pgbus_delayed WHERE NOT %(dead)s::bool AND id = kept.id
-            OFFSET 0
-        ) AS job
-        LEFT JOIN LATERAL (
-            {LOCATION.format(traceback="errors -> -1 ->> 'traceback'", code="job.task")}
-        ) AS frame ON true
-        WHERE wanted
-        OFFSET 0
+
+# `beyond`: the time of the first dead letter that is more than `reach` rows away, if there is one.
+_BEYOND = """
+    SELECT at FROM letters WHERE at < coalesce(%(at)s::timestamptz, 'infinity')
+    ORDER BY at DESC OFFSET %(reach)s::int LIMIT 1
+"""
+
+# The index on `died_at` does not order the dead letters of one instant, and a bulk insert can create any number of those.
+# So that at most `reach` rows need sorting, three branches read the rest of the instant at which the scan stopped, the
+# instants in between, and the instant `beyond`. A row more than `reach` shows that the table has not ended.
+_NEXT_LETTERS = """
+    (
+        SELECT * FROM letters WHERE at = %(at)s::timestamptz AND id < %(below)s::bigint
+        ORDER BY id DESC LIMIT %(reach)s::int + 1
     )
+    UNION ALL
+    (
+        SELECT * FROM letters
+        WHERE at < coalesce(%(at)s::timestamptz, 'infinity')
+          AND at > coalesce((SELECT at FROM beyond), '-infinity')
+        ORDER BY at DESC, id DESC LIMIT %(reach)s::int
+    )
+    UNION ALL
+    (SELECT * FROM letters WHERE at = (SELECT at FROM beyond) ORDER BY id DESC LIMIT %(reach)s::int + 1)
+"""
+# Given ids have their own branch. Ordered by time, they would be sought in the whole index on `died_at`.
+_GIVEN_LETTERS = """
+    SELECT id, task, queue, died_at, true
+    FROM pgbus_dead_letters
+    WHERE %(dead)s::bool AND id = ANY (%(ids)s::bigint[])
+"""
+# A delayed job has no column for the time of its failure, and is a `candidate` only if it waits for a retry.
+_NEXT_DELAYED_JOBS = """(
+    SELECT id, task, queue, NULL, reason = 'retry'
+    FROM pgbus_delayed
+    WHERE NOT %(dead)s::bool
+      AND id < %(below)s::bigint
+      AND (%(ids)s::bigint[] IS NULL OR id = ANY (%(ids)s::bigint[]))
+    ORDER BY id DESC LIMIT %(reach)s::int + 1
+)"""
+
+# `kept`: numbers the next `reach` rows as `n`, and keeps up to `most` that are `wanted`, which are the failed jobs that
+# match the filters on task and queue. `final` marks the table's last row. The last row that was read is kept even if it is
+# not wanted, because the next statement continues from it.
+_KEPT = f"""
+    SELECT id, at, n, final, wanted
+    FROM (
+        SELECT id, at, row_number() OVER w AS n, lead(id) OVER w IS NULL AS final,
+               candidate AND (%(tasks)s::text[] = '{{}}' OR task = ANY (%(tasks)s::text[]))
+               AND %(queue)s::text IN ('', queue) AS wanted
+        FROM ({_NEXT_LETTERS} UNION ALL {_GIVEN_LETTERS} UNION ALL {_NEXT_DELAYED_JOBS}) AS ordered
+        WINDOW w AS (ROWS UNBOUNDED PRECEDING)
+        LIMIT %(reach)s::int
+    ) AS scanned
+    WHERE wanted OR final OR n = %(reach)s::int
+    LIMIT %(most)s::int
+"""
+
+_LAST_FAILED_AT = _as_timestamp("errors -> -1 -> 'failed_at'")
+_FIRST_FAILED_AT = _as_timestamp(
+    first_failure("errors", "jsonb_build_object('exception', errors -> -1 -> 'exception')")
+)
+
+# `failures`: the last error of each wanted job, when it happened (`at`), and when the job first failed with the same
+# exception class (`first`). `#>` and `OFFSET 0` make PostgreSQL decompress each error history once, not once per use.
+_FAILURES = f"""
+    SELECT id, task, coalesce(errors -> -1 ->> 'exception', '') AS exception,
+           worker, coalesce(location, '') AS location,
+           coalesce(at, {_LAST_FAILED_AT}, enqueued_at) AS at,
+           {_FIRST_FAILED_AT} AS first
+    FROM kept
+    CROSS JOIN LATERAL (
+        SELECT task, worker::text, enqueued_at, errors #> '{{}}' AS errors
+        FROM pgbus_dead_letters WHERE %(dead)s::bool AND id = kept.id
+        UNION ALL
+        SELECT task, NULL, enqueued_at, errors #> '{{}}'
+        FROM pgbus_delayed WHERE NOT %(dead)s::bool AND id = kept.id
+        OFFSET 0
+    ) AS job
+    LEFT JOIN LATERAL ({failing_line("errors -> -1 ->> 'traceback'", "job.task")}) AS frame ON true
+    WHERE wanted
+    OFFSET 0
+"""
+
+# Returns one row for each group, with its `ids`, the latest failure first. Every row also tells where the statement stopped:
+# the id and the time of the last row read (`edge`, `edge_at`, `edge_micros`), whether that ends the table (`final`), and how
+# many rows were `scanned` and `parsed`. If no job matched, one row has only these. If nothing was read, there is no row.
+GROUPS = Statement(
+    sql=f"""
+    WITH letters AS NOT MATERIALIZED ({_LETTERS}),
+         beyond AS ({_BEYOND}),
+         kept AS MATERIALIZED ({_KEPT}),
+         failures AS ({_FAILURES})
     SELECT edge.*, (SELECT count(*) FILTER (WHERE wanted) FROM kept) AS parsed, groups.*
     FROM (
         SELECT id AS edge, at AS edge_at, (extract(epoch FROM at) * 1000000)::bigint AS edge_micros, n AS scanned, final
@@ -138,6 +186,7 @@ SAMPLES = Statement(
     """
 )
 
+# Reads the payloads of sample jobs, whose sensitive values must be removed from their tracebacks.
 ERROR_PAYLOADS = Statement(
     sql="""
     SELECT id, payload::text

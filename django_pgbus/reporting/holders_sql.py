@@ -2,8 +2,9 @@
 
 from django_pgbus.postgres import Statement
 
-# One row for each key that is held. A concurrency key's holders are counted up to `limit`. `id` is the job or batch that
-# holds a uniqueness key.
+# Returns one row for each of `keys` that is held, as a concurrency key ('semaphore') or as a uniqueness key ('key').
+# A concurrency key's `holders` are counted up to `limit`, and `ordered` says whether one of them is an ordered job.
+# `id` is the job that holds a uniqueness key or, with the strategy 'until_finished', the batch.
 HELD_KEYS = Statement(
     sql="""
     SELECT 'semaphore' AS waits_for, wanted.key, NULL::bigint AS id, held.holders, held.ordered, false AS is_batch
@@ -26,62 +27,78 @@ HELD_KEYS = Statement(
     """
 )
 
-# Finds the keys behind which due jobs are parked, and that no job has taken for `age`. A key that passes from job to job
-# is not listed, however long its backlog. Nor is one that was held for less than three average runs of the waiting task,
-# or whose holder is a dead letter, or that was paused. At most `reach` slots and waiters for uniqueness keys are read.
-# The averages are looked up in a map, because the planner expects few keys and would join each one to every task.
-STUCK_KEYS = Statement(
-    sql="""
-    WITH held AS (
-        SELECT 'semaphore' AS waits_for, key, max(taken_at) AS since, min(message_id) AS holder
+# --- The parts of `STUCK_KEYS`, in the order in which they run ----------------------------------------------
+
+# `held`: the keys that are held, and `since` when no job has taken them. These are the concurrency keys among the first
+# `reach` slots, each with one `holder`, and the uniqueness keys that the first `reach` parked jobs wait for.
+_HELD = """
+    SELECT 'semaphore' AS waits_for, key, max(taken_at) AS since, min(message_id) AS holder
+    FROM (
+        SELECT key, taken_at, message_id FROM pgbus_semaphore_slots ORDER BY key, ordinal LIMIT %(reach)s::int
+    ) AS slot
+    GROUP BY key
+    UNION ALL
+    SELECT 'key', awaited.key, taken.created_at, NULL
+    FROM (
+        SELECT key
         FROM (
-            SELECT key, taken_at, message_id FROM pgbus_semaphore_slots ORDER BY key, ordinal LIMIT %(reach)s::int
-        ) AS slot
-        GROUP BY key
-        UNION ALL
-        SELECT 'key', awaited.key, taken.created_at, NULL
-        FROM (
-            SELECT key
-            FROM (
-                SELECT key FROM pgbus_blocked_executions WHERE waits_for = 'key'
-                ORDER BY key, due_at, priority DESC, id LIMIT %(reach)s::int
-            ) AS waiter
-            GROUP BY key
-        ) AS awaited
-        CROSS JOIN LATERAL (SELECT created_at FROM pgbus_uniqueness_keys WHERE key = awaited.key OFFSET 0) AS taken
-    ), blocking AS MATERIALIZED (
-        SELECT held.*, waiter.id AS waiter, waiter.task,
-               extract(epoch FROM statement_timestamp() - greatest(held.since, waiter.parked_at))::float8 AS seconds
-        FROM held
-        CROSS JOIN LATERAL (
-            SELECT id, task, parked_at
-            FROM (
-                SELECT id, task, parked_at
-                FROM pgbus_blocked_executions
-                WHERE waits_for = held.waits_for AND key = held.key AND due_at IS NULL
-                ORDER BY due_at, priority DESC, id
-                LIMIT 20
-            ) AS front
-            ORDER BY parked_at
-            LIMIT 1
+            SELECT key FROM pgbus_blocked_executions WHERE waits_for = 'key'
+            ORDER BY key, due_at, priority DESC, id LIMIT %(reach)s::int
         ) AS waiter
-        WHERE greatest(held.since, waiter.parked_at) < statement_timestamp() - %(age)s::interval
-          AND held.since < statement_timestamp() - %(age)s::interval
-    ), usual AS (
-        SELECT task, sum(run_seconds) / greatest(sum(succeeded + failed + dead + snoozed), 1)::float8 AS seconds
-        FROM pgbus_run_counts
-        WHERE resolution = 'total'
-        GROUP BY task
-    ), stuck AS (
-        SELECT blocking.*
-        FROM blocking
-        WHERE blocking.seconds
-              > 3 * coalesce(((SELECT jsonb_object_agg(task, seconds) FROM usual) -> blocking.task)::float8, 0)
-          AND (SELECT true FROM pgbus_dead_letters WHERE id = blocking.holder) IS NULL
-          AND (SELECT value = 0 FROM pgbus_limit_overrides WHERE kind = waits_for AND key = blocking.key) IS NOT TRUE
-        ORDER BY blocking.seconds DESC, blocking.key
-        LIMIT %(limit)s::int
-    )
+        GROUP BY key
+    ) AS awaited
+    CROSS JOIN LATERAL (SELECT created_at FROM pgbus_uniqueness_keys WHERE key = awaited.key OFFSET 0) AS taken
+"""
+
+# `blocking`: the held keys that no job has taken for `age`, although a due job has been parked for them that long. That
+# `waiter` is the oldest of the 20 jobs that are next in turn, and `seconds` is its wait since the key was taken.
+_BLOCKING = """
+    SELECT held.*, waiter.id AS waiter, waiter.task,
+           extract(epoch FROM statement_timestamp() - greatest(held.since, waiter.parked_at))::float8 AS seconds
+    FROM held
+    CROSS JOIN LATERAL (
+        SELECT id, task, parked_at
+        FROM (
+            SELECT id, task, parked_at
+            FROM pgbus_blocked_executions
+            WHERE waits_for = held.waits_for AND key = held.key AND due_at IS NULL
+            ORDER BY due_at, priority DESC, id
+            LIMIT 20
+        ) AS front
+        ORDER BY parked_at
+        LIMIT 1
+    ) AS waiter
+    WHERE greatest(held.since, waiter.parked_at) < statement_timestamp() - %(age)s::interval
+      AND held.since < statement_timestamp() - %(age)s::interval
+"""
+
+# `usual`: the average run time of each task.
+_USUAL = """
+    SELECT task, sum(run_seconds) / greatest(sum(succeeded + failed + dead + snoozed), 1)::float8 AS seconds
+    FROM pgbus_run_counts
+    WHERE resolution = 'total'
+    GROUP BY task
+"""
+
+# `stuck`: the blocking keys, apart from those whose wait has an explanation. It may be within three average runs of the
+# waiting task, or the holder is a dead letter that halts the key, or an override of 0 has paused the key.
+# The averages are looked up in a JSON map, because the planner expects few keys and would join each one to every task.
+_STUCK = """
+    SELECT blocking.*
+    FROM blocking
+    WHERE blocking.seconds
+          > 3 * coalesce(((SELECT jsonb_object_agg(task, seconds) FROM usual) -> blocking.task)::float8, 0)
+      AND (SELECT true FROM pgbus_dead_letters WHERE id = blocking.holder) IS NULL
+      AND (SELECT value = 0 FROM pgbus_limit_overrides WHERE kind = waits_for AND key = blocking.key) IS NOT TRUE
+    ORDER BY blocking.seconds DESC, blocking.key
+    LIMIT %(limit)s::int
+"""
+
+# Returns up to `limit` stuck keys, the longest first, with their masked names. A key that passes from job to job is not
+# stuck, however long its backlog.
+STUCK_KEYS = Statement(
+    sql=f"""
+    WITH held AS ({_HELD}), blocking AS MATERIALIZED ({_BLOCKING}), usual AS ({_USUAL}), stuck AS ({_STUCK})
     SELECT waits_for, key, seconds, holder, waiter,
            coalesce(CASE waits_for WHEN 'key' THEN (SELECT name FROM pgbus_uniqueness_keys WHERE key = stuck.key)
                                    ELSE (SELECT name FROM pgbus_semaphores WHERE key = stuck.key) END, '') AS name

@@ -2,9 +2,11 @@
 
 from django_pgbus.postgres import Statement
 
+# The database's time, in seconds since 1970.
 NOW = Statement(sql="SELECT extract(epoch FROM statement_timestamp())::float8 AS epoch")
 
-# The tasks, queues and last exception classes of the newest `limit` jobs of each table.
+# The tasks, queues and last exception classes of the newest `limit` jobs of each table. They supply the correct
+# spellings for a filter that has found nothing.
 RECENT_NAMES = Statement(
     sql="""
     SELECT DISTINCT task, queue, exception

@@ -2,7 +2,8 @@
 
 from django_pgbus.postgres import Statement
 
-# The payloads of these jobs. Those over `max_bytes` are NULL, because a part of a payload cannot be masked.
+# The payloads of the jobs in `ids`, from whichever table holds each. One over `max_bytes` is NULL instead of being cut,
+# because a part of a payload cannot be masked.
 # A dead letter also has the class of its last error and the end of that traceback.
 PAYLOADS = Statement(
     sql="""

@@ -1,4 +1,10 @@
-"""The read-only statement that finds keys by a part of their name."""
+"""
+The read-only statement that finds keys by a part of their name, in any case. It only preselects keys for `keys.Search`.
+
+A key's `name` is the form that operators see, with sensitive values masked. It is empty if the key itself is shown.
+`part` is the text to find, and `pattern` a looser LIKE pattern for it. No index covers names, so each source of keys reads
+only its first `reach` rows, and yields at most `most` keys.
+"""
 
 from django_pgbus.postgres import Statement
 
@@ -13,13 +19,18 @@ _KEY_TABLES = {
 
 
 def _lowered(text: str) -> str:
-    """In the C locale, lower() changes only ASCII letters, so the caller lists the others that it searches for."""
+    """
+    Convert text to lower case.
+
+    In the C locale, lower() changes only ASCII letters. The caller therefore passes the other letters that it searches for
+    as `capitals` and `small`, such as "ÄÖ" and "äö".
+    """
     translated = f"translate({text}, %(capitals)s::text, %(small)s::text)"
     return f"lower(CASE WHEN %(capitals)s::text = '' THEN {text} ELSE {translated} END)"
 
 
 def _named_keys(table: str, order: str) -> str:
-    """Select the keys whose name matches `pattern`. It also matches names that lack `part`, so those come last."""
+    """Select the keys whose name matches `pattern`: first those that contain `part` itself, and the shortest first."""
     return f"""(
         SELECT key
         FROM (
@@ -32,10 +43,14 @@ def _named_keys(table: str, order: str) -> str:
     )"""
 
 
-def _busy_keys(rows: str, table: str, rank: str = "-count(*)") -> str:
-    """Select the keys of `rows` that contain `part`, lowest `rank` first, unless their name in `table` masks the part."""
+def _busy_keys(rows: str, names_table: str, rank: str = "-count(*)") -> str:
+    """
+    Select the keys that contain `part` from a query for slots or parked jobs. By default, the most frequent come first.
+
+    If a key has a name in `names_table`, that must contain `part` too. Otherwise a search would find a masked value.
+    """
     part = _lowered("%(part)s::text")
-    name = f"(SELECT nullif(name, '') FROM {table} WHERE key = busy.key)"
+    name = f"(SELECT nullif(name, '') FROM {names_table} WHERE key = busy.key)"
     return f"""(
         SELECT key
         FROM (SELECT key, {rank} AS rank FROM ({rows}) AS used GROUP BY key ORDER BY rank, key OFFSET 0) AS busy
@@ -45,23 +60,25 @@ def _busy_keys(rows: str, table: str, rank: str = "-count(*)") -> str:
     )"""
 
 
-def _awaited_keys(waits_for: str, table: str) -> list[str]:
-    """Select the matching keys with the most parked jobs, both at the start of the index and in the sample."""
-    first = f"""
+def _awaited_keys(waits_for: str, names_table: str) -> list[str]:
+    """Select the matching keys with the most parked jobs, among the first `reach` jobs and in `_SAMPLED_WAITERS`."""
+    first_waiters = f"""
         SELECT key FROM pgbus_blocked_executions WHERE waits_for = '{waits_for}'
         ORDER BY key, due_at, priority DESC, id LIMIT %(reach)s::int
     """
-    sampled = f"SELECT key FROM sampled WHERE waits_for = '{waits_for}'"
-    return [_busy_keys(first, table), _busy_keys(sampled, table)]
+    sampled_waiters = f"SELECT key FROM sampled WHERE waits_for = '{waits_for}'"
+    return [_busy_keys(first_waiters, names_table), _busy_keys(sampled_waiters, names_table)]
 
 
-# About 500 pages of parked jobs. They reveal a large backlog that lies beyond the first `reach` jobs of the index.
+# About 500 pages (of 8192 bytes) of parked jobs, as a percentage of the table. They reveal a large backlog that lies beyond
+# the first `reach` jobs of the index.
 _SAMPLED_WAITERS = """
     SELECT waits_for, key
     FROM pgbus_blocked_executions TABLESAMPLE SYSTEM (
         least(100, 100.0 * 500 * 8192 / greatest(pg_relation_size('pgbus_blocked_executions'), 1))
     ) REPEATABLE (0)
 """
+# The due jobs that have waited longest for a slot. They are read only if the list is sorted by the longest wait.
 _OLDEST_WAITERS = """
     SELECT key, parked_at
     FROM (
@@ -70,8 +87,8 @@ _OLDEST_WAITERS = """
     WHERE %(by_wait)s::bool AND waits_for = 'semaphore' AND due_at IS NULL
 """
 
-# Find keys by a part of their name in any case, among the first `reach` keys of each kind. Slots and parked jobs are read
-# too, so that a mass of idle keys does not hide those that hold up work.
+# Besides the tables of keys, slots and parked jobs are read, so that a mass of idle keys does not hide those
+# that hold up work.
 _KEY_SOURCES = [
     *(_named_keys(table, order) for table, order in _KEY_TABLES.items()),
     _busy_keys("SELECT key FROM pgbus_semaphore_slots ORDER BY key, ordinal LIMIT %(reach)s::int", "pgbus_semaphores"),
@@ -80,13 +97,15 @@ _KEY_SOURCES = [
     *_awaited_keys("key", "pgbus_uniqueness_keys"),
     *_awaited_keys("rate", "pgbus_rate_limits"),
 ]
-_UNREAD_KEYS = " OR ".join(
+_HAS_UNREAD_KEYS = " OR ".join(
     f"EXISTS (SELECT FROM {table} ORDER BY {order} LIMIT 1 OFFSET %(reach)s::int)"
     for table, order in _KEY_TABLES.items()
 )
+
+# Returns one row: the stored `keys` from all sources, and whether a table has more than `reach` keys (`cut_short`).
 SIMILAR_KEYS = Statement(
     sql=f"""
     WITH sampled AS MATERIALIZED ({_SAMPLED_WAITERS})
-    SELECT ARRAY({" UNION ".join(_KEY_SOURCES)}) AS keys, {_UNREAD_KEYS} AS cut_short
+    SELECT ARRAY({" UNION ".join(_KEY_SOURCES)}) AS keys, {_HAS_UNREAD_KEYS} AS cut_short
     """
 )

@@ -17,8 +17,11 @@ EMPTY_FEATURES = Statement(
     """
 )
 
-# Groups the newest `reach` dead letters by task, and returns the tasks with the most in the last hour, then in all. An
-# error history can be large, so only the newest `sample` of each returned task are read for the commonest error.
+# Groups the newest `reach` dead letters by task, leaving out those older than `within` unless that is NULL. Returns the
+# `limit` tasks with the most in the last hour (`recent`), then in all (`number`). `all_recent` and `total` sum up all tasks.
+#
+# `exception` is the task's commonest last error, and `is_mixed` says whether it has others. An error history can be large,
+# so only the newest `sample` dead letters of each returned task are read for these two.
 DEAD_TASKS = Statement(
     sql="""
     WITH newest AS MATERIALIZED (

@@ -1,41 +1,17 @@
-"""The read-only statements of the job search."""
+"""
+The read-only statements of the job search in `scan.py`. Each one reads a bounded number of rows.
+
+A job is in one of five tables, called *places*. All job ids come from one sequence, so the primary keys order the jobs
+across the tables. In each step of a search, `WINDOW` chooses a range of ids, and `CANDIDATES` reads that range from all
+tables in one snapshot, so a job that moves between tables is found once.
+
+The parameter `places` names the tables to read. `line_ids`, `delayed_ids` and so on restrict a table to the ids that
+`IN_PERIOD` or an `OF_*` statement has found in another index; NULL means no restriction. A filter that is not set is passed
+as NULL, '' or an empty array.
+"""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import PARKED_BY_QUEUE
-
-# The ids of up to `limit` jobs per table that entered their state in a period, from the indexes on those times.
-IN_PERIOD = Statement(
-    sql="""
-    SELECT statement_timestamp() AS now,
-           ARRAY(
-               SELECT id
-               FROM pgbus_blocked_executions
-               WHERE 'parked' = ANY (%(places)s::text[])
-                 AND parked_at >= coalesce(%(since)s::timestamptz, '-infinity')
-                 AND parked_at < coalesce(%(until)s::timestamptz, 'infinity')
-               ORDER BY parked_at DESC
-               LIMIT %(limit)s::int
-           ) AS parked,
-           ARRAY(
-               SELECT id
-               FROM pgbus_archive
-               WHERE 'done' = ANY (%(places)s::text[])
-                 AND finished_at >= coalesce(%(since)s::timestamptz, '-infinity')
-                 AND finished_at < coalesce(%(until)s::timestamptz, 'infinity')
-               ORDER BY finished_at DESC
-               LIMIT %(limit)s::int
-           ) AS done,
-           ARRAY(
-               SELECT id
-               FROM pgbus_dead_letters
-               WHERE 'dead' = ANY (%(places)s::text[])
-                 AND died_at >= coalesce(%(since)s::timestamptz, '-infinity')
-                 AND died_at < coalesce(%(until)s::timestamptz, 'infinity')
-               ORDER BY died_at DESC
-               LIMIT %(limit)s::int
-           ) AS dead
-    """
-)
 
 _TABLES = {
     "line": "pgbus_messages",
@@ -46,23 +22,52 @@ _TABLES = {
 }
 
 
-def _indexed(condition: str, order: str, **of_place: str) -> Statement:
-    """Return a statement for the ids of up to `limit` jobs per table that meet the condition. `order` picks the index."""
-    parts = (
-        f"""ARRAY(SELECT id FROM {table} WHERE '{place}' = ANY (%(places)s::text[]) AND {condition}
-                  AND {of_place.get(place, "true")} ORDER BY {order} LIMIT %(limit)s::int)"""
-        for place, table in _TABLES.items()
-    )
-    return Statement(sql=f"SELECT {' || '.join(parts)} AS ids")
+def _ids_in_period(place: str, time_column: str) -> str:
+    """Select an array with the ids of the last `limit` jobs that entered this table between `since` and `until`."""
+    return f"""ARRAY(
+        SELECT id
+        FROM {_TABLES[place]}
+        WHERE '{place}' = ANY (%(places)s::text[])
+          AND {time_column} >= coalesce(%(since)s::timestamptz, '-infinity')
+          AND {time_column} < coalesce(%(until)s::timestamptz, 'infinity')
+        ORDER BY {time_column} DESC
+        LIMIT %(limit)s::int
+    )"""
 
 
-# Each of these returns all jobs that can match one filter, unless there are `limit` or more. They compare with a range
-# instead of using equality, so that only the intended index can provide the sort order (see `batches/sql.py`).
-OF_BATCH = _indexed("batch_id BETWEEN %(value)s::bigint AND %(value)s::bigint", "batch_id, id")
-OF_EVENT = _indexed("event_id BETWEEN %(value)s::uuid AND %(value)s::uuid", "event_id, id")
-OF_EVENTS = _indexed("event_id IS NOT NULL", "event_id")
-# The archive has no index on the queue.
-OF_QUEUE = _indexed("queue BETWEEN %(value)s::text AND %(value)s::text", "queue", parked=PARKED_BY_QUEUE)
+# Returns one row, with the ids from each of the three tables that have an index on the time at which a job entered them.
+IN_PERIOD = Statement(
+    sql=f"""
+    SELECT statement_timestamp() AS now,
+           {_ids_in_period("parked", "parked_at")} AS parked,
+           {_ids_in_period("done", "finished_at")} AS done,
+           {_ids_in_period("dead", "died_at")} AS dead
+    """
+)
+
+
+def _ids_from_index(condition: str, *, index_order: str, parked_condition: str = "true") -> Statement:
+    """Return a statement for one array, `ids`, with up to `limit` jobs per table that meet the condition."""
+    arrays = []
+    for place, table in _TABLES.items():
+        own_condition = parked_condition if place == "parked" else "true"
+        arrays.append(
+            f"""ARRAY(SELECT id FROM {table} WHERE '{place}' = ANY (%(places)s::text[]) AND {condition}
+                  AND {own_condition} ORDER BY {index_order} LIMIT %(limit)s::int)"""
+        )
+    return Statement(sql=f"SELECT {' || '.join(arrays)} AS ids")
+
+
+# Each `OF_*` statement returns all jobs that can match one filter, unless there are `limit` or more. They compare with a
+# range instead of using equality, so that only the intended index can provide the sort order (see `batches/sql.py`).
+OF_BATCH = _ids_from_index("batch_id BETWEEN %(value)s::bigint AND %(value)s::bigint", index_order="batch_id, id")
+OF_EVENT = _ids_from_index("event_id BETWEEN %(value)s::uuid AND %(value)s::uuid", index_order="event_id, id")
+OF_EVENTS = _ids_from_index("event_id IS NOT NULL", index_order="event_id")
+# Do not use this for the archive, which has no index on the queue. That of the parked jobs is a partial index, which
+# PostgreSQL uses only if the statement repeats its condition.
+OF_QUEUE = _ids_from_index(
+    "queue BETWEEN %(value)s::text AND %(value)s::text", index_order="queue", parked_condition=PARKED_BY_QUEUE
+)
 OF_WORKFLOWS = Statement(
     sql="SELECT ARRAY(SELECT DISTINCT job_id FROM pgbus_steps ORDER BY job_id LIMIT %(limit)s::int) AS ids"
 )
@@ -78,9 +83,24 @@ OF_WAIT = Statement(
     """
 )
 
-# Counts the newest `reach` jobs with `low` <= id < `before`, and returns the id and the enqueue time of the oldest.
+
+def _newest_ids(place: str) -> str:
+    """Select the highest `reach` ids of one table, with `low` <= id < `before`."""
+    return f"""(
+        SELECT id
+        FROM {_TABLES[place]}
+        WHERE '{place}' = ANY (%(places)s::text[])
+          AND id >= %(low)s::bigint AND id < %(before)s::bigint
+          AND (%({place}_ids)s::bigint[] IS NULL OR id = ANY (%({place}_ids)s::bigint[]))
+        ORDER BY id DESC
+        LIMIT %(reach)s::int
+    )"""
+
+
+# Counts the newest `reach` jobs of all tables with `low` <= id < `before`. Returns one row: their `number`, and the id
+# (`low`) and the enqueue time of the oldest, which may be in any of the tables.
 WINDOW = Statement(
-    sql="""
+    sql=f"""
     SELECT covered.number, covered.low,
            coalesce(
                (SELECT enqueued_at FROM pgbus_messages WHERE id = covered.low),
@@ -92,55 +112,7 @@ WINDOW = Statement(
     FROM (
         SELECT count(*) AS number, min(newest.id) AS low
         FROM (
-            (
-                SELECT id
-                FROM pgbus_messages
-                WHERE 'line' = ANY (%(places)s::text[])
-                  AND id >= %(low)s::bigint AND id < %(before)s::bigint
-                  AND (%(line_ids)s::bigint[] IS NULL OR id = ANY (%(line_ids)s::bigint[]))
-                ORDER BY id DESC
-                LIMIT %(reach)s::int
-            )
-            UNION ALL
-            (
-                SELECT id
-                FROM pgbus_delayed
-                WHERE 'delayed' = ANY (%(places)s::text[])
-                  AND id >= %(low)s::bigint AND id < %(before)s::bigint
-                  AND (%(delayed_ids)s::bigint[] IS NULL OR id = ANY (%(delayed_ids)s::bigint[]))
-                ORDER BY id DESC
-                LIMIT %(reach)s::int
-            )
-            UNION ALL
-            (
-                SELECT id
-                FROM pgbus_blocked_executions
-                WHERE 'parked' = ANY (%(places)s::text[])
-                  AND id >= %(low)s::bigint AND id < %(before)s::bigint
-                  AND (%(parked_ids)s::bigint[] IS NULL OR id = ANY (%(parked_ids)s::bigint[]))
-                ORDER BY id DESC
-                LIMIT %(reach)s::int
-            )
-            UNION ALL
-            (
-                SELECT id
-                FROM pgbus_archive
-                WHERE 'done' = ANY (%(places)s::text[])
-                  AND id >= %(low)s::bigint AND id < %(before)s::bigint
-                  AND (%(done_ids)s::bigint[] IS NULL OR id = ANY (%(done_ids)s::bigint[]))
-                ORDER BY id DESC
-                LIMIT %(reach)s::int
-            )
-            UNION ALL
-            (
-                SELECT id
-                FROM pgbus_dead_letters
-                WHERE 'dead' = ANY (%(places)s::text[])
-                  AND id >= %(low)s::bigint AND id < %(before)s::bigint
-                  AND (%(dead_ids)s::bigint[] IS NULL OR id = ANY (%(dead_ids)s::bigint[]))
-                ORDER BY id DESC
-                LIMIT %(reach)s::int
-            )
+            {" UNION ALL ".join(_newest_ids(place) for place in _TABLES)}
             ORDER BY id DESC
             LIMIT %(reach)s::int
         ) AS newest
@@ -148,114 +120,189 @@ WINDOW = Statement(
     """
 )
 
+# --- The jobs of all five tables, with the same columns. `CANDIDATES` calls each row `job` ------------------
+# After the job's own columns, every branch selects these, and a blank value where one does not apply:
+#
+#   place, key, state, worker,
+#   since          when the job entered its state
+#   among          the only ids to read from this table, or NULL
+#   batch_id, reason, waits_for, enqueued_at,
+#   failures       the attempts that an unfinished job has used up
+
+# A job with a lease is running. Its current attempt is already counted in `attempts`, but has not failed.
+_READY_AND_RUNNING_JOBS = """
+    SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'line' AS place, '' AS key,
+           CASE WHEN leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
+           CASE WHEN leased_until IS NOT NULL THEN worker END AS worker,
+           CASE WHEN leased_until IS NULL THEN ready_at ELSE claimed_at END AS since,
+           %(line_ids)s::bigint[] AS among, batch_id, '' AS reason, '' AS waits_for, enqueued_at,
+           greatest(attempts - (leased_until IS NOT NULL)::int, 0) AS failures
+    FROM pgbus_messages
+"""
+# A delayed job has been in its state since its last failure, or else since it was enqueued. The final `true` makes the JSON
+# path ignore a `failed_at` that is not a valid time, and `#>> '{}'` turns its result into text.
+_DELAYED_JOBS = """
+    SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'delayed', '', 'delayed', NULL::uuid,
+           coalesce((jsonb_path_query_first(errors, '$[last].failed_at.datetime()', '{}', true)
+                     #>> '{}')::timestamptz, enqueued_at),
+           %(delayed_ids)s::bigint[], batch_id, reason::text, '', enqueued_at, attempts
+    FROM pgbus_delayed
+"""
+_PARKED_JOBS = """
+    SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'parked', key, 'parked', NULL::uuid,
+           parked_at, %(parked_ids)s::bigint[], batch_id, '', waits_for::text, enqueued_at, attempts
+    FROM pgbus_blocked_executions
+"""
+# The archive has no column for the reason. The note of a discarded job tells whether it was cancelled or has expired.
+_ARCHIVED_JOBS = """
+    SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'done', '', outcome::text, worker,
+           finished_at, %(done_ids)s::bigint[], batch_id,
+           CASE WHEN outcome <> 'discarded' THEN '' WHEN note = '' THEN 'cancelled'
+                WHEN note = %(expired)s::text THEN 'expired' ELSE '' END, '', NULL::timestamptz, 0
+    FROM pgbus_archive
+"""
+_DEAD_JOBS = """
+    SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'dead', '', 'dead', worker,
+           died_at, %(dead_ids)s::bigint[], batch_id, reason::text, '', NULL::timestamptz, 0
+    FROM pgbus_dead_letters
+"""
+_ALL_JOBS = " UNION ALL ".join([_READY_AND_RUNNING_JOBS, _DELAYED_JOBS, _PARKED_JOBS, _ARCHIVED_JOBS, _DEAD_JOBS])
+
+# --- The conditions on a `job`. Their parameters are the fields of `JobFilter` ------------------------------
+
+# `reason` may list several reasons, separated by commas. A job counts as a workflow once it has stored a step.
+_MATCHES_COLUMNS = """
+    job.state = ANY (%(states)s::text[])
+    AND (%(tasks)s::text[] = '{}' OR job.task = ANY (%(tasks)s::text[]))
+    AND (%(queue)s::text = '' OR job.queue = %(queue)s::text)
+    AND (%(worker)s::uuid IS NULL OR job.worker = %(worker)s::uuid)
+    AND (%(reason)s::text = '' OR job.reason = ANY (array_remove(string_to_array(%(reason)s::text, ','), '')))
+    AND (%(waits_for)s::text = '' OR job.waits_for = %(waits_for)s::text)
+    AND (%(key)s::text = '' OR job.key = %(key)s::text)
+    AND (%(batch)s::bigint IS NULL OR job.batch_id = %(batch)s::bigint)
+    AND (%(event)s::uuid IS NULL OR job.event_id = %(event)s::uuid)
+    AND (%(kind)s::text <> 'events' OR job.event_id IS NOT NULL)
+    AND (%(kind)s::text <> 'workflows'
+         OR (SELECT true FROM pgbus_steps WHERE job_id = job.id ORDER BY job_id LIMIT 1))
+"""
+
+# When the job was enqueued or, if `or_when` is 'failed', when it first failed. A retried dead letter keeps its errors and
+# its `enqueued_at`, so it always counts from its first failure after that retry. `earlier` is the number of errors from
+# before the retry, and therefore also the index of that failure.
+_ENQUEUED_OR_FIRST_FAILED_AT = """
+    SELECT CASE WHEN %(or_when)s::text = 'enqueued' AND earlier = 0 THEN job.enqueued_at
+                ELSE (jsonb_path_query_first(job.errors -> earlier, '$.failed_at.datetime()', '{}', true)
+                      #>> '{}')::timestamptz END
+    FROM greatest(jsonb_path_query_first(job.errors, '$.size()')::int - job.failures, 0) AS earlier
+"""
+# The job entered its state in the period. With `or_when`, it may have entered it later, if the time above is in the period.
+# An action thereby still finds a job that has run and failed again since the operator saw the list.
+_MATCHES_PERIOD = f"""
+    (%(since)s::timestamptz IS NULL OR job.since >= %(since)s::timestamptz)
+    AND (%(until)s::timestamptz IS NULL OR job.since < %(until)s::timestamptz
+         OR (%(or_when)s::text <> '' AND job.enqueued_at < %(until)s::timestamptz
+             AND tstzrange(%(since)s::timestamptz, %(until)s::timestamptz) @> ({_ENQUEUED_OR_FIRST_FAILED_AT})))
+"""
+
+# The last error has this class, given as a dotted path or as the part after the last dot.
+_MATCHES_EXCEPTION = """(
+    %(exception)s::text = '' OR %(exception)s::text IN (
+        job.errors -> -1 ->> 'exception', reverse(split_part(reverse(job.errors -> -1 ->> 'exception'), '.', 1)))
+)"""
+_MATCHES_NAME = """(
+    %(name)s::text = '' OR strpos(lower(job.task), lower(%(name)s::text)) > 0
+    OR strpos(lower(job.topic), lower(%(name)s::text)) > 0
+)"""
+
+# --- Preselecting a `job` for a text search -----------------------------------------------------------------
+# Python decides whether a job contains the text, on masked values. The regular expressions in `patterns` only rule out jobs
+# that cannot contain it, and are never applied to a value that may be secret. The caller therefore lists the code it knows:
+#
+#   plain        the keys of the code that declares nothing sensitive
+#   parameters   for each key in `plain`, that code's parameter names, as in "order_id= user= "
+#   hidden       the keys of the code that cannot be imported
+
+# The key of the job's code, as `masking.Codes` computes it: "PATH" for a task, " PATH" for an event handler, and
+# "STREAM/GROUP PATH" for a stream handler.
+_CODE_KEY = """
+    concat(CASE WHEN job.topic LIKE '%%/%%' THEN job.topic || ' '
+                WHEN job.topic IS NOT NULL OR job.event_id IS NOT NULL THEN ' ' END, job.task)
+"""
+
+# Of a task's payload, only the arguments are searched, and of an event's its data, headers and id. That leaves out the
+# middleware context, which may be secret.
+_SEARCHED_PAYLOAD = """
+    CASE WHEN job.topic IS NULL AND job.event_id IS NULL
+         THEN concat(job.payload -> 'args', job.payload -> 'kwargs')
+         ELSE concat(job.payload -> 'payload', job.payload -> 'headers', job.payload -> 'external_id') END
+"""
+# The keys of the messages that a workflow receives. The condition is computed once, and spares the lookup for all jobs below
+# the first workflow in the range.
+_SEARCHED_MESSAGE_KEYS = """
+    CASE WHEN (SELECT min(job_id) FROM pgbus_steps WHERE job_id >= %(low)s::bigint) <= job.id
+         THEN (SELECT string_agg(key, ' ') FROM pgbus_steps WHERE job_id = job.id AND kind = 'receive') END
+"""
+
+# Two kinds of jobs of plain code pass whatever the text is. One has \u escapes in its JSON, which the patterns would miss
+# and which can make the JSON operators fail. The other was enqueued with sensitive arguments of its own.
+_PLAIN_JOB_MAY_CONTAIN_TEXT = rf"""
+    CASE
+        WHEN strpos(concat(job.payload, job.constraints), E'\\u') > 0
+             OR strpos(job.payload::text, '"sensitive":') > 0 THEN true
+        ELSE concat(job.task, job.topic, job.event_id, job.key, job.constraints, job.errors,
+                    (%(parameters)s::text[])[array_position(%(plain)s::text[], code.key)],
+                    {_SEARCHED_PAYLOAD},
+                    {_SEARCHED_MESSAGE_KEYS}
+             ) ~ ALL (%(patterns)s::text[])
+    END
+"""
+# Without the code, nothing tells what is secret, so only the job's names and its exception classes are searched.
+_HIDDEN_JOB_MAY_CONTAIN_TEXT = """
+    concat(job.task, job.topic, job.event_id, jsonb_path_query_array(job.errors, '$[*].exception'))
+    ~ ALL (%(patterns)s::text[])
+"""
+# `id` and `named_event` are set if the text is the id of a job or an event. The final ELSE passes every job whose code has
+# sensitive arguments, or is not known to the caller yet.
+_MAY_CONTAIN_TEXT = f"""
+    CASE
+        WHEN %(patterns)s::text[] = '{{}}' OR job.id = %(id)s::bigint THEN true
+        WHEN job.event_id = %(named_event)s::uuid THEN true
+        WHEN code.key = ANY (%(plain)s::text[]) THEN {_PLAIN_JOB_MAY_CONTAIN_TEXT}
+        WHEN code.key = ANY (%(hidden)s::text[]) THEN {_HIDDEN_JOB_MAY_CONTAIN_TEXT}
+        ELSE true
+    END
+"""
+
+# The columns in which Python searches for the text. They are NULL if there is no text, which has no `patterns`.
+_CONTENTS = """
+    CASE WHEN %(patterns)s::text[] <> '{}' THEN job.payload::text END AS payload,
+    CASE WHEN %(patterns)s::text[] <> '{}' THEN job.constraints::text END AS constraints,
+    CASE WHEN %(patterns)s::text[] <> '{}' THEN job.errors::text END AS errors,
+    CASE WHEN %(patterns)s::text[] <> '{}'
+         THEN (SELECT array_agg(key) FROM pgbus_steps WHERE job_id = job.id AND kind = 'receive' AND key <> '')
+    END AS message_keys
+"""
+
 # The newest `limit` jobs with `low` <= id < `before` that meet the exact filters and may contain the search text.
-#
-# `patterns` only preselect, and are never applied to a value that may be secret. They read the arguments, keys and errors
-# only of the code listed in `plain`, which declares nothing sensitive, and never the middleware context. For
-# `hidden` code, which cannot be imported, they read the exception classes. All other jobs are returned whatever the text
-# is. So are jobs whose JSON has \u escapes, which the pattern would miss and which can make the JSON operators fail,
-# and jobs with sensitive arguments of their own. `parameters` has the parameter names of each code in `plain`.
-#
-# The contents are returned only for a text search. `bytes` is their running total; the result ends with the row that
-# reaches `max_bytes`. The jsonpath filter ignores a `failed_at` that is not a valid time.
-# A retried dead letter keeps its errors and `enqueued_at`. `earlier` counts the errors from before that retry.
+# `own` is the size of one job's contents, and `bytes` their running total. The result ends with the row that reaches
+# `max_bytes`, so even a job that is larger than that is returned.
 CANDIDATES = Statement(
-    sql=r"""
+    sql=f"""
     SELECT id, task, topic, event_id, payload, constraints, key, message_keys, errors, bytes
     FROM (
         SELECT chosen.*, size.own, sum(size.own) OVER (ORDER BY chosen.id DESC ROWS UNBOUNDED PRECEDING) AS bytes
         FROM (
-            SELECT job.id, job.task, job.topic, job.event_id, job.key,
-                   CASE WHEN %(patterns)s::text[] <> '{}' THEN job.payload::text END AS payload,
-                   CASE WHEN %(patterns)s::text[] <> '{}' THEN job.constraints::text END AS constraints,
-                   CASE WHEN %(patterns)s::text[] <> '{}' THEN job.errors::text END AS errors,
-                   CASE WHEN %(patterns)s::text[] <> '{}'
-                        THEN (SELECT array_agg(key) FROM pgbus_steps
-                              WHERE job_id = job.id AND kind = 'receive' AND key <> '')
-                   END AS message_keys
-            FROM (
-                SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'line' AS place, '' AS key,
-                       CASE WHEN leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
-                       CASE WHEN leased_until IS NOT NULL THEN worker END AS worker,
-                       CASE WHEN leased_until IS NULL THEN ready_at ELSE claimed_at END AS since,
-                       %(line_ids)s::bigint[] AS among, batch_id, '' AS reason, '' AS waits_for, enqueued_at,
-                       greatest(attempts - (leased_until IS NOT NULL)::int, 0) AS failures
-                FROM pgbus_messages
-                UNION ALL
-                SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'delayed', '', 'delayed', NULL::uuid,
-                       coalesce((jsonb_path_query_first(errors, '$[last].failed_at.datetime()', '{}', true)
-                                 #>> '{}')::timestamptz, enqueued_at),
-                       %(delayed_ids)s::bigint[], batch_id, reason::text, '', enqueued_at, attempts
-                FROM pgbus_delayed
-                UNION ALL
-                SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'parked', key, 'parked', NULL::uuid,
-                       parked_at, %(parked_ids)s::bigint[], batch_id, '', waits_for::text, enqueued_at, attempts
-                FROM pgbus_blocked_executions
-                UNION ALL
-                SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'done', '', outcome::text, worker,
-                       finished_at, %(done_ids)s::bigint[], batch_id,
-                       CASE WHEN outcome <> 'discarded' THEN '' WHEN note = '' THEN 'cancelled'
-                            WHEN note = %(expired)s::text THEN 'expired' ELSE '' END, '', NULL::timestamptz, 0
-                FROM pgbus_archive
-                UNION ALL
-                SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'dead', '', 'dead', worker,
-                       died_at, %(dead_ids)s::bigint[], batch_id, reason::text, '', NULL::timestamptz, 0
-                FROM pgbus_dead_letters
-            ) AS job
-            CROSS JOIN LATERAL (
-                SELECT concat(CASE WHEN job.topic LIKE '%%/%%' THEN job.topic || ' '
-                                   WHEN job.topic IS NOT NULL OR job.event_id IS NOT NULL THEN ' ' END, job.task) AS key
-            ) AS code
+            SELECT job.id, job.task, job.topic, job.event_id, job.key, {_CONTENTS}
+            FROM ({_ALL_JOBS}) AS job
+            CROSS JOIN LATERAL (SELECT {_CODE_KEY} AS key) AS code
             WHERE job.place = ANY (%(places)s::text[])
               AND job.id >= %(low)s::bigint AND job.id < %(before)s::bigint
               AND (job.among IS NULL OR job.id = ANY (job.among))
-              AND job.state = ANY (%(states)s::text[])
-              AND (%(tasks)s::text[] = '{}' OR job.task = ANY (%(tasks)s::text[]))
-              AND (%(queue)s::text = '' OR job.queue = %(queue)s::text)
-              AND (%(worker)s::uuid IS NULL OR job.worker = %(worker)s::uuid)
-              AND (%(reason)s::text = '' OR job.reason = ANY (array_remove(string_to_array(%(reason)s::text, ','), '')))
-              AND (%(waits_for)s::text = '' OR job.waits_for = %(waits_for)s::text)
-              AND (%(key)s::text = '' OR job.key = %(key)s::text)
-              AND (%(batch)s::bigint IS NULL OR job.batch_id = %(batch)s::bigint)
-              AND (%(event)s::uuid IS NULL OR job.event_id = %(event)s::uuid)
-              AND (%(kind)s::text <> 'events' OR job.event_id IS NOT NULL)
-              AND (%(kind)s::text <> 'workflows'
-                   OR (SELECT true FROM pgbus_steps WHERE job_id = job.id ORDER BY job_id LIMIT 1))
-              AND (%(since)s::timestamptz IS NULL OR job.since >= %(since)s::timestamptz)
-              AND (%(until)s::timestamptz IS NULL OR job.since < %(until)s::timestamptz
-                   OR (%(or_when)s::text <> '' AND job.enqueued_at < %(until)s::timestamptz
-                       AND tstzrange(%(since)s::timestamptz, %(until)s::timestamptz) @> (
-                           SELECT CASE WHEN %(or_when)s::text = 'enqueued' AND earlier = 0 THEN job.enqueued_at
-                                       ELSE (jsonb_path_query_first(job.errors -> earlier, '$.failed_at.datetime()',
-                                                                    '{}', true) #>> '{}')::timestamptz END
-                           FROM greatest(jsonb_path_query_first(job.errors, '$.size()')::int - job.failures, 0) AS earlier)))
-              AND (%(exception)s::text = '' OR %(exception)s::text IN (
-                  job.errors -> -1 ->> 'exception', reverse(split_part(reverse(job.errors -> -1 ->> 'exception'), '.', 1))))
-              AND (%(name)s::text = '' OR strpos(lower(job.task), lower(%(name)s::text)) > 0
-                   OR strpos(lower(job.topic), lower(%(name)s::text)) > 0)
-              AND CASE
-                  WHEN %(patterns)s::text[] = '{}' OR job.id = %(id)s::bigint THEN true
-                  WHEN job.event_id = %(named_event)s::uuid THEN true
-                  WHEN code.key = ANY (%(plain)s::text[])
-                  THEN CASE
-                      WHEN strpos(concat(job.payload, job.constraints), E'\\u') > 0
-                           OR strpos(job.payload::text, '"sensitive":') > 0 THEN true
-                      ELSE concat(job.task, job.topic, job.event_id, job.key, job.constraints, job.errors,
-                                  (%(parameters)s::text[])[array_position(%(plain)s::text[], code.key)],
-                                  CASE WHEN job.topic IS NULL AND job.event_id IS NULL
-                                       THEN concat(job.payload -> 'args', job.payload -> 'kwargs')
-                                       ELSE concat(job.payload -> 'payload', job.payload -> 'headers',
-                                                   job.payload -> 'external_id') END,
-                                  CASE WHEN (SELECT min(job_id) FROM pgbus_steps WHERE job_id >= %(low)s::bigint) <= job.id
-                                       THEN (SELECT string_agg(key, ' ') FROM pgbus_steps
-                                             WHERE job_id = job.id AND kind = 'receive') END
-                           ) ~ ALL (%(patterns)s::text[])
-                      END
-                  WHEN code.key = ANY (%(hidden)s::text[])
-                  THEN concat(job.task, job.topic, job.event_id, jsonb_path_query_array(job.errors, '$[*].exception'))
-                       ~ ALL (%(patterns)s::text[])
-                  ELSE true
-              END
+              AND {_MATCHES_COLUMNS}
+              AND {_MATCHES_PERIOD}
+              AND {_MATCHES_EXCEPTION}
+              AND {_MATCHES_NAME}
+              AND {_MAY_CONTAIN_TEXT}
             ORDER BY job.id DESC
             LIMIT %(limit)s::int
         ) AS chosen

@@ -2,8 +2,9 @@
 
 from django_pgbus.postgres import Statement
 
-# Groups leased jobs by worker, and returns the `most` that each worker has held longest. `number` and `queues` cover all
-# the jobs of the worker.
+# Of the running jobs in `ids`, returns the `most` that each worker has held longest, with their run time in `seconds`.
+# `number` and `queues` cover all of the worker's jobs in `ids`. Ordering by `rank` lists every worker's oldest job first, so
+# that `limit` cuts all workers' lists evenly.
 BY_WORKER = Statement(
     sql="""
     WITH held AS (
