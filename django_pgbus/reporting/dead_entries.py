@@ -9,7 +9,7 @@ import re
 import time
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Final
+from typing import Any, Final
 
 from django_pgbus.jobs.stats import MAX_JOB_ID
 from django_pgbus.postgres.values import first_missing
@@ -57,21 +57,17 @@ def entry_groups(filter: JobFilter, stream: str = "", *, deadline: float = math.
     """
     Return the matching groups, largest first, and whether all rows were read before the monotonic time `deadline`.
 
-    `stream` is "name" or "name/group". The filter's task selects a handler. Entries have no queue and record no worker.
+    `stream` is "name" or "name/group". The filter's task selects a handler.
     """
-    states = [state for state, of_jobs in JOB_STATES.items() if not filter.states or of_jobs in filter.states]
-    if (
-        filter.queue
-        or filter.worker
-        or not states
-        or (filter.error_group and not is_group_id(filter.error_group))
-        or first_missing(stream + filter.task + filter.exception) is not None
-    ):
+    states = [state for state, job_state in JOB_STATES.items() if not filter.states or job_state in filter.states]
+    if not states or _excludes_all_entries(filter, stream):
         return [], True
+
     groups: dict[str, EntryGroup] = {}
     handlers = stored_names(filter.task)
     below = MAX_JOB_ID
     while True:
+        # Each statement groups one page of entries. It returns at least one row, whose `ids` is NULL if none matched.
         rows = dead_entries_sql.ENTRY_GROUPS.rows(
             below=below,
             limit=ROWS_PER_STATEMENT,
@@ -83,32 +79,55 @@ def entry_groups(filter: JobFilter, stream: str = "", *, deadline: float = math.
             until=filter.until,
         )
         for row in rows:
-            digest = hashlib.sha256(json.dumps([row.stream, row.name, row.exception, row.location]).encode())
-            if row.state == "retrying":
-                digest.update(b"retrying")
-            id = f"stream-{digest.hexdigest()[:16]}"
-            if not row.ids or filter.error_group not in {"", id}:
-                continue
-            if id not in groups:
-                groups[id] = EntryGroup(
-                    id=id,
-                    state=row.state,
-                    stream=row.stream,
-                    group=row.name,
-                    handler=row.handler,
-                    exception=exception_class(row.exception),
-                    location=row.location,
-                    first=row.first,
-                    last=row.last,
-                    sample_id=row.ids[0],
-                )
-            group = groups[id]
-            group.ids += row.ids
-            group.first = min(group.first, row.first)
-            group.last, group.sample_id = max((group.last, group.sample_id), (row.last, row.ids[0]))
-        below, complete = rows[0].edge, rows[0].scanned < ROWS_PER_STATEMENT
-        if complete or time.monotonic() >= deadline:
-            return sorted(groups.values(), key=lambda group: (-len(group.ids), group.id)), complete
+            if row.ids and filter.error_group in {"", _group_id(row)}:
+                _add_to_group(groups, row)
+
+        # Every row repeats the page's size (`scanned`) and its lowest id (`edge`).
+        is_complete = rows[0].scanned < ROWS_PER_STATEMENT
+        if is_complete or time.monotonic() >= deadline:
+            return sorted(groups.values(), key=lambda group: (-len(group.ids), group.id)), is_complete
+        below = rows[0].edge
+
+
+def _excludes_all_entries(filter: JobFilter, stream: str) -> bool:
+    if filter.queue or filter.worker:  # Entries have no queue and record no worker.
+        return True
+    if filter.error_group and not is_group_id(filter.error_group):  # It may name a group of jobs.
+        return True
+    # No stored name has a character that the database's encoding lacks.
+    return first_missing(stream + filter.task + filter.exception) is not None
+
+
+def _group_id(row: Any) -> str:
+    digest = hashlib.sha256(json.dumps([row.stream, row.name, row.exception, row.location]).encode())
+    if row.state == "retrying":  # Dead and retrying entries with the same error form two groups.
+        digest.update(b"retrying")
+    return f"stream-{digest.hexdigest()[:16]}"
+
+
+def _add_to_group(groups: dict[str, EntryGroup], row: Any) -> None:
+    """Add one page's entries to their group, which an earlier page may have begun."""
+    id = _group_id(row)
+    last_failed_id = row.ids[0]
+    if id not in groups:
+        groups[id] = EntryGroup(
+            id=id,
+            state=row.state,
+            stream=row.stream,
+            group=row.name,
+            handler=row.handler,
+            exception=exception_class(row.exception),
+            location=row.location,
+            first=row.first,
+            last=row.last,
+            sample_id=last_failed_id,
+        )
+    group = groups[id]
+    group.ids += row.ids
+    group.first = min(group.first, row.first)
+    if (row.last, last_failed_id) > (group.last, group.sample_id):
+        group.last = row.last
+        group.sample_id = last_failed_id
 
 
 def sample_of(group: EntryGroup) -> tuple[int | None, str]:
@@ -118,8 +137,10 @@ def sample_of(group: EntryGroup) -> tuple[int | None, str]:
         return None, ""
     shared_keys = sensitive_keys(group.stream)
     code = Code("entry", consumer_of(group.stream, group.group, group.handler), shared_keys)
+
+    # The payload tells which values to mask. Only a dead letter has its own copy, so others are read from the stream's log.
     payload = row.payload
-    if payload is None and code.sensitive and row.may_read_log:  # Only a dead letter has its own copy.
+    if payload is None and code.sensitive and row.may_read_log:
         payload = stats.payloads(row.stream_id, [group.sample_id], MAX_PREVIEWED_BYTES).get(group.sample_id)
     contents = Contents(code, payload)
     return row.position, message_in(contents.text(row.traceback), group.exception)

@@ -1,4 +1,8 @@
-"""Read the note of a job that was dropped or replaced because of its uniqueness key."""
+"""
+Read the note of a job that was dropped or replaced because of its uniqueness key.
+
+The archive stores such a note in English: "Job 7 held its key.", "Another job held its key." or "Replaced by job 7."
+"""
 
 from __future__ import annotations
 
@@ -21,8 +25,8 @@ def was_dropped(note: str) -> bool:
 
 def named_job(note: str) -> int | None:
     """Return the id of the job that held the key or replaced the job, if the note names it."""
-    found = re.match(_NAMES_JOB, note)
-    return int(found[1]) if found else None
+    match = re.match(_NAMES_JOB, note)
+    return int(match[1]) if match else None
 
 
 def replacement(note: str) -> int | None:

@@ -37,9 +37,13 @@ MAX_READ_ROWS: Final = 50_000  # The most rows that one statement reads.
 MAX_PARSED_ROWS: Final = 30_000  # The most tracebacks that one statement parses.
 # The tracebacks that the first statement on each table parses, however long that takes.
 FIRST_PARSED_ROWS: Final[dict[GroupState, int]] = {"dead": 6_000, "retrying": 2_000}
+PLANNED_SHARE: Final = 0.7  # of the time that a statement may take. The rest is a margin for slower rows.
 JOB_STATES: Final[dict[GroupState, str]] = {"dead": "dead", "retrying": "delayed"}
 ID_PREFIXES: Final[dict[GroupState, str]] = {"dead": "dead", "retrying": "retry"}
+# A cursor such as "d1767225600000000_812r977" has a part for each table that is unfinished. It names the last row that was
+# read: a dead letter by its `died_at` in microseconds since 1970 and its id, and a delayed job by its id.
 CURSOR: Final = re.compile(r"(?:d(-?[0-9]{1,17})_([0-9]{1,19}))?(?:r([0-9]{1,19}))?")
+MIN_CURSOR_MICROS: Final = -(10**16)  # about the year 1650
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -110,17 +114,29 @@ class TableScan:
     """The position of a scan in the table of one state, and what the scan has found there."""
 
     state: GroupState
-    below: int = MAX_JOB_ID
-    micros: int | None = None  # With `below`, the position among the dead letters: `died_at` since the epoch.
-    covered_to: datetime | None = None
+    below: int = MAX_JOB_ID  # the id of the last row that was read
+    micros: int | None = None  # that row's `died_at` in microseconds since 1970, if it is a dead letter
+    covered_to: datetime | None = None  # the same time, for display
     finished: bool = False
     scanned: int = 0
-    seconds_per_row: float = 0.0
-    groups: list[ErrorGroup] = field(default_factory=list)
-    ids: list[int] = field(default_factory=list)
+    seconds_per_row: float = 0.0  # how long the last statement took for each traceback
+    groups: list[ErrorGroup] = field(default_factory=list)  # Each statement adds its own part of a group.
+    ids: list[int] = field(default_factory=list)  # the jobs of all those groups
+
+    @property
+    def cursor(self) -> str:
+        """Return this table's part of a `CURSOR`."""
+        return f"d{self.micros}_{self.below}" if self.state == "dead" else f"r{self.below}"
+
+    def advance_for(self, filter: JobFilter, seconds: float) -> None:
+        """Parse as many tracebacks as should fit in `seconds`, unless they are too few to be worth a statement."""
+        affordable = int(PLANNED_SHARE * seconds / max(self.seconds_per_row, 1e-9))
+        worth_a_statement = FIRST_PARSED_ROWS["retrying"] // 4
+        if affordable >= worth_a_statement:
+            self.advance(filter, max(1, min(affordable, MAX_PARSED_ROWS)))
 
     def advance(self, filter: JobFilter, most: int, among: Sequence[int] | None = None) -> None:
-        """Read the next rows with one statement, and parse at most `most` tracebacks."""
+        """Read the next rows with one statement, and parse at most `most` tracebacks. `among` limits it to those ids."""
         started = time.monotonic()
         rows = errors_sql.GROUPS.rows(
             dead=self.state == "dead",
@@ -139,15 +155,25 @@ class TableScan:
         if not rows:
             self.finished = True
             return
-        edge = rows[0]
-        self.below, self.micros, self.covered_to, self.finished = edge.edge, edge.edge_micros, edge.edge_at, edge.final
-        self.scanned += edge.scanned
+
+        progress = rows[0]  # Every row tells where the statement stopped. The last row that it read is the "edge".
+        self.below = progress.edge
+        self.micros = progress.edge_micros
+        self.covered_to = progress.edge_at
+        self.finished = progress.final
+        self.scanned += progress.scanned
+
         for row in rows:
-            if row.ids and (group := _group(self.state, row)) and filter.error_group in {"", group.id}:
+            if not row.ids:  # No job matched, so this row only tells the progress.
+                continue
+            group = _group(self.state, row)
+            if filter.error_group in {"", group.id}:
                 self.groups.append(group)
                 self.ids += row.ids
+
         # The next rows may all match even if few of these did, so never assume a rate that was not measured.
-        self.seconds_per_row = (time.monotonic() - started) / max(edge.parsed, FIRST_PARSED_ROWS["retrying"])
+        parsed_rows = max(progress.parsed, FIRST_PARSED_ROWS["retrying"])
+        self.seconds_per_row = (time.monotonic() - started) / parsed_rows
 
 
 def error_groups(
@@ -161,7 +187,7 @@ def error_groups(
     """
     if not 1 <= limit <= MAX_GROUPS or offset < 0:
         raise ValueError(f"Expected a limit from 1 to {MAX_GROUPS} and an offset >= 0, got {limit} and {offset}.")
-    scans = _scanned(filter, cursor, seconds)
+    scans = _scan_tables(filter, cursor, seconds)
     groups = _combined(group for scan in scans for group in scan.groups)
     counts = {scan.state: len(scan.ids) for scan in scans}
     unfinished = [scan for scan in scans if not scan.finished]
@@ -171,9 +197,7 @@ def error_groups(
         dead=counts.get("dead", 0),
         retrying=counts.get("retrying", 0),
         scanned=sum(scan.scanned for scan in scans),
-        cursor="".join(
-            f"d{scan.micros}_{scan.below}" if scan.state == "dead" else f"r{scan.below}" for scan in unfinished
-        ),
+        cursor="".join(scan.cursor for scan in unfinished),
         unfinished=tuple(scan.state for scan in unfinished),
         covered_to=next((scan.covered_to for scan in unfinished if scan.state == "dead"), None),
     )
@@ -182,15 +206,19 @@ def error_groups(
 def group_of(filter: JobFilter, ids: Sequence[int]) -> ErrorGroup | None:
     """Return the group `filter.error_group` as far as it consists of these jobs, or None if it has none of them."""
     scan = TableScan(state=state_of(filter.error_group))
-    scan.advance(filter, len(ids), ids)
-    return next(iter(with_messages(scan.groups)), None)
+    scan.advance(filter, most=len(ids), among=ids)
+    groups = with_messages(scan.groups)
+    return groups[0] if groups else None
 
 
 def members_among(filter: JobFilter, ids: Sequence[int]) -> set[int]:
     """Return those of `ids` that belong to the group `filter.error_group`, using one query."""
     scan = TableScan(state=state_of(filter.error_group))
-    if ids:
-        scan.advance(replace(filter, until=None) if filter.or_when else filter, len(ids), ids)
+    if not ids:
+        return set()
+    if filter.or_when:  # A job may then have failed after `until`. The job search has already checked its times.
+        filter = replace(filter, until=None)
+    scan.advance(filter, most=len(ids), among=ids)
     return set(scan.ids)
 
 
@@ -212,7 +240,7 @@ def job_state_of(group_id: str) -> str | None:
 
 def check_cursor(cursor: str) -> None:
     """Raise ValueError unless `cursor` is empty or has the form that a scan returns."""
-    _positions(cursor)
+    _scans_at(cursor)
 
 
 def with_messages(groups: Sequence[ErrorGroup]) -> list[ErrorGroup]:
@@ -221,52 +249,78 @@ def with_messages(groups: Sequence[ErrorGroup]) -> list[ErrorGroup]:
 
     Workers mask a traceback before they store it, but an argument may have been declared sensitive since.
     """
-    samples = {state: [group.sample_id for group in groups if group.state == state] for state in JOB_STATES}
-    jobs = [job for job in errors_sql.SAMPLES.rows(**samples) if job.traceback] if groups else []
+    if not groups:
+        return []
+    tracebacks = _masked_tracebacks(
+        dead_ids=[group.sample_id for group in groups if group.state == "dead"],
+        retrying_ids=[group.sample_id for group in groups if group.state == "retrying"],
+    )
+    return [
+        replace(group, message=message_in(tracebacks.get(group.sample_id, ""), group.exception)) for group in groups
+    ]
+
+
+def _masked_tracebacks(*, dead_ids: list[int], retrying_ids: list[int]) -> dict[int, str]:
+    """Return the last traceback of each of these jobs that still exists and has one, by id."""
+    jobs = [job for job in errors_sql.SAMPLES.rows(dead=dead_ids, retrying=retrying_ids) if job.traceback]
     codes = Codes()
-    code_of = {job.id: codes.of(job.task, job.topic, job.event_id) for job in jobs}
-    sensitive = [id for id, code in code_of.items() if code.sensitive]
-    payloads = dict(errors_sql.ERROR_PAYLOADS.tuples(ids=sensitive)) if sensitive else {}
-    masked = {job.id: Contents(code_of[job.id], payloads.get(job.id)).text(job.traceback) for job in jobs}
-    return [replace(group, message=message_in(masked.get(group.sample_id, ""), group.exception)) for group in groups]
+    code_by_id = {job.id: codes.of(job.task, job.topic, job.event_id) for job in jobs}
+
+    # A payload is needed only to learn the values of its sensitive arguments.
+    sensitive_ids = [id for id, code in code_by_id.items() if code.sensitive]
+    payloads = dict(errors_sql.ERROR_PAYLOADS.tuples(ids=sensitive_ids)) if sensitive_ids else {}
+    return {job.id: Contents(code_by_id[job.id], payloads.get(job.id)).text(job.traceback) for job in jobs}
 
 
-def _scanned(filter: JobFilter, cursor: str, seconds: float) -> list[TableScan]:
+def _scan_tables(filter: JobFilter, cursor: str, seconds: float) -> list[TableScan]:
+    """Scan the tables that the filter selects, for about `seconds`."""
     if filter.text or filter.name:
         raise ValueError("Error groups cannot be searched by text. Filter by task, queue, exception or time instead.")
     deadline = time.monotonic() + seconds
-    only = state_of(filter.error_group) if filter.error_group else None
-    scans = [
-        scan
-        for scan in _positions(cursor)
-        if only in {None, scan.state} and (not filter.states or JOB_STATES[scan.state] in filter.states)
-    ]
+    states = _selected_states(filter)
+    scans = [scan for scan in _scans_at(cursor) if scan.state in states]
     if first_missing(filter.task + filter.queue + filter.exception) is not None:
         return []  # No row contains a character that the database's encoding lacks, and sending one is an error.
+
+    # The first round ignores the deadline, and measures each table's speed. Later ones share the remaining time equally.
     for scan in scans:
         scan.advance(filter, FIRST_PARSED_ROWS[scan.state])
     for _ in range(MAX_ROUNDS - 1):
         unfinished = [scan for scan in scans if not scan.finished]
         for index, scan in enumerate(unfinished):
-            share = (deadline - time.monotonic()) / (len(unfinished) - index)
-            affordable = int(0.7 * share / max(scan.seconds_per_row, 1e-9))  # Leave a margin for slower rows.
-            if affordable >= FIRST_PARSED_ROWS["retrying"] // 4:
-                scan.advance(filter, max(1, min(affordable, MAX_PARSED_ROWS)))
+            tables_left = len(unfinished) - index
+            scan.advance_for(filter, seconds=(deadline - time.monotonic()) / tables_left)
     return scans
 
 
-def _positions(cursor: str) -> list[TableScan]:
+def _selected_states(filter: JobFilter) -> list[GroupState]:
+    states = [state_of(filter.error_group)] if filter.error_group else list(JOB_STATES)
+    return [state for state in states if not filter.states or JOB_STATES[state] in filter.states]
+
+
+def _scans_at(cursor: str) -> list[TableScan]:
+    """Return a scan for each table that the cursor has not finished. Raise ValueError if it is not a valid `CURSOR`."""
     if not cursor:
         return [TableScan(state="dead"), TableScan(state="retrying")]
+
+    problem = "Invalid cursor: pass the cursor of the previous result unchanged."
     match = CURSOR.fullmatch(cursor)
-    micros, dead, retrying = map(int, match.groups("0")) if match else (0, 0, 0)
-    if not (dead or retrying) or max(dead, retrying) > MAX_JOB_ID or micros < -(10**16):
-        raise ValueError("Invalid cursor: pass the cursor of the previous result unchanged.")
-    scans = [TableScan(state="dead", micros=micros, below=dead), TableScan(state="retrying", below=retrying)]
-    return [scan for scan in scans if scan.below]
+    if match is None:
+        raise ValueError(problem)
+    micros, dead_id, retrying_id = map(int, match.groups(default="0"))
+    if not 0 < max(dead_id, retrying_id) <= MAX_JOB_ID or micros < MIN_CURSOR_MICROS:
+        raise ValueError(problem)
+
+    scans = []
+    if dead_id:
+        scans.append(TableScan(state="dead", micros=micros, below=dead_id))
+    if retrying_id:
+        scans.append(TableScan(state="retrying", below=retrying_id))
+    return scans
 
 
 def _group(state: GroupState, row: Any) -> ErrorGroup:
+    """Return the group in a row of `GROUPS`, whose `ids` start with the latest failure. Its message is read later."""
     digest = hashlib.sha256(json.dumps([row.task, row.exception, row.location]).encode()).hexdigest()
     return ErrorGroup(
         id=f"{ID_PREFIXES[state]}-{digest[:16]}",
@@ -286,9 +340,10 @@ def _combined(parts: Iterable[ErrorGroup]) -> list[ErrorGroup]:
     """Add up the parts that have the same id, and return the groups with the largest first."""
     groups: dict[str, ErrorGroup] = {}
     for part in parts:
-        if (known := groups.get(part.id)) is None:
+        group = groups.get(part.id)
+        if group is None:
             groups[part.id] = part
-        else:
-            newer = part if part.last > known.last else known
-            groups[part.id] = replace(newer, count=known.count + part.count, first=min(known.first, part.first))
+            continue
+        latest = part if part.last > group.last else group  # It provides the sample job and its message.
+        groups[part.id] = replace(latest, count=group.count + part.count, first=min(group.first, part.first))
     return sorted(groups.values(), key=lambda group: (-group.count, group.id))

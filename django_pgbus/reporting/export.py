@@ -21,6 +21,7 @@ from django_pgbus.reporting.search import matching_ids
 from django_pgbus.reporting.tracebacks import message_in
 from django_pgbus.reprs import escaped
 
+# The attributes of `ListedJob` that are exported. Three masked columns follow them.
 FIELDS: Final = (
     *("id", "state", "task", "queue", "priority", "attempts", "enqueued_at", "since", "due_at", "reason", "waits_for"),
     *("worker", "batch_id", "topic", "event_id"),
@@ -48,7 +49,9 @@ def csv_chunks(filter: JobFilter | None) -> Iterator[str]:
 
 def last_traceback(job: ListedJob, contents: Contents) -> str:
     """Return the masked end of the job's last traceback. That of a dead letter is shown even if its code is missing."""
-    return contents.attempts[0].traceback if job.place == stats.DEAD else contents.text(job.traceback or "")
+    if job.place == stats.DEAD:
+        return contents.attempts[0].traceback
+    return contents.text(job.traceback or "")
 
 
 def _values(job: ListedJob, contents: Contents) -> list[Any]:
@@ -62,8 +65,11 @@ def _line(values: Iterable[Any]) -> str:
 
 
 def _cell(value: Any) -> str:
+    if value is None:
+        return ""
     if isinstance(value, datetime):
         return aware(value).astimezone(UTC).isoformat()
     if isinstance(value, str) and value:
-        return '"{}"'.format(_FORMULA.sub("'", escaped(value)).replace('"', '""'))
-    return "" if value is None else str(value)
+        text = _FORMULA.sub("'", escaped(value))  # A leading apostrophe makes a spreadsheet read a formula as text.
+        return '"' + text.replace('"', '""') + '"'
+    return str(value)

@@ -2,11 +2,12 @@
 Jobs that another library has sent, and knows by its own id.
 
 A feature for such a library defines `describe(payload)`, `find_jobs(id, limit)`, `canvas_jobs(ids, limit)`,
-`result_of(job)` and `follow(given)` in its `display` module.
+`result_of(job)` and `follow(given)` in its `display` module. A *canvas* is Celery's word for a chain or a group of tasks.
 """
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Sequence
 from typing import Any, Final, NamedTuple, Protocol
 
@@ -71,37 +72,36 @@ class Followed(NamedTuple):
 
 def follow(given: object) -> Followed | None:
     """Return the tasks behind another library's id or result, or None if no library knows it. This runs no query."""
-    return next(filter(None, (read(given) for read in features.attributes("display", "follow"))), None)
+    followed: Followed | None = _first_answer("follow", given)
+    return followed
 
 
 def read(followed: Collection[Followed]) -> dict[Source, dict[str, Reading]]:
-    """Read all the tasks, asking each source for its ids together."""
-    ids: dict[Source, set[str]] = {}
-    for followed_tasks in followed:
-        ids.setdefault(followed_tasks.source, set()).update(
-            id for id in followed_tasks.ids if not (key_problem(id) or first_missing(id))
-        )
-    found = {source: source.read(own) if own else {} for source, own in ids.items()}
-    unknown: dict[Source, set[str]] = {}
-    for followed_tasks in followed:
-        if followed_tasks.is_expected and found[followed_tasks.source].keys().isdisjoint(followed_tasks.ids):
-            unknown.setdefault(followed_tasks.source, set()).update(
-                ids[followed_tasks.source].intersection(followed_tasks.last[:1])
-            )
-    for source, own in unknown.items():
-        found[source] |= source.read_unsent(own)
-    return found
+    """Return what each source knows about these tasks, by id. Each source is asked for all its ids together."""
+    ids_by_source: dict[Source, set[str]] = defaultdict(set)
+    for tasks in followed:
+        ids_by_source[tasks.source].update(filter(_is_storable, tasks.ids))
+    readings = {source: source.read(ids) if ids else {} for source, ids in ids_by_source.items()}
+
+    # If a source knows none of a result's tasks, they may not have been sent yet. Ask that about one of the final tasks.
+    unsent_by_source: dict[Source, set[str]] = defaultdict(set)
+    for tasks in followed:
+        if tasks.is_expected and readings[tasks.source].keys().isdisjoint(tasks.ids):
+            unsent_by_source[tasks.source] |= ids_by_source[tasks.source].intersection(tasks.last[:1])
+    for source, ids in unsent_by_source.items():
+        readings[source] |= source.read_unsent(ids)
+    return readings
 
 
 def describe(payload: str) -> External | None:
     """Return what another library has stored in a payload, or None for a job of pgbus's own."""
-    return next(filter(None, (read(payload) for read in features.attributes("display", "describe"))), None)
+    description: External | None = _first_answer("describe", payload)
+    return description
 
 
 def result_of(job: Any) -> Result:
     """Return a finished job's result, from the other library if that stores it."""
-    found = (read(job) for read in features.attributes("display", "result_of"))
-    return next(filter(None, found), Result(job.result))
+    return _first_answer("result_of", job) or Result(job.result)
 
 
 def find_jobs(id: object) -> list[int]:
@@ -113,10 +113,27 @@ def find_jobs(id: object) -> list[int]:
 
 def canvas_jobs(*ids: object) -> list[int]:
     """Return the ids of the jobs in the chains and groups with these external ids, newest first, using an index."""
-    valid = list(filter(_is_external, ids))
-    finders = features.attributes("display", "canvas_jobs") if valid else ()
-    return [job for find in finders for job in find(valid, MAX_CANVAS_JOBS)]
+    external_ids = list(filter(_is_external, ids))
+    if not external_ids:
+        return []
+    return [
+        job for find in features.attributes("display", "canvas_jobs") for job in find(external_ids, MAX_CANVAS_JOBS)
+    ]
+
+
+def _first_answer(function_name: str, argument: object) -> Any:
+    """Call this function of each feature's `display` module until one recognizes the argument. Return None if none does."""
+    for function in features.attributes("display", function_name):
+        if answer := function(argument):
+            return answer
+    return None
 
 
 def _is_external(id: object) -> bool:
-    return isinstance(id, str) and not (parsed_id(id.removeprefix("#")) or key_problem(id) or first_missing(id))
+    """Return whether this can be another library's id. "42" and "#42" are ids of pgbus's own."""
+    return isinstance(id, str) and not parsed_id(id.removeprefix("#")) and _is_storable(id)
+
+
+def _is_storable(id: str) -> bool:
+    """Return whether PostgreSQL, with the database's encoding, accepts the id as a parameter."""
+    return not key_problem(id) and not first_missing(id)

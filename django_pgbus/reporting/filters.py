@@ -14,6 +14,7 @@ from django_pgbus.reporting.formatting import aware
 from django_pgbus.reprs import short_repr
 
 MAX_CHARACTERS: Final = 1_000
+_TEXT_FIELDS: Final = ("task", "queue", "exception", "text", "name", "error_group", "reason", "waits_for", "key")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,19 +64,30 @@ class JobFilter:
     or_when: str = ""
 
     def __post_init__(self) -> None:
-        for name in ("task", "queue", "exception", "text", "name", "error_group", "reason", "waits_for", "key"):
-            if (value := getattr(self, name)) != "" and (problem := key_problem(value)):
-                raise ValueError(f"{name} {problem}.")
-            if (length := len(str(value))) > MAX_CHARACTERS:
-                raise ValueError(f"{name} must have at most {MAX_CHARACTERS:,} characters, got {length:,}.")
+        for name in _TEXT_FIELDS:
+            _check_text(name, getattr(self, name))
         if self.kind not in ("", "events", "workflows"):
             raise ValueError(f"kind must be 'events' or 'workflows', got {short_repr(self.kind)}.")
-        since, until = _in_utc("since", self.since), _in_utc("until", self.until)
+        since = _in_utc("since", self.since)
+        until = _in_utc("until", self.until)
         if since and until and since > until:
             raise ValueError(f"since must not be later than until, got {since.isoformat()} and {until.isoformat()}.")
-        cleaned = {"states": _states(self.states), "worker": _worker(self.worker), "text": self.text.strip()}
-        for name, value in {**cleaned, "since": since, "until": until}.items():
-            object.__setattr__(self, name, value)
+
+        # The class is frozen, so the normalized values cannot be assigned directly.
+        object.__setattr__(self, "states", _states(self.states))
+        object.__setattr__(self, "worker", _worker(self.worker))
+        object.__setattr__(self, "text", self.text.strip())
+        object.__setattr__(self, "since", since)
+        object.__setattr__(self, "until", until)
+
+
+def _check_text(name: str, given: object) -> None:
+    """Raise ValueError unless the value is a string that PostgreSQL can store, and is not too long."""
+    if given != "" and (problem := key_problem(given)):
+        raise ValueError(f"{name} {problem}.")
+    length = len(str(given))
+    if length > MAX_CHARACTERS:
+        raise ValueError(f"{name} must have at most {MAX_CHARACTERS:,} characters, got {length:,}.")
 
 
 def _states(given: object) -> tuple[str, ...]:

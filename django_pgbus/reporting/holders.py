@@ -2,6 +2,8 @@
 Describe the jobs that hold concurrency slots and uniqueness keys, and tell whether a key is stuck.
 
 Locks, Parked jobs, a job's page, the command line and MCP all show what `describe_holders()` returns.
+A key is *stuck* if due jobs are parked for it, and no job has taken it for a long time. The lease of a slot is *silent* if
+its worker has stopped renewing it.
 """
 
 from __future__ import annotations
@@ -34,11 +36,11 @@ class Stuck:
     """Which keys are stuck and which runs are unusually long, as `pgbus status` judges. Each is read once, if needed."""
 
     def concurrency(self, key: KeyStats) -> float | None:
-        """Return the seconds of a concurrency key, or None if it is not stuck."""
+        """Return for how many seconds a concurrency key has been stuck, or None if it is not."""
         return self.seconds("semaphore", key.key) if key.parked else None
 
     def uniqueness(self, lock: LockStats, parked: Count) -> float | None:
-        """Return the seconds of a uniqueness key, or None if it is not stuck."""
+        """Return for how many seconds a uniqueness key has been stuck, or None if it is not."""
         return self.seconds("key", lock.key) if parked else None
 
     def seconds(self, waits_for: str, key: str) -> float | None:
@@ -47,8 +49,9 @@ class Stuck:
 
     def is_long(self, id: int, running_for: float | None) -> bool:
         """Return whether a job that has been running for so many seconds runs unusually long."""
-        may_be_long = running_for is not None and running_for >= notes.LONG_AFTER.total_seconds()
-        return may_be_long and id in self._long_ids
+        if running_for is None or running_for < notes.LONG_AFTER.total_seconds():
+            return False  # This spares the query.
+        return id in self._long_ids
 
     @cached_property
     def _seconds(self) -> dict[tuple[str, str], float]:
@@ -89,8 +92,7 @@ class Holder:
             return ""
         if self.slot.lease is Lease.WAITING:
             return gettext("reserved until the job runs")
-        is_lost = self.slot.lease is Lease.SILENT
-        text = gettext("held until %(time)s") if is_lost else gettext("leased until %(time)s")
+        text = gettext("held until %(time)s") if self.slot.lease is Lease.SILENT else gettext("leased until %(time)s")
         return text % {"time": formatting.timestamp(self.slot.leased_until)}
 
 
@@ -107,9 +109,9 @@ def describe_holders(
         return {}
 
     slots = concurrency_stats.slots_of(ids)
-    now = (now or job_status.read_snapshot()).with_waits(jobs)
+    snapshot = (now or job_status.read_snapshot()).with_waits(jobs)
     stuck = stuck or Stuck()
-    return {job.id: _describe(job, slots.get(job.id), now, stuck) for job in jobs}
+    return {job.id: _describe(job, slots.get(job.id), snapshot, stuck) for job in jobs}
 
 
 def longest_first(holders: Iterable[SlotHolder], stuck: Stuck) -> list[int]:
@@ -120,6 +122,7 @@ def longest_first(holders: Iterable[SlotHolder], stuck: Stuck) -> list[int]:
         is_long = stuck.is_long(holder.message, holder.running_for)
         return not is_silent, not is_long, -(holder.running_for or 0), holder.taken_at
 
+    # A slot's `message` is the id of its job.
     return [holder.message for holder in sorted(holders, key=rank)]
 
 
@@ -128,19 +131,21 @@ def stuck_for(seconds: float | None) -> str:
     return "" if seconds is None else gettext("stuck for %(age)s") % {"age": formatting.age(seconds)}
 
 
-def _describe(job: ListedJob, slot: SlotStats | None, now: SystemSnapshot, stuck: Stuck) -> Holder:
-    status = job_status.describe_job(job, now)
+def _describe(job: ListedJob, slot: SlotStats | None, snapshot: SystemSnapshot, stuck: Stuck) -> Holder:
+    status = job_status.describe_job(job, snapshot)
     running_for = None
 
     # A dead letter that halts its key may have kept the slot's lease of its last run.
     if slot and slot.lease is Lease.SILENT and job.state != "dead":
         status = replace(status, kind=StatusKind.LOST, state=_unresponsive(slot))
     elif status.kind is StatusKind.RUNNING and job.started_at:
-        running_for = max(0.0, (now.pauses.now - job.started_at).total_seconds())
+        running_for = max(0.0, (snapshot.time - job.started_at).total_seconds())
         state = gettext("running for %(age)s") % {"age": formatting.age(running_for)}
-        status = replace(status, state=f"{state}, {status.state}" if job.discard_requested else state)
+        if job.discard_requested:  # Keep the label that says that the job is being cancelled.
+            state = f"{state}, {status.state}"
+        status = replace(status, state=state)
 
-    obstacles = list(_obstacles(job, now)) if job.state in _WAITING_STATES else []
+    obstacles = list(_obstacles(job, snapshot)) if job.state in _WAITING_STATES else []
     return Holder(job=job, slot=slot, status=status, obstacles=obstacles, is_long=stuck.is_long(job.id, running_for))
 
 
@@ -150,19 +155,19 @@ def _unresponsive(slot: SlotStats) -> str:
     return singular("unresponsive since %(time)s") % {"time": formatting.timestamp(slot.silent_since)}
 
 
-def _obstacles(job: ListedJob, now: SystemSnapshot) -> Iterator[str]:
+def _obstacles(job: ListedJob, snapshot: SystemSnapshot) -> Iterator[str]:
     """Yield every obstacle, because a retry does not start on time if its queue is paused or has no worker."""
     if job.reason == "retry" and job.due_at:
-        yield _retry(job, (job.due_at - now.pauses.now).total_seconds())
+        yield _retry(job, (job.due_at - snapshot.time).total_seconds())
     queue = {"queue": formatting.printable(job.queue)}
-    if job.queue in now.pauses.queues:
+    if job.queue in snapshot.pauses.queues:
         yield gettext("Queue %(queue)s is paused.") % queue
-    elif now.unserved([job.queue]):
+    elif snapshot.unserved([job.queue]):
         yield job_status.NOT_SERVED % queue
 
 
 def _retry(job: ListedJob, due_in: float) -> str:
-    """Name only the class of the error. Masking its message would need the payload of every holder."""
+    """Return "ValueError. Retry due in 5 s." Masking the error's message would need the payload of every holder."""
     error = exception_class(job.exception).rpartition(".")[2]
     error = formatting.shortened(error, formatting.MAX_SUMMARY_CHARACTERS)
     text = gettext("Retry due in %(age)s.") if due_in > 0 else gettext("Retry due %(age)s ago.")

@@ -14,12 +14,14 @@ from django.utils.translation import ngettext
 from django_pgbus.formats.payload import decode_result
 from django_pgbus.joblogs.reading import RunLog, logs_of
 from django_pgbus.reporting import formatting
-from django_pgbus.reporting.job import JobView, step_secrets
+from django_pgbus.reporting.job import JobView
+from django_pgbus.reporting.job.steps import all_secrets, step_secrets
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.workflows import links
 
+# Each record of a stored log starts with its time, as in "2030-01-31 14:00:00.123Z ".
 _RECORD_TIME: Final = re.compile(r"^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}Z(?= )", re.MULTILINE)
 
 
@@ -66,17 +68,22 @@ def _scrubber(view: JobView) -> Callable[[str], str]:
     Without the job's code, a log stays as the worker masked it, as a traceback does.
     """
     if not view.code.importable:
-        return str
-    of_steps = step_secrets(view.job.id, SensitiveSteps.of(view.code.sensitive))
-    if view.secrets is None or of_steps is None:
+        return lambda text: text
+    secret_step_values = step_secrets(view.job.id, SensitiveSteps.of(view.code.sensitive))
+    secrets = all_secrets(view.secrets, secret_step_values)
+    if secrets is None:  # They are unknown, so any part of the log may be one.
         return lambda text: MASK
+
     result = getattr(view.job, "result", None)
-    passed_on = [decode_result(result)] if result and links.hides_result(view.job.payload) else []
-    return Scrubber([*view.secrets, *of_steps, *passed_on])
+    if result and links.hides_result(view.job.payload):  # The next link of its chain takes it as a sensitive argument.
+        secrets.append(decode_result(result))
+    return Scrubber(secrets)
 
 
 def _text(log: RunLog) -> str:
-    gap = ngettext("… %(number)s record left out …", "… %(number)s records left out …", log.cut)
-    return "\n".join(
-        filter(None, (log.head, gap % {"number": formatting.number(log.cut)} if log.cut else "", log.tail))
-    )
+    """Join the start and the end of a log, with a line that counts the records that were cut between them."""
+    gap = ""
+    if log.cut:
+        message = ngettext("… %(number)s record left out …", "… %(number)s records left out …", log.cut)
+        gap = message % {"number": formatting.number(log.cut)}
+    return "\n".join(part for part in (log.head, gap, log.tail) if part)

@@ -3,6 +3,10 @@ Describe the status of a job and explain why it is waiting.
 
 The admin, the command line and the MCP tools use these descriptions. They are computed from the job's row, the
 paused queues and the registered workers. A job is any object with the fields of `JobRow` that its state uses.
+Rows of different tables have different fields, so code that takes a job in any state reads them with `getattr()`.
+
+A key is *stopped* if no job may start under it: a dead letter has halted it, an operator has paused it, or its circuit
+breaker is open.
 """
 
 from __future__ import annotations
@@ -73,16 +77,26 @@ class SystemSnapshot:
     stopped: Sequence[StoppedKey] = ()
     forced: Collection[int] = ()
 
+    @property
+    def time(self) -> datetime:
+        """Return the database's time when the snapshot was read."""
+        return self.pauses.now
+
+    @property
+    def has_active_worker(self) -> bool:
+        """Return whether any worker takes jobs."""
+        return any(worker.takes_jobs for worker in self.workers)
+
     def with_waits(self, jobs: Sequence[Any]) -> SystemSnapshot:
         """Return a copy that knows the suspended workflows, stopped keys and forced cancellations of these jobs."""
-        # A suspended job is snoozed or, if it has a concurrency limit, parked until it is due.
-        ids = [job.id for job in jobs if getattr(job, "due_at", None) and getattr(job, "reason", "") in {"snoozed", ""}]
+        workflow_ids = [job.id for job in jobs if _may_be_suspended(job)]
         keys = sorted({key for job in jobs for key in _keys_that_may_be_stopped(job)})
+        max_stops = len(keys) * len(kinds())  # Each kind of limit can stop a key of the same name.
         cancelled_ids = [job.id for job in jobs if getattr(job, "discard_requested", False)]
         return replace(
             self,
-            waits=step_stats.waiting_kinds(ids) if ids else {},
-            stopped=all_stopped_keys(keys, len(keys) * len(kinds())) if keys else (),
+            waits=step_stats.waiting_kinds(workflow_ids) if workflow_ids else {},
+            stopped=all_stopped_keys(keys, max_stops) if keys else (),
             forced=queue_stats.interrupted_ids(cancelled_ids) if cancelled_ids else (),
         )
 
@@ -92,14 +106,10 @@ class SystemSnapshot:
 
     def stop_of(self, job: Any) -> StoppedKey | None:
         """Return the stopped key that a parked job waits for, if any."""
-        return next(
-            (
-                stopped_key
-                for stopped_key in self.stopped
-                if (stopped_key.waits_for, stopped_key.key) == (job.waits_for, job.key)
-            ),
-            None,
-        )
+        for stopped_key in self.stopped:
+            if stopped_key.waits_for == job.waits_for and stopped_key.key == job.key:
+                return stopped_key
+        return None
 
     def waits_without_timeout(self, job: Any) -> bool:
         """Return whether the job waits for its children, or for a message without a timeout. Its due time is internal."""
@@ -107,8 +117,8 @@ class SystemSnapshot:
         if kind is None or job.due_at is None:
             return False
         if kind == "gather":
-            return bool(job.due_at > self.pauses.now)
-        return kind == "receive" and job.due_at - self.pauses.now > NEVER_DUE
+            return bool(job.due_at > self.time)
+        return kind == "receive" and job.due_at - self.time > NEVER_DUE
 
     def due_at(self, job: Any) -> datetime | None:
         """Return the due time to show for a job, or None if it has none or waits without a timeout."""
@@ -116,8 +126,8 @@ class SystemSnapshot:
 
     def name_of(self, worker: UUID | str | None) -> str:
         """Return the worker's name, or its id if the worker is no longer registered."""
-        known = self.worker(worker)
-        return known.label if known else str(worker or "")
+        registered = self.worker(worker)
+        return registered.label if registered else str(worker or "")
 
     def worker_of(self, job: Any) -> str:
         """Return the name of the worker that runs or ran a job, or "" if there is none."""
@@ -125,7 +135,7 @@ class SystemSnapshot:
 
     def worker(self, id: UUID | str | None) -> WorkerStats | None:
         """Return the worker with this id, or None if it is not registered."""
-        return next((known for known in self.workers if str(known.id) == str(id)), None)
+        return next((worker for worker in self.workers if str(worker.id) == str(id)), None)
 
     def unserved(self, queues: Iterable[str]) -> list[str]:
         """Return those of the queues that no running worker serves."""
@@ -137,11 +147,16 @@ def read_snapshot() -> SystemSnapshot:
     return SystemSnapshot(pauses=queue_stats.pauses(), workers=stats.workers())
 
 
+def _may_be_suspended(job: Any) -> bool:
+    """A suspended workflow is snoozed or, if it has a concurrency limit, parked until it is due, without a `reason`."""
+    return bool(getattr(job, "due_at", None)) and getattr(job, "reason", "") in {"snoozed", ""}
+
+
 def _keys_that_may_be_stopped(job: Any) -> list[str]:
     """Return the key that a parked job waits for, or the keys that a dead letter may halt."""
     if getattr(job, "waits_for", ""):
         return [job.key]
-    if getattr(job, "state", "") == "dead" or hasattr(job, "died_at"):
+    if getattr(job, "state", "") == "dead" or hasattr(job, "died_at"):  # a listed job, or a `DeadLetter` model
         return [rule.key for rule in parse_or_empty(getattr(job, "constraints", None)).rules]
     return []
 
@@ -243,23 +258,30 @@ DISCARD_REASONS: Final = {
 }
 
 
-def describe_job(job: Any, now: SystemSnapshot) -> DisplayStatus:
+def describe_job(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
     """Return the status of a job in any state."""
     match job.state:
         case "ready" | "running":
-            return describe_queued(job, now)
+            return describe_queued(job, snapshot)
         case "delayed":
-            return describe_delayed(job, now)
+            return describe_delayed(job, snapshot)
         case "parked":
-            return describe_parked(job, now)
+            return describe_parked(job, snapshot)
         case "dead":
-            return describe_dead(job, now, DEAD_LETTER_REASONS.get(job.reason, job.reason))
-        case "discarded" if duplicates.was_dropped(job.reason) or duplicates.named_job(job.reason):
-            return describe_finished(job.state, f"{DUPLICATE_REASON} {job.reason}")
+            return describe_dead(job, snapshot, DEAD_LETTER_REASONS.get(job.reason, job.reason))
         case "discarded":
-            other = f"{FINISHED_REASONS[job.state]} {job.reason}"
-            return describe_finished(job.state, DISCARD_REASONS.get(discard_reason(job.state, job.reason) or "", other))
+            return describe_finished(job.state, _discard_explanation(job.reason))
     return describe_finished(job.state, FINISHED_REASONS.get(job.state, ""))
+
+
+def _discard_explanation(note: str) -> str:
+    """Explain why a job was discarded, from the note with which it was archived."""
+    if duplicates.was_dropped(note) or duplicates.named_job(note):
+        return f"{DUPLICATE_REASON} {note}"
+    reason = discard_reason("discarded", note)
+    if reason in DISCARD_REASONS:
+        return DISCARD_REASONS[reason]
+    return f"{FINISHED_REASONS['discarded']} {note}"
 
 
 def describe_finished(state: str, reason: Text = "") -> DisplayStatus:
@@ -268,26 +290,23 @@ def describe_finished(state: str, reason: Text = "") -> DisplayStatus:
     return DisplayStatus(kind=kind, state=label, reason=reason)
 
 
-def describe_dead(job: Any, now: SystemSnapshot, reason: Text) -> DisplayStatus:
+def describe_dead(job: Any, snapshot: SystemSnapshot, reason: Text) -> DisplayStatus:
     """Return the status of a dead letter, which says whether it halts its key."""
-    return describe_finished("dead", f"{str(reason).rstrip('.')}. {HALTS_ITS_KEY}" if now.halted_by(job) else reason)
+    if snapshot.halted_by(job):
+        reason = f"{str(reason).rstrip('.')}. {HALTS_ITS_KEY}"
+    return describe_finished("dead", reason)
 
 
-def describe_queued(job: Any, now: SystemSnapshot) -> DisplayStatus:
+def describe_queued(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
     """Return the status of a ready or running job."""
     if job.leased_until is not None:
-        return describe_running(job, now)
-    if job.queue in now.pauses.queues:
+        return describe_running(job, snapshot)
+    if job.queue in snapshot.pauses.queues:
         return DisplayStatus(kind=StatusKind.WAITING, state=_("queue paused"), reason=PAUSED % {"queue": job.queue})
-    if now.unserved([job.queue]):
-        unserved = (
-            NOT_SERVED % {"queue": job.queue}
-            if any(worker.takes_jobs for worker in now.workers)
-            else _("No worker is running.")
-        )
-        return DisplayStatus(
-            kind=StatusKind.WAITING, state=_("no worker"), reason=unserved, command=runworker_command(job.queue, now)
-        )
+    if snapshot.unserved([job.queue]):
+        reason = NOT_SERVED % {"queue": job.queue} if snapshot.has_active_worker else _("No worker is running.")
+        command = runworker_command(job.queue, snapshot)
+        return DisplayStatus(kind=StatusKind.WAITING, state=_("no worker"), reason=reason, command=command)
     return DisplayStatus(
         kind=StatusKind.READY,
         state=singular_lazy("ready"),
@@ -295,78 +314,90 @@ def describe_queued(job: Any, now: SystemSnapshot) -> DisplayStatus:
     )
 
 
-def describe_running(job: Any, now: SystemSnapshot) -> DisplayStatus:
+def describe_running(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
     """Return the status of a job that a worker has claimed."""
-    names = {"worker": now.name_of(job.worker), "queue": job.queue}
-    if not is_abandoned(job, now):
-        if job.id in now.forced:
-            return DisplayStatus(
-                kind=StatusKind.RUNNING, state=_("being interrupted"), reason=CANCELLED_WITH_FORCE % names
-            )
-        if job.discard_requested:
-            return DisplayStatus(kind=StatusKind.RUNNING, state=_("discarding"), reason=DISCARD_REQUESTED % names)
-        return DisplayStatus(
-            kind=StatusKind.RUNNING,
-            state=singular_lazy("running"),
-            reason=_("The job is running on worker %(worker)s.") % names,
-        )
-    reason, command = LEASE_EXPIRED, ""
+    if is_abandoned(job, snapshot):
+        return _describe_abandoned(job, snapshot)
+
+    if job.id in snapshot.forced:
+        state = _("being interrupted")
+        reason = CANCELLED_WITH_FORCE
+    elif job.discard_requested:
+        state = _("discarding")
+        reason = DISCARD_REQUESTED
+    else:
+        state = singular_lazy("running")
+        reason = _("The job is running on worker %(worker)s.")
+    return DisplayStatus(kind=StatusKind.RUNNING, state=state, reason=reason % {"worker": snapshot.name_of(job.worker)})
+
+
+def _describe_abandoned(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
+    """Return the status of a claimed job whose worker is unresponsive. The reason says what will happen to the job."""
+    command = ""
     if job.discard_requested:
         reason = LEASE_EXPIRED_DISCARDED
-    elif job.leased_until >= now.pauses.now:
+    elif job.leased_until >= snapshot.time:
         # The worker may be alive: its supervisor renews the leases while a C call holds the GIL.
         reason = HEARTBEAT_MISSED
-    elif job.queue in now.pauses.queues:
+    elif job.queue in snapshot.pauses.queues:
         reason = LEASE_EXPIRED_PAUSED
-    elif now.unserved([job.queue]):
-        reason, command = LEASE_EXPIRED_UNSERVED, runworker_command(job.queue, now)
+    elif snapshot.unserved([job.queue]):
+        reason = LEASE_EXPIRED_UNSERVED
+        command = runworker_command(job.queue, snapshot)
+    else:
+        reason = LEASE_EXPIRED
+    names = {"worker": snapshot.name_of(job.worker), "queue": job.queue}
     return DisplayStatus(kind=StatusKind.LOST, state=_("worker unresponsive"), reason=reason % names, command=command)
 
 
-def is_abandoned(job: Any, now: SystemSnapshot) -> bool:
+def is_abandoned(job: Any, snapshot: SystemSnapshot) -> bool:
     """Return whether a claimed job's lease has expired or its worker is unresponsive, whichever happens first."""
     if job.leased_until is None:
         return False
-    worker = now.worker(job.worker)
-    return job.leased_until < now.pauses.now or (worker is not None and worker.health is Health.SILENT)
+    worker = snapshot.worker(job.worker)
+    return job.leased_until < snapshot.time or (worker is not None and worker.health is Health.SILENT)
 
 
-def describe_delayed(job: Any, now: SystemSnapshot) -> DisplayStatus:
+def describe_delayed(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
     """Return the status of a delayed job."""
-    return _describe_timed(job, now, DELAYS.get(job.reason, (job.reason, "")))
+    return _describe_timed(job, snapshot, not_due=DELAYS.get(job.reason, (job.reason, "")))
 
 
-def _describe_timed(job: Any, now: SystemSnapshot, not_due: tuple[Text, Text]) -> DisplayStatus:
+def _describe_timed(job: Any, snapshot: SystemSnapshot, not_due: tuple[Text, Text]) -> DisplayStatus:
     """Return the status of a job that has a due time. `not_due` is the default label and reason until then."""
-    if job.due_at > now.pauses.now:
-        state, reason = WORKFLOW_WAITS.get(now.waits.get(job.id, ""), not_due)
-        is_setback = getattr(job, "reason", "") in {"retry", "owned"}
-        return DisplayStatus(kind=StatusKind.WAITING if is_setback else StatusKind.PLANNED, state=state, reason=reason)
-    if not any(worker.takes_jobs for worker in now.workers):
+    if job.due_at > snapshot.time:
+        awaited_step = snapshot.waits.get(job.id, "")
+        state, reason = WORKFLOW_WAITS.get(awaited_step, not_due)
+        # The job's code did not ask to wait for a retry, or for an earlier delivery of its event ("owned").
+        kind = StatusKind.WAITING if getattr(job, "reason", "") in {"retry", "owned"} else StatusKind.PLANNED
+        return DisplayStatus(kind=kind, state=state, reason=reason)
+    if not snapshot.has_active_worker:
         return DisplayStatus(
             kind=StatusKind.LOST,
             state=_("overdue"),
             reason=_("The job is due, but no worker is running to move it to its queue."),
-            command=runworker_command(job.queue, now),
+            command=runworker_command(job.queue, snapshot),
         )
     return DisplayStatus(
         kind=StatusKind.READY, state=_("due"), reason=_("The job is due and will be moved to its queue shortly.")
     )
 
 
-def describe_parked(job: Any, now: SystemSnapshot) -> DisplayStatus:
+def describe_parked(job: Any, snapshot: SystemSnapshot) -> DisplayStatus:
     """Return the status of a parked job."""
-    # A breaker also parks jobs until a later time, and that time alone would not explain their wait.
-    stop = now.stop_of(job)
-    if stop and (job.due_at is None or stop.until) and job.queue not in now.pauses.queues:
+    is_queue_paused = job.queue in snapshot.pauses.queues
+    stop = snapshot.stop_of(job)
+    # A job that is not due waits for its time, not for the key. The exception is a stop that ends by itself (`until`):
+    # a breaker also parks jobs until a later time, and that time alone would not explain their wait.
+    if stop and (job.due_at is None or stop.until) and not is_queue_paused:
         return DisplayStatus(kind=stop_kind(stop), state=stop.state, reason=stop.explain())
     if job.due_at is not None:
-        return _describe_timed(job, now, (_("not due yet"), PARKED_UNTIL_DUE))
-    if job.queue in now.pauses.queues:
+        return _describe_timed(job, snapshot, not_due=(_("not due yet"), PARKED_UNTIL_DUE))
+    if is_queue_paused:
         return DisplayStatus(
             kind=StatusKind.WAITING, state=_("queue paused"), reason=PARKED_IN_PAUSED_QUEUE % {"queue": job.queue}
         )
-    if need := awaited_code.need_of(job.waits_for, job.key):
+    if need := awaited_code.need_of(job.waits_for, job.key):  # It waits for a worker with other code.
         reason = awaited_code.explain_job(need, job.enqueued_at)
         return DisplayStatus(kind=StatusKind.WAITING, state=awaited_code.STATE, reason=reason)
     texts = texts_for(job.waits_for)
@@ -378,21 +409,21 @@ def stop_kind(stop: StoppedKey) -> StatusKind:
     return StatusKind.LOST if stop.job else StatusKind.WAITING
 
 
-def flag_missing_task(standing: DisplayStatus, *, has_code: bool) -> DisplayStatus:
+def flag_missing_task(status: DisplayStatus, *, has_code: bool) -> DisplayStatus:
     """Replace a ready status with "task not found" if the job's task cannot be imported."""
-    if has_code or standing.kind is not StatusKind.READY:
-        return standing
-    return replace(standing, kind=StatusKind.LOST, state=_("task not found"), reason=TASK_NOT_FOUND)
+    if has_code or status.kind is not StatusKind.READY:
+        return status
+    return replace(status, kind=StatusKind.LOST, state=_("task not found"), reason=TASK_NOT_FOUND)
 
 
-def runworker_command(queue: str, now: SystemSnapshot) -> str:
+def runworker_command(queue: str, snapshot: SystemSnapshot) -> str:
     """
     Return the command that starts a worker for `queue`.
 
     Omit --queues if no worker is running and a worker started without it would serve the queue.
     """
-    if not any(worker.takes_jobs for worker in now.workers) and any(
-        queue_group.serves(queue) for queue_group in parse_queues(get_settings().QUEUES, threads=1)
-    ):
-        return "manage.py runworker"
+    if not snapshot.has_active_worker:
+        default_groups = parse_queues(get_settings().QUEUES, threads=1)
+        if any(queue_group.serves(queue) for queue_group in default_groups):
+            return "manage.py runworker"
     return f"manage.py runworker --queues {shlex.quote(queue)}"

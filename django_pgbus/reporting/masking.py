@@ -37,6 +37,7 @@ from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.tasks.task import with_options
 
+# What decoding a malformed payload can raise.
 UNREADABLE: Final = (InvalidPayload, TypeError, ValueError, RecursionError)
 MAX_PREVIEW_CHARACTERS: Final = 200
 MAX_PREVIEWED_BYTES: Final = 256 * 1024  # Larger payloads are not loaded for a list.
@@ -54,7 +55,11 @@ OWN_EXPLANATIONS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Code:
-    """The task, handler or consumer that a job runs. `found` is None if this process cannot import it."""
+    """
+    The code that a job runs: a task, an event handler, or the consumer of a stream entry.
+
+    `found` is the imported object, or None if this process cannot import it.
+    """
 
     kind: Literal["task", "handler", "entry"]
     found: Any
@@ -73,8 +78,10 @@ class Code:
     @property
     def parameters(self) -> list[str]:
         """Return the names of the parameters that a task takes by position."""
-        is_task = self.kind == "task" and self.found is not None
-        return masking.parameters_of(self.found.func, self.found.takes_context)[0] if is_task else []
+        if self.kind != "task" or self.found is None:
+            return []
+        positional_names, *_others = masking.parameters_of(self.found.func, self.found.takes_context)
+        return positional_names
 
     @property
     def importable(self) -> bool:
@@ -115,9 +122,12 @@ class Codes(dict[str, Code]):
 
     def of(self, path: str, topic: str | None, event_id: UUID | None) -> Code:
         """Return the code that a job runs."""
-        key = path
-        if topic is not None or event_id is not None:
-            key = f"{topic if kind_of(topic) == 'entry' else ''} {path}"
+        if kind_of(topic) == "entry":  # The topic is "STREAM/GROUP", and each group has its own consumer.
+            key = f"{topic} {path}"
+        elif topic is not None or event_id is not None:  # The space tells a handler from a task with the same path.
+            key = f" {path}"
+        else:
+            key = path
         if key not in self:
             self[key] = code_at(path, topic, event_id)
         return self[key]
@@ -128,7 +138,7 @@ def code_at(path: str, topic: str | None, event_id: UUID | None) -> Code:
     if topic is not None and kind_of(topic) == "entry":
         stream, _, group = topic.partition("/")
         return Code("entry", consumer_of(stream, group, path))
-    if topic is not None or event_id is not None:
+    if topic is not None or event_id is not None:  # An event that was inserted without `publish` may lack a topic.
         return Code("handler", handler_at(path))
     return Code("task", task_at(path))
 
@@ -139,37 +149,56 @@ def masked_payload(code: Code, payload: str) -> MaskedPayload | None:
         return None
     try:
         if code.kind == "task":
-            task = with_options(code.found, options_in(payload))
-            args, kwargs = masked(task, *decode(payload, typed=False))
-            if (sent := external.describe(payload)) and sent.shown:
-                args, kwargs = [], sent.shown
-            secrets = secrets_of(task, *decode_leniently(payload)) if policy_of(task).sensitive else []
-            return MaskedPayload({"args": args, "kwargs": kwargs}, secrets)
+            return _masked_call(code.found, payload)
         if code.kind == "handler":
             return masked_event(payload, code.sensitive)
-        document = json.loads(payload)
-        return MaskedPayload(
-            masking.masked_by_key(document, code.sensitive), masking.secrets_in(document, code.sensitive)
-        )
+        return _masked_entry(payload, code.sensitive)
     except UNREADABLE:
         return None
+
+
+def _masked_call(declared_task: Any, payload: str) -> MaskedPayload:
+    task = with_options(declared_task, options_in(payload))  # A job may have sensitive arguments of its own.
+    args, kwargs = masked(task, *decode(payload, typed=False))
+
+    # Another library, such as Celery, may supply the values to show for a job that it has sent.
+    foreign_job = external.describe(payload)
+    if foreign_job and foreign_job.shown:
+        args = []
+        kwargs = foreign_job.shown
+
+    secrets = secrets_of(task, *decode_leniently(payload)) if policy_of(task).sensitive else []
+    return MaskedPayload({"args": args, "kwargs": kwargs}, secrets)
 
 
 def masked_event(payload: str, sensitive: tuple[str, ...]) -> MaskedPayload:
     """Decode an event and mask the values of the `sensitive` keys. Raises one of `UNREADABLE` if it is malformed."""
     body, headers = running.decode_event(payload, typed=False)
-    return MaskedPayload(
-        {"payload": masking.masked_by_key(body, sensitive), "headers": masking.masked_by_key(dict(headers), sensitive)},
-        masking.secrets_in(list(running.decode_event_leniently(payload)), sensitive) if sensitive else [],
-    )
+    document = {
+        "payload": masking.masked_by_key(body, sensitive),
+        "headers": masking.masked_by_key(dict(headers), sensitive),
+    }
+    secrets = masking.secrets_in(list(running.decode_event_leniently(payload)), sensitive) if sensitive else []
+    return MaskedPayload(document, secrets)
 
 
-def arguments_of(code: Code, shown: MaskedPayload) -> tuple[list[Any], dict[str, Any]]:
+def _masked_entry(payload: str, sensitive: tuple[str, ...]) -> MaskedPayload:
+    document = json.loads(payload)
+    return MaskedPayload(masking.masked_by_key(document, sensitive), masking.secrets_in(document, sensitive))
+
+
+def arguments_of(code: Code, payload: MaskedPayload) -> tuple[list[Any], dict[str, Any]]:
     """Return the caller's own data as positional and named values, without the structure that pgbus stores it in."""
     if code.kind == "task":
-        return shown.document["args"], shown.document["kwargs"]
-    body = shown.document.get("payload") if isinstance(shown.document, dict) else None
-    return ([], body) if isinstance(body, dict) else ([] if body is None else [body], {})
+        return payload.document["args"], payload.document["kwargs"]
+
+    # The data of an event or an entry counts as named values if it is a dict, and otherwise as one positional value.
+    body = payload.document.get("payload") if isinstance(payload.document, dict) else None
+    if body is None:
+        return [], {}
+    if isinstance(body, dict):
+        return [], body
+    return [body], {}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -193,11 +222,18 @@ class Contents:
     """
 
     def __init__(self, code: Code, payload: str | None, errors: Any = None) -> None:
-        self.code, self._payload, self._errors = code, payload, errors
-        self._shown = shown = None if payload is None else masked_payload(code, payload)
-        self.hidden = shown is None
-        self.document = shown.document if shown else MASK
-        self.secrets: list[Any] | None = shown.secrets if shown else [] if code.plain else None
+        self.code = code
+        self._is_loaded = payload is not None
+        self._errors = errors
+        self._masked = None if payload is None else masked_payload(code, payload)
+        self.hidden = self._masked is None
+        self.document = self._masked.document if self._masked else MASK
+
+        self.secrets: list[Any] | None = None
+        if self._masked:
+            self.secrets = self._masked.secrets
+        elif code.plain:  # Code that declares nothing sensitive has no secrets, whatever the payload is.
+            self.secrets = []
 
     @cached_property
     def _scrubber(self) -> Scrubber:
@@ -205,7 +241,7 @@ class Contents:
 
     def text(self, text: str) -> str:
         """Return a traceback or a message without the secrets. Call this before shortening the text."""
-        if text and self.secrets is None:
+        if text and self.secrets is None:  # Any part of the text may be a secret.
             return _own_explanation(text) or MASK
         return self._scrubber(text)
 
@@ -217,18 +253,18 @@ class Contents:
         Without the code, tracebacks stay as the worker masked them when it stored them. They are the only explanation of
         a job whose task was renamed, or can be imported only on workers.
         """
-        scrub = self.text if self.code.importable else str
-        return [
-            AttemptInfo(
-                number=entry["attempt"] if type(entry.get("attempt")) is int else None,
-                exception=exception_class(entry.get("exception")),
-                traceback=scrub(str(entry.get("traceback") or "")),
-                worker=str(entry.get("worker") or ""),
-                started_at=_utc(entry.get("started_at")),
-                failed_at=_utc(entry.get("failed_at")),
-            )
-            for entry in reversed(stored_attempts(self._errors))
-        ]
+        return [self._attempt(entry) for entry in reversed(stored_attempts(self._errors))]
+
+    def _attempt(self, entry: dict[str, Any]) -> AttemptInfo:
+        traceback = str(entry.get("traceback") or "")
+        return AttemptInfo(
+            number=entry["attempt"] if type(entry.get("attempt")) is int else None,
+            exception=exception_class(entry.get("exception")),
+            traceback=self.text(traceback) if self.code.importable else traceback,
+            worker=str(entry.get("worker") or ""),
+            started_at=_utc(entry.get("started_at")),
+            failed_at=_utc(entry.get("failed_at")),
+        )
 
     @property
     def preview(self) -> str:
@@ -237,10 +273,14 @@ class Contents:
 
         It is the mask if they are hidden, or an ellipsis if they were not loaded.
         """
-        if self._shown is None:
-            return ELLIPSIS if self._payload is None else MASK
-        (args, kwargs), most = arguments_of(self.code, self._shown), MAX_PREVIEW_CHARACTERS
-        parts = [*map(as_json, args[:most]), *(f"{name}={as_json(kwargs[name])}" for name in list(kwargs)[:most])]
+        if self._masked is None:
+            return MASK if self._is_loaded else ELLIPSIS
+        args, kwargs = arguments_of(self.code, self._masked)
+
+        # Only what can fit is formatted and escaped. One character more than that shows whether the line must be cut.
+        most = MAX_PREVIEW_CHARACTERS
+        parts = [as_json(value) for value in args[:most]]
+        parts += [f"{name}={as_json(kwargs[name])}" for name in list(kwargs)[:most]]
         line = escaped(", ".join(parts)[: most + 1])
         return line if len(line) <= most else line[: most - 1] + ELLIPSIS
 
@@ -258,7 +298,9 @@ def stored_attempts(errors: Any) -> list[dict[str, Any]]:
         entries = json.loads(errors) if isinstance(errors, str) else errors
     except UNREADABLE:
         return []
-    return [entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else []
+    if not isinstance(entries, list):
+        return []
+    return [entry for entry in entries if isinstance(entry, dict)]
 
 
 def listed_contents(jobs: Iterable[Any]) -> dict[int, Contents]:
@@ -270,10 +312,14 @@ def listed_contents(jobs: Iterable[Any]) -> dict[int, Contents]:
     """
     ids = [job.id for job in jobs]
     rows = job_sql.PAYLOADS.rows(ids=ids, max_bytes=MAX_PREVIEWED_BYTES) if ids else []
+
+    hidden = Contents(Code("task", None), payload=None, errors=[{}])
+    contents = dict.fromkeys(ids, hidden)
     codes = Codes()
-    return dict.fromkeys(ids, Contents(Code("task", None), None, [{}])) | {
-        row.id: Contents(codes.of(row.task, row.topic, row.event_id), row.payload, [row._asdict()]) for row in rows
-    }
+    for row in rows:
+        last_error = {"exception": row.exception, "traceback": row.traceback}
+        contents[row.id] = Contents(codes.of(row.task, row.topic, row.event_id), row.payload, errors=[last_error])
+    return contents
 
 
 def argument_previews(jobs: Iterable[Any]) -> dict[int, str]:

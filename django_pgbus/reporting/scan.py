@@ -3,6 +3,8 @@ Read the job tables from the highest id down, in steps that are bounded by rows,
 
 No index covers the filters, because every job would pay for it. Where an existing index can name all possible matches in
 a table (the running jobs, a period, a batch, an event or a key, for example), the scan reads only those rows.
+
+The table that holds a job is called its *place*, such as "delayed" or "dead".
 """
 
 from __future__ import annotations
@@ -13,6 +15,7 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from time import monotonic
 from typing import Any, Final
+from uuid import UUID
 
 from django.db import OperationalError, transaction
 
@@ -27,13 +30,17 @@ from django_pgbus.postgres.values import first_missing
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.reporting import errors, external, scan_sql
 from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.reporting.masking import Code, Codes
 from django_pgbus.reporting.search_text import Matcher
 from django_pgbus.reporting.task_names import stored_names
 
+# The number of jobs that one step covers is its *reach*.
 FIRST_STEP_ROWS: Final = 2_000
 MAX_STEP_ROWS: Final = 100_000
 MIN_STEP_ROWS: Final = 20
 STEP_SECONDS: Final = 0.1  # Steps grow or shrink to take about this long, so that a scan ends close to its deadline.
+MAX_GROWTH: Final = 8  # the factor by which the reach may grow from one step to the next
+MAX_SHRINKAGE: Final = 4
 MAX_FETCHED_ROWS: Final = 1_000  # per step of a text search
 MAX_FETCHED_BYTES: Final = 4 * 1024 * 1024
 MAX_INDEXED_ROWS: Final = 200_000  # A table with this many jobs in the period is scanned by id instead.
@@ -41,8 +48,11 @@ MAX_LINKED_ROWS: Final = 50_000  # the same for a batch, an event, a key, a queu
 STEP_TIMEOUT_MS: Final = 1_000
 SMALLEST_STEP_TIMEOUT_MS: Final = 3_000
 COMMIT_MARGIN: Final = timedelta(seconds=1)  # how long before its commit a job may have been given its timestamp
-RECENT: Final = timedelta(hours=1)
+RECENT: Final = timedelta(hours=1)  # A period that ended less than this long ago counts as ending now.
 INDEXED_BY_TIME: Final = (PARKED, DONE, DEAD)
+
+# For some places, the only ids that can match there, in ascending order. Any job can match in a place that is not listed.
+IdsByPlace = dict[str, list[int]]
 
 
 def oldest_matches(filter: JobFilter, start: int, wanted: int, seconds: float) -> tuple[list[int], int | None]:
@@ -54,17 +64,19 @@ def oldest_matches(filter: JobFilter, start: int, wanted: int, seconds: float) -
     """
     deadline = monotonic() + seconds
     places = sorted({STATES[state] for state in filter.states})
-    found: list[int] = []
+    ids: list[int] = []
     while True:
+        # `end` is the first id after the range, or None if the range has all remaining jobs.
         end = jobs_sql.END_OF_RANGE.row(places=places, start=start, rows=max(wanted, FIRST_STEP_ROWS)).id
-        scan = Scan(filter, end or MAX_JOB_ID, start)
+        scan = Scan(filter, before=end or MAX_JOB_ID, floor=start)
         while not scan.complete:
-            found += scan.run(MAX_STEP_ROWS, seconds)
-        found.sort()
-        if len(found) > wanted:
-            return found[:wanted], found[wanted]
-        if end is None or len(found) == wanted or monotonic() >= deadline:
-            return found, end
+            ids += scan.run(MAX_STEP_ROWS, seconds)
+        ids.sort()
+
+        if len(ids) > wanted:
+            return ids[:wanted], ids[wanted]
+        if end is None or len(ids) == wanted or monotonic() >= deadline:
+            return ids, end
         start = end
 
 
@@ -82,59 +94,56 @@ class Scan:
         self.before = before
         self.scanned = 0
         self.covered_to: datetime | None = None
-        # If the text is an external id, only its jobs match.
-        self._named = sorted(external.canvas_jobs(filter.text) or external.find_jobs(filter.text))
-        self.matcher = Matcher(filter.text, phrase=filter.phrase) if filter.text and not self._named else None
-        self.event = event_stats.find_id(filter.text) if self.matcher else None
-        self.states = list(filter.states or STATES)
-        if filter.worker is not None:  # Jobs that wait have no worker.
-            self.states = [state for state in self.states if state not in ("ready", DELAYED, PARKED)]
-        if filter.error_group:
-            self.states = [state for state in self.states if state == errors.job_state_of(filter.error_group)]
-        if filter.key or filter.waits_for:
-            self.states = [state for state in self.states if state == PARKED]
+
+        # If the text is an id from another library, such as Celery, only the jobs with that id match.
+        self._external_jobs = sorted(external.canvas_jobs(filter.text) or external.find_jobs(filter.text))
+        self.matcher: Matcher | None = None
+        self.event: UUID | None = None  # the event whose id is the text
+        if filter.text and not self._external_jobs:
+            self.matcher = Matcher(filter.text, phrase=filter.phrase)
+            self.event = event_stats.find_id(filter.text)
+
+        self.states = _possible_states(filter)
         self.places = sorted({STATES[state] for state in self.states})
-        # No row can contain a character that the database's encoding lacks, and sending one would be an error.
-        exact = filter.task + filter.queue + filter.exception + filter.name + filter.error_group
-        exact += filter.reason + filter.waits_for + filter.key
-        self.complete = self._impossible = not self.places or first_missing(exact) is not None
-        self._tasks = stored_names(filter.task)
+        self._cannot_match = not self.places or _has_unstorable_character(filter)
+        self.complete = self._cannot_match
+        self._task_names = stored_names(filter.task)
         self._reach = FIRST_STEP_ROWS
-        self._among: dict[str, list[int]] | None = None  # by table, the only ids that can match, in ascending order
-        self._among_at: datetime | None = None
+        self._indexes = _Indexes(filter, self.states, self.places)
 
     def run(self, wanted: int, seconds: float, steps: int | None = None) -> list[int]:
         """Return the ids of the next `wanted` matches, or of those found in `seconds` or `steps`. Always makes progress."""
         deadline = monotonic() + seconds
-        found: list[int] = []
-        start, timeout, taken = self.before, STEP_TIMEOUT_MS, 0
+        start = self.before
+        timeout_ms = STEP_TIMEOUT_MS
+        ids: list[int] = []
         while not self.complete:
             try:
-                with transaction.atomic(using=database()), time_limited(timeout):
-                    while not self.complete and len(found) < wanted:
-                        found += self._step(wanted - len(found))
-                        taken += 1
-                        if monotonic() >= deadline or taken == steps:
-                            break
+                with transaction.atomic(using=database()), time_limited(timeout_ms):
+                    self._add_matches(ids, wanted, deadline, steps)
                 break
             except OperationalError as error:
                 if getattr(error.__cause__, "sqlstate", None) != CANCELED:
                     raise
-                # The payloads are much larger than the previous ones, or the server is busy.
-                self._reach, self._among = MIN_STEP_ROWS, self._among or {}
-                if self.before != start:
+                # A step has timed out: the payloads are much larger than the previous ones, or the server is busy.
+                self._reach = MIN_STEP_ROWS
+                self._indexes.skip_if_unread()
+                if self.before != start:  # Earlier steps have made progress, which the caller can report.
                     break
-                if timeout == SMALLEST_STEP_TIMEOUT_MS:
+                if timeout_ms == SMALLEST_STEP_TIMEOUT_MS:  # This was already the second try.
                     raise
-                timeout = SMALLEST_STEP_TIMEOUT_MS
-        return found
+                timeout_ms = SMALLEST_STEP_TIMEOUT_MS
+        return ids
 
     def exact_match(self) -> int | None:
         """Return the id that the search text spells, if that job exists and meets the other filters."""
         id = self.matcher.id if self.matcher else None
-        if id is None or id == MAX_JOB_ID or self._impossible:
+        if id is None or self._cannot_match:
             return None
-        return id if self._in_error_group(self._candidates(id, id + 1, 1, self._restrictions({}, 0))) else None
+        if id == MAX_JOB_ID:  # The end of the range below would not fit in a bigint.
+            return None
+        rows = self._candidates(low=id, before=id + 1, limit=1, restrictions=self._restrictions({}, reach=0))
+        return id if self._in_error_group(rows) else None
 
     def event_matches(self, limit: int) -> list[int]:
         """Return the matching jobs of the event that the text names, among those not yet covered. This uses an index."""
@@ -142,42 +151,94 @@ class Scan:
             return []
         return Scan(replace(self.filter, text="", event=self.event), self.before).run(limit, STEP_SECONDS)
 
+    def _add_matches(self, ids: list[int], wanted: int, deadline: float, max_steps: int | None) -> None:
+        """Take steps until a limit is reached. `ids` is extended in place, so that it survives a step that times out."""
+        steps_taken = 0
+        while not self.complete and len(ids) < wanted:
+            ids += self._step(wanted - len(ids))
+            steps_taken += 1
+            if monotonic() >= deadline or steps_taken == max_steps:
+                return
+
     def _step(self, wanted: int) -> list[int]:
         """Cover the next range of ids, or the part of it that holds `wanted` matches."""
-        among = dict.fromkeys(self.places, self._named) if self._named else self._indexed_ids()
-        started, reach = monotonic(), self._reach
-        ids = self._restrictions(among, reach)
-        # The window must end where the ids passed to it end, even if it is not full because some of those jobs are gone.
-        floor = max(
-            (
-                candidate_ids[end - reach]
-                for candidate_ids in among.values()
-                if (end := bisect_left(candidate_ids, self.before)) > reach
-            ),
-            default=0,
-        )
-        floor = max(floor, self.floor)
-        window = scan_sql.WINDOW.row(places=self.places, low=floor, before=self.before, reach=reach, **ids)
-        low = floor if window.number < reach else window.low
-        limit = MAX_FETCHED_ROWS if self.matcher or self.filter.error_group else min(wanted, MAX_STEP_ROWS)
-        rows = self._candidates(low, self.before, limit, ids)
-        stopped_at = rows[-1].id if rows and (len(rows) == limit or rows[-1].bytes >= MAX_FETCHED_BYTES) else None
-        found = []
-        for row in self._in_error_group(rows):
-            if self.matcher is None or (self.event and row.event_id == self.event) or self.matcher.matches(row):
-                found.append(row.id)
-                if len(found) == wanted:
-                    stopped_at = row.id
-                    break
-        if stopped_at is not None and len(found) < wanted:  # The caller may stop here and report what was covered.
-            window = scan_sql.WINDOW.row(places=self.places, low=stopped_at, before=self.before, reach=reach, **ids)
+        possible_ids = self._possible_ids()
+        started = monotonic()
+        restrictions = self._restrictions(possible_ids, self._reach)
+
+        lowest_allowed = self._lowest_allowed_id(possible_ids)
+        window = self._window(lowest_allowed, restrictions)
+        # A window that is not full has all jobs down to the lowest allowed id.
+        low = window.low if window.number >= self._reach else lowest_allowed
+
+        ids, stopped_at = self._matches_from(low, wanted, restrictions)
+        if stopped_at is not None and len(ids) < wanted:
+            # The caller may stop here and report what was covered, so count only that part of the window.
+            window = self._window(stopped_at, restrictions)
+
         self.complete = low <= self.floor and stopped_at is None
         self.before = stopped_at or low
         self.scanned += window.number
         self.covered_to = window.enqueued_at or self.covered_to
-        affordable = int(window.number * STEP_SECONDS / max(monotonic() - started, 1e-6))
-        self._reach = min(max(affordable, reach // 4, MIN_STEP_ROWS), reach * 8, MAX_STEP_ROWS)
-        return found
+        self._adjust_reach(covered_jobs=window.number, seconds=monotonic() - started)
+        return ids
+
+    def _possible_ids(self) -> IdsByPlace:
+        if self._external_jobs:
+            return dict.fromkeys(self.places, self._external_jobs)
+        return self._indexes.possible_ids()
+
+    def _restrictions(self, possible_ids: IdsByPlace, reach: int) -> dict[str, str | None]:
+        """Return the next `reach` possible ids of each place as SQL parameters: {"dead_ids": "{7,9}", "done_ids": None}."""
+        arrays: dict[str, str | None] = {f"{place}_ids": None for place in PLACES}
+        for place, ids in possible_ids.items():
+            uncovered = bisect_left(ids, self.before)
+            next_ids = ids[max(0, uncovered - reach) : uncovered]
+            arrays[f"{place}_ids"] = "{" + ",".join(map(str, next_ids)) + "}"
+        return arrays
+
+    def _lowest_allowed_id(self, possible_ids: IdsByPlace) -> int:
+        """
+        Return the id below which this step must not read.
+
+        A step is given only the next `reach` possible ids of each place. If some of those jobs are gone, its window would
+        extend further down, and pass over the possible ids that it was not given.
+        """
+        lowest = self.floor
+        for ids in possible_ids.values():
+            uncovered = bisect_left(ids, self.before)
+            if uncovered > self._reach:
+                lowest = max(lowest, ids[uncovered - self._reach])
+        return lowest
+
+    def _window(self, low: int, restrictions: dict[str, str | None]) -> Any:
+        """Count up to `reach` uncovered jobs down to `low`. Read their `number` and the oldest's id and time."""
+        return scan_sql.WINDOW.row(places=self.places, low=low, before=self.before, reach=self._reach, **restrictions)
+
+    def _matches_from(self, low: int, wanted: int, restrictions: dict[str, str | None]) -> tuple[list[int], int | None]:
+        """Return up to `wanted` matches down to `low`, and the last id examined if a limit ended the step before `low`."""
+        # A text and an error group are checked after the query, so not every fetched row will match.
+        limit = MAX_FETCHED_ROWS if self.matcher or self.filter.error_group else min(wanted, MAX_STEP_ROWS)
+        rows = self._candidates(low, self.before, limit, restrictions)
+
+        ids = []
+        for row in self._in_error_group(rows):
+            if self._contains_text(row):
+                ids.append(row.id)
+                if len(ids) == wanted:
+                    return ids, row.id
+
+        # `bytes` is the running total of the rows' sizes.
+        if rows and (len(rows) == limit or rows[-1].bytes >= MAX_FETCHED_BYTES):
+            return ids, rows[-1].id
+        return ids, None
+
+    def _contains_text(self, row: Any) -> bool:
+        if self.matcher is None:
+            return True
+        if self.event and row.event_id == self.event:
+            return True
+        return self.matcher.matches(row)
 
     def _in_error_group(self, rows: list[Any]) -> list[Any]:
         """Return the rows that belong to the filter's error group, or all rows if it names none."""
@@ -186,15 +247,26 @@ class Scan:
         members = errors.members_among(self.filter, [row.id for row in rows])
         return [row for row in rows if row.id in members]
 
-    def _candidates(self, low: int, before: int, limit: int, ids: dict[str, str | None]) -> list[Any]:
-        filter, matcher = self.filter, self.matcher
-        codes = matcher.codes.items() if matcher else ()
+    def _adjust_reach(self, *, covered_jobs: int, seconds: float) -> None:
+        """Choose the reach with which the next step should take `STEP_SECONDS`, at the speed of the last one."""
+        affordable = int(covered_jobs * STEP_SECONDS / max(seconds, 1e-6))
+        at_least = max(self._reach // MAX_SHRINKAGE, MIN_STEP_ROWS)
+        at_most = min(self._reach * MAX_GROWTH, MAX_STEP_ROWS)
+        self._reach = min(max(affordable, at_least), at_most)
+
+    def _candidates(self, low: int, before: int, limit: int, restrictions: dict[str, str | None]) -> list[Any]:
+        """Fetch the newest jobs with `low` <= id < `before` that meet the exact filters and may contain the text."""
+        filter = self.filter
+        matcher = self.matcher
+        # PostgreSQL can rule out a job by its text only if an earlier step has met its code, and learned what is secret.
+        known_code = matcher.codes if matcher else Codes()
+        code_without_secrets = {key: code for key, code in known_code.items() if code.plain}
         return scan_sql.CANDIDATES.rows(
             places=self.places,
             states=self.states,
             low=low,
             before=before,
-            tasks=self._tasks,
+            tasks=self._task_names,
             queue=filter.queue,
             worker=filter.worker,
             since=filter.since,
@@ -212,72 +284,124 @@ class Scan:
             patterns=matcher.patterns if matcher else [],
             id=matcher.id if matcher else None,
             named_event=self.event,
-            plain=[key for key, code in codes if code.plain],
-            parameters=["= ".join([*code.parameters, ""]) for _key, code in codes if code.plain],
-            hidden=[key for key, code in codes if code.found is None],
+            plain=list(code_without_secrets),
+            parameters=[_searchable_parameters(code) for code in code_without_secrets.values()],
+            hidden=[key for key, code in known_code.items() if not code.importable],
             limit=limit,
             max_bytes=MAX_FETCHED_BYTES,
-            **ids,
+            **restrictions,
         )
 
-    def _indexed_ids(self) -> dict[str, list[int]]:
-        """Return, for each table in which an index finds them, the ids of all jobs that can match."""
-        if self._among is None:
-            linked = self._linked_ids()
-            among = (
-                {} if linked is None or len(linked) >= MAX_LINKED_ROWS else dict.fromkeys(self.places, sorted(linked))
-            )
-            if "running" in self.states and "ready" not in self.states:
-                # Running jobs are usually the oldest in their queue, so a scan by id would reach them last.
-                running = queue_stats.running_ids()
-                if len(running) < queue_stats.MAX_COUNT:
-                    among[MESSAGES] = sorted(running)
-            # A period without a start that ends about now, as that of an action does, holds nearly every job.
-            if self.filter.since or (self.filter.until and self.filter.until < datetime.now(UTC) - RECENT):
-                among |= self._in_period(self.filter.since, self.places)
-            self._among = among
-        elif self._among_at is not None and len(self.places) > 1:
-            # A job may have moved here since the ids were read, from a table in which the scan had not reached it.
-            since = self._among_at - COMMIT_MARGIN
-            places = [place for place in INDEXED_BY_TIME if place in self._among]
-            arrived = self._in_period(max(since, self.filter.since or since), places)
-            for place in places:
-                if place not in arrived:
-                    del self._among[place]
-                elif arrived[place]:
-                    self._among[place] = sorted({*self._among[place], *arrived[place]})
-        return self._among
+
+def _searchable_parameters(code: Code) -> str:
+    """Return a task's parameters as "order_id= user= ", because a payload does not name its positional arguments."""
+    return "".join(f"{name}= " for name in code.parameters)
+
+
+def _possible_states(filter: JobFilter) -> list[str]:
+    """Return the filter's states, without those that its other conditions rule out."""
+    states = list(filter.states or STATES)
+    if filter.worker is not None:  # Jobs that wait have no worker.
+        states = [state for state in states if state not in ("ready", DELAYED, PARKED)]
+    if filter.error_group:
+        states = [state for state in states if state == errors.job_state_of(filter.error_group)]
+    if filter.key or filter.waits_for:
+        states = [state for state in states if state == PARKED]
+    return states
+
+
+def _has_unstorable_character(filter: JobFilter) -> bool:
+    """No row can contain a character that the database's encoding lacks, and sending one would be an error."""
+    exact_texts = (
+        filter.task,
+        filter.queue,
+        filter.exception,
+        filter.name,
+        filter.error_group,
+        filter.reason,
+        filter.waits_for,
+        filter.key,
+    )
+    return first_missing("".join(exact_texts)) is not None
+
+
+class _Indexes:
+    """Asks the existing indexes which jobs can match a filter. An answer that reaches its limit is not used."""
+
+    def __init__(self, filter: JobFilter, states: list[str], places: list[str]) -> None:
+        self._filter = filter
+        self._states = states
+        self._places = places
+        self._ids: IdsByPlace | None = None
+        self._period_read_at: datetime | None = None  # by the database's clock
+
+    def possible_ids(self) -> IdsByPlace:
+        """Return the ids of all jobs that can match, for each place in which an index finds them."""
+        if self._ids is None:
+            self._ids = self._read()
+        elif self._period_read_at is not None and len(self._places) > 1:
+            self._add_moved_jobs(self._ids, since=self._period_read_at - COMMIT_MARGIN)
+        return self._ids
+
+    def skip_if_unread(self) -> None:
+        """Do without the indexes if reading them is what has timed out."""
+        if self._ids is None:
+            self._ids = {}
+
+    def _read(self) -> IdsByPlace:
+        ids: IdsByPlace = {}
+        linked_ids = self._linked_ids()
+        if linked_ids is not None and len(linked_ids) < MAX_LINKED_ROWS:
+            ids = dict.fromkeys(self._places, sorted(linked_ids))
+
+        if "running" in self._states and "ready" not in self._states:
+            # Running jobs are usually the oldest in their queue, so a scan by id would reach them last.
+            running_ids = queue_stats.running_ids()
+            if len(running_ids) < queue_stats.MAX_COUNT:
+                ids[MESSAGES] = sorted(running_ids)
+
+        # A period without a start that ends about now, as that of an action does, holds nearly every job.
+        if self._filter.since or (self._filter.until and self._filter.until < datetime.now(UTC) - RECENT):
+            ids |= self._in_period(self._filter.since, self._places)
+        return ids
+
+    def _add_moved_jobs(self, ids: IdsByPlace, since: datetime) -> None:
+        """Add the jobs that have entered a place since its ids were read. The scan may not have met them yet."""
+        places = [place for place in INDEXED_BY_TIME if place in ids]
+        arrivals = self._in_period(max(since, self._filter.since or since), places)
+        for place in places:
+            if place not in arrivals:  # Too many have arrived to list them, so scan this place by id.
+                del ids[place]
+            elif arrivals[place]:
+                ids[place] = sorted({*ids[place], *arrivals[place]})
 
     def _linked_ids(self) -> list[int] | None:
         """Return the ids that the index of the most selective filter finds, or None if no filter has an index."""
-        filter, limit = self.filter, MAX_LINKED_ROWS
-        found = None
-        if filter.event or filter.batch:
-            statement = scan_sql.OF_EVENT if filter.event else scan_sql.OF_BATCH
-            found = statement.row(places=self.places, value=filter.event or filter.batch, limit=limit)
+        filter = self._filter
+        if filter.event:
+            row = scan_sql.OF_EVENT.row(places=self._places, value=filter.event, limit=MAX_LINKED_ROWS)
+        elif filter.batch:
+            row = scan_sql.OF_BATCH.row(places=self._places, value=filter.batch, limit=MAX_LINKED_ROWS)
         elif filter.key or filter.waits_for:
             kinds = [filter.waits_for] if filter.waits_for else list(constraints.waits())
-            found = scan_sql.OF_WAIT.row(kinds=kinds, key=filter.key, limit=limit)
+            row = scan_sql.OF_WAIT.row(kinds=kinds, key=filter.key, limit=MAX_LINKED_ROWS)
         elif filter.kind == "events":
-            found = scan_sql.OF_EVENTS.row(places=self.places, limit=limit)
-        elif filter.kind:
-            found = scan_sql.OF_WORKFLOWS.row(limit=limit)
-        elif filter.queue and DONE not in self.places:
-            found = scan_sql.OF_QUEUE.row(places=self.places, value=filter.queue, limit=limit)
-        return None if found is None else found.ids
+            row = scan_sql.OF_EVENTS.row(places=self._places, limit=MAX_LINKED_ROWS)
+        elif filter.kind == "workflows":
+            row = scan_sql.OF_WORKFLOWS.row(limit=MAX_LINKED_ROWS)
+        elif filter.queue and DONE not in self._places:  # The archive has no index on the queue.
+            row = scan_sql.OF_QUEUE.row(places=self._places, value=filter.queue, limit=MAX_LINKED_ROWS)
+        else:
+            return None
+        ids: list[int] = row.ids
+        return ids
 
-    def _in_period(self, since: datetime | None, places: Sequence[str]) -> dict[str, list[int]]:
+    def _in_period(self, since: datetime | None, places: Sequence[str]) -> IdsByPlace:
+        """Return the jobs that entered these places between `since` and the filter's end, unless a place has too many."""
         places = [place for place in places if place in INDEXED_BY_TIME]
         if not places:
             return {}
-        row = scan_sql.IN_PERIOD.row(places=places, since=since, until=self.filter.until, limit=MAX_INDEXED_ROWS)
-        self._among_at = row.now
-        return {place: sorted(ids) for place in places if len(ids := getattr(row, place)) < MAX_INDEXED_ROWS}
-
-    def _restrictions(self, among: dict[str, list[int]], reach: int) -> dict[str, str | None]:
-        """Return the next `reach` possible ids of each restricted table, as the array parameters of the statements."""
-        arrays: dict[str, str | None] = {f"{place}_ids": None for place in PLACES}
-        for place, ids in among.items():
-            end = bisect_left(ids, self.before)
-            arrays[f"{place}_ids"] = f"{{{','.join(map(str, ids[max(0, end - reach) : end]))}}}"
-        return arrays
+        row = scan_sql.IN_PERIOD.row(places=places, since=since, until=self._filter.until, limit=MAX_INDEXED_ROWS)
+        self._period_read_at = row.now
+        ids_by_place = {place: getattr(row, place) for place in places}  # The row has an array for each place.
+        return {place: sorted(ids) for place, ids in ids_by_place.items() if len(ids) < MAX_INDEXED_ROWS}

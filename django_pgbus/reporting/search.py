@@ -13,13 +13,13 @@ from django_pgbus.jobs.stats import MAX_JOB_ID, ListedJob
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.inputs import parse_time
-from django_pgbus.reporting.keys import masked_jobs
+from django_pgbus.reporting.key_masking import masked_jobs
 from django_pgbus.reporting.masking import argument_previews
 from django_pgbus.reporting.scan import Scan
-
-__all__ = ["Count", "Found", "JobFilter", "argument_previews", "count", "find", "matching_ids", "parse_time"]
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.results import parsed_id
+
+__all__ = ["Count", "Found", "JobFilter", "argument_previews", "count", "find", "matching_ids", "parse_time"]
 
 MAX_LIMIT: Final = 10_000
 MAX_SECONDS: Final = 3_600
@@ -63,37 +63,52 @@ def find(
     start = MAX_JOB_ID if cursor == "" else parsed_id(cursor)
     if start is None:
         raise ValueError(f"cursor must be a positive integer, got {short_repr(cursor)}.")
+
     scan = Scan(filter, start)
-    spelled = scan.matcher.id if scan.matcher else None
-    first = [spelled] if cursor == "" and spelled and scan.exact_match() else []
-    # One more match than fits tells whether there is a next page. The scan may also meet the job with the exact id.
-    room = limit - len(first)
-    ids = [id for id in scan.run(room + 1 + (spelled is not None), seconds, steps) if id != spelled]
-    full = len(ids) > room
-    if cursor == "" and len(ids) < room and not scan.complete:
-        ids += [id for id in scan.event_matches(room) if id != spelled]
+    is_first_page = cursor == ""
+
+    # If the text is a job's id, that job leads the first page, and is left out wherever the scan meets it.
+    typed_id = scan.matcher.id if scan.matcher else None
+    leading_ids = [typed_id] if is_first_page and typed_id and scan.exact_match() else []
+    room = limit - len(leading_ids)
+
+    wanted = room + 1  # One more match than fits tells whether there is a next page.
+    if typed_id is not None:
+        wanted += 1
+    ids = [id for id in scan.run(wanted, seconds, steps) if id != typed_id]
+    has_more_matches = len(ids) > room
+    if is_first_page and len(ids) < room and not scan.complete:
+        # The time ran out. If the text is an event's id, an index still finds that event's older jobs.
+        ids += [id for id in scan.event_matches(room) if id != typed_id]
     ids = ids[:room]
-    listed = {job.id: job for job in stats.jobs(first + ids, scan.places)} if first or ids else {}
-    jobs = masked_jobs([listed[id] for id in first + ids if id in listed and listed[id].state in scan.states])
-    if full:
+    jobs = _read_jobs(leading_ids + ids, scan)
+
+    if has_more_matches:  # The scan has gone past the end of the page, so continue from the page's last job.
+        next_cursor = str(ids[-1] if ids else start)
         covered_to = jobs[-1].enqueued_at if jobs else scan.covered_to
-        return Found(
-            jobs=jobs,
-            cursor=str(ids[-1] if ids else start),
-            scanned=scan.scanned,
-            covered_to=covered_to,
-            event=scan.event,
-        )
-    if scan.complete:
-        return Found(jobs=jobs, cursor="", scanned=scan.scanned, covered_to=None, event=scan.event)
-    return Found(jobs=jobs, cursor=str(scan.before), scanned=scan.scanned, covered_to=scan.covered_to, event=scan.event)
+    elif scan.complete:
+        next_cursor = ""
+        covered_to = None
+    else:
+        next_cursor = str(scan.before)
+        covered_to = scan.covered_to
+    return Found(jobs=jobs, cursor=next_cursor, scanned=scan.scanned, covered_to=covered_to, event=scan.event)
+
+
+def _read_jobs(ids: list[int], scan: Scan) -> list[ListedJob]:
+    """Return these jobs in order, with masked keys. Omit those that are gone or have left the scan's states since."""
+    if not ids:
+        return []
+    jobs = {job.id: job for job in stats.jobs(ids, scan.places) if job.state in scan.states}
+    return masked_jobs([jobs[id] for id in ids if id in jobs])
 
 
 def count(filter: JobFilter, *, seconds: float = 1.5, steps: int | None = None) -> Count:
     """Count the matching jobs, with the limits of `find()`. `more` is true if the scan was cut short."""
     _check_limits(seconds, steps)
     scan = Scan(filter)
-    return Count(len(scan.run(MAX_COUNTED, seconds, steps)), not scan.complete)
+    ids = scan.run(MAX_COUNTED, seconds, steps)
+    return Count(len(ids), more=not scan.complete)
 
 
 def matching_ids(filter: JobFilter) -> Iterator[list[int]]:

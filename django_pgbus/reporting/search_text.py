@@ -4,6 +4,8 @@ Decide whether a job contains the search text.
 The decision is made here, on masked values, and never by SQL. `Matcher.patterns` let PostgreSQL skip the jobs that cannot
 match, but only for code that declares nothing sensitive. Every job of other code is fetched and masked whatever the text
 is, so the work that a search does, and therefore how far it gets in its time, does not depend on a secret.
+
+A *pair* is an argument's name with its value. An operator types it as `order_id=42`, or copies `"order_id": 42` from a page.
 """
 
 from __future__ import annotations
@@ -18,8 +20,16 @@ from django_pgbus.formats.document import external_id_in
 from django_pgbus.jobs import constraints
 from django_pgbus.postgres.keys import key_problem
 from django_pgbus.postgres.values import first_missing
-from django_pgbus.reporting.job import step_secrets
-from django_pgbus.reporting.masking import ELLIPSIS, Codes, arguments_of, masked_payload, stored_attempts
+from django_pgbus.reporting.job.steps import step_secrets
+from django_pgbus.reporting.masking import (
+    ELLIPSIS,
+    Code,
+    Codes,
+    MaskedPayload,
+    arguments_of,
+    masked_payload,
+    stored_attempts,
+)
 from django_pgbus.tasks.masking import MASK, has_injected_arguments
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.tasks.results import parsed_id
@@ -37,14 +47,19 @@ _FRAMES: Final = re.compile(
 )
 _UUID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _UUID_WITHOUT_HYPHENS: Final = re.compile(r"[0-9a-fA-F]{32}")
+# The text ends with the value of a pair, as `refused id=42` and `{"id": 42` do.
 _ENDS_WITH_VALUE: Final = re.compile(r'(?:\w ?=|":) ?[^\s=]*\w$')
 # Inside a longer string, a name or value ends where its word or number does: "id=42" is not in "id=42.5" or "old_id=42".
 _NAME_START: Final = r"(?<!\w)"
 _VALUE_END: Final = r"(?![.@-]?\w)"
 # A word, a phrase in quotation marks, or a name with either.
 _WORD: Final = re.compile(r"""(?:[\w.-]+ ?= ?)?(?:"(?:[^"\\]|\\.)+",?(?!\S)|'[^']+',?(?!\S)|\S+)""")
-_ENDING: Final = re.compile(r"[0-9A-Za-z]{1,5}\Z")
-_SHOWN_ESCAPE: Final = re.compile(r"\\(?:[nrt]|x[0-9a-f]{2}|u[0-9a-f]{4})")
+_LAST_CHARACTERS: Final = re.compile(r"[0-9A-Za-z]{1,5}\Z")
+_SHOWN_ESCAPE: Final = re.compile(r"\\(?:[nrt]|x[0-9a-f]{2}|u[0-9a-f]{4})")  # a control character, as pages print it
+
+Pair = tuple[str, Any]
+# One part of a job in which to search. An event id stays a UUID, so that a short text is not compared with it.
+Part = str | UUID | Pair
 
 
 class Matcher:
@@ -58,158 +73,257 @@ class Matcher:
         self.id = parsed_id(text.removeprefix("#"))
         self.codes = Codes()
         self._whole = _Term(text)
-        is_json = text[0] in '"{' and pairs_in(text)
-        words = sorted(dict.fromkeys([] if is_json or phrase else _WORD.findall(text)), key=len, reverse=True)
+
+        is_json = text[0] in '"{' and bool(pairs_in(text))
+        words = [] if is_json or phrase else _words_longest_first(text)
         self._words = [_Term(word) for word in words if word != text]
-        # A short pattern without alternatives rules out most jobs, and costs PostgreSQL about half as much.
-        ending = [] if is_json or "\\" in text else list(map(_preselecting, _ENDING.findall(text)))
-        either = [f"{self._whole.pattern}|{word.pattern}" for word in self._words[:MAX_PRESELECTED_WORDS]]
-        self.patterns = ending + (either or [self._whole.pattern])
+
+        self.patterns: list[str] = []
+        # JSON and escapes are stored differently from how they are typed, but any other match contains the text's end.
+        if not is_json and "\\" not in text and (ending := _LAST_CHARACTERS.search(text)):
+            # A short pattern without alternatives rules out most jobs, and costs PostgreSQL about half as much.
+            self.patterns.append(_sql_pattern(ending[0]))
+        if self._words:
+            self.patterns += [f"{self._whole.pattern}|{word.pattern}" for word in self._words[:MAX_PRESELECTED_WORDS]]
+        else:
+            self.patterns.append(self._whole.pattern)
 
     def matches(self, job: Any) -> bool:
         """Return whether a row of `scan_sql.CANDIDATES` contains the text."""
         if job.id == self.id:
             return True
-        texts = list(self._texts(job))
-        return self._whole.is_in(texts) or (bool(self._words) and all(word.is_in(texts) for word in self._words))
-
-    def _texts(self, job: Any) -> Iterator[Any]:
-        """Yield the searchable strings and event ids of a job and the (name, value) pairs of its arguments, masked."""
         code = self.codes.of(job.task, job.topic, job.event_id)
-        yield from (job.task, job.topic or "", job.event_id or "")
-        attempts = stored_attempts(job.errors)
-        yield from (str(attempt.get("exception") or "") for attempt in attempts)
-        shown = masked_payload(code, job.payload)
-        if shown is None and not code.plain:
-            return  # The secrets are unknown, and the keys and error messages may quote them.
-        secrets = [] if shown is None else shown.secrets
-        if shown is not None:
-            args, kwargs = arguments_of(code, shown)
-            yield from _strings([args, kwargs])
-            if code.kind == "task" and not has_injected_arguments(code.found, args, kwargs):
-                yield from zip(code.parameters, args, strict=False)
-            if code.kind == "handler":
-                if external_id := external_id_in(job.payload):
-                    yield masked_key(external_id, secrets)
-                headers = [value for name, value in shown.document["headers"].items() if name not in TRACE_HEADERS]
-                # The correlation and causation headers usually hold event ids.
-                yield from (
-                    UUID(text) if isinstance(text, str) and _UUID.fullmatch(text) else text
-                    for text in _strings(headers)
-                )
-        bound = constraints.parse_or_empty(job.constraints)
-        keys = {rule.label for rule in bound.rules}
-        yield from (masked_key(key, secrets) for key in {*keys, bound.name_of(job.key)} if key)
-        if job.message_keys and (of_steps := step_secrets(job.id, SensitiveSteps.of(code.sensitive))) is not None:
-            yield from map(key_masker([*secrets, *of_steps]), job.message_keys)
-        if attempts:
-            scrub = Scrubber(secrets)
+        parts = list(_searchable_parts(job, code))
+        if self._whole.is_in(parts):
+            return True
+        return bool(self._words) and all(word.is_in(parts) for word in self._words)
+
+
+def _words_longest_first(text: str) -> list[str]:
+    distinct_words = dict.fromkeys(_WORD.findall(text))
+    return sorted(distinct_words, key=len, reverse=True)
+
+
+# --- The masked parts of a job ------------------------------------------------------------------------------
+
+
+def _searchable_parts(job: Any, code: Code) -> Iterator[Part]:
+    """Yield a job's names, exception classes, arguments, keys and error messages, all masked."""
+    yield from (job.task, job.topic or "", job.event_id or "")
+    attempts = stored_attempts(job.errors)
+    for attempt in attempts:
+        yield str(attempt.get("exception") or "")
+
+    payload = masked_payload(code, job.payload)
+    if payload is not None:
+        secrets = payload.secrets
+        yield from _arguments(code, payload)
+        if code.kind == "handler":
+            yield from _event_id_and_headers(job.payload, payload)
+    elif code.plain:  # The payload is malformed, but its code declares nothing sensitive.
+        secrets = []
+    else:
+        return  # The secrets are unknown, and the keys and error messages may quote them.
+
+    yield from _keys(job, code, secrets)
+    if attempts:
+        scrub = Scrubber(secrets)
+        for attempt in attempts:
             # Mask before removing the frames: a secret of several lines may itself look like one.
-            yield from (_FRAMES.sub("", scrub(str(attempt.get("traceback") or ""))) for attempt in attempts)
+            traceback = scrub(str(attempt.get("traceback") or ""))
+            yield _FRAMES.sub("", traceback)
+
+
+def _arguments(code: Code, payload: MaskedPayload) -> Iterator[Part]:
+    args, kwargs = arguments_of(code, payload)
+    yield from _values_and_pairs([args, kwargs])
+    # A positional argument is also found by its parameter's name, unless a decorator may have shifted the positions.
+    if code.kind == "task" and not has_injected_arguments(code.found, args, kwargs):
+        yield from zip(code.parameters, args, strict=False)
+
+
+def _event_id_and_headers(stored_payload: str, payload: MaskedPayload) -> Iterator[Part]:
+    if external_id := external_id_in(stored_payload):
+        yield masked_key(external_id, payload.secrets)
+    headers = [value for name, value in payload.document["headers"].items() if name not in TRACE_HEADERS]
+    for part in _values_and_pairs(headers):
+        # The correlation and causation headers usually hold event ids.
+        yield UUID(part) if isinstance(part, str) and _UUID.fullmatch(part) else part
+
+
+def _keys(job: Any, code: Code, secrets: list[Any]) -> Iterator[str]:
+    """Yield the keys of the job's limits, the key that it is parked for, and the keys of the messages that it receives."""
+    job_constraints = constraints.parse_or_empty(job.constraints)
+    names = {rule.label for rule in job_constraints.rules} | {job_constraints.name_of(job.key)}
+    yield from (masked_key(name, secrets) for name in names if name)
+
+    if job.message_keys:
+        # A workflow may have built a message key from the value of a sensitive step.
+        secret_step_values = step_secrets(job.id, SensitiveSteps.of(code.sensitive))
+        if secret_step_values is not None:  # None means that they are too large to search for.
+            yield from map(key_masker([*secrets, *secret_step_values]), job.message_keys)
+
+
+def _values_and_pairs(pending: list[Any]) -> Iterator[str | Pair]:
+    """Yield the scalars in decoded JSON as strings, and the items of its dicts, at any depth. This empties `pending`."""
+    while pending:
+        value = pending.pop()
+        if isinstance(value, list):
+            pending += value
+        elif isinstance(value, dict):
+            pending += value.values()
+            yield from value.items()
+        elif value is not MASK:
+            yield _as_text(value)
+
+
+def _as_text(value: Any) -> str:
+    """Return a JSON value as it is searched: a string without quotation marks, and anything else as JSON."""
+    if isinstance(value, str):
+        return value
+    return str(value) if type(value) is int else json.dumps(value)
+
+
+# --- Comparing the parts with the text ----------------------------------------------------------------------
 
 
 class _Term:
-    """A phrase, or names with their values. `pattern` matches the stored text of every job that contains it."""
+    """
+    The whole search text or one of its words. It is a phrase, or one or more pairs.
+
+    `pattern` is a regular expression for PostgreSQL, which matches the stored text of every job that contains the term.
+    """
 
     def __init__(self, text: str) -> None:
-        # Pages escape control characters, and end a shortened text with an ellipsis.
-        stored = _SHOWN_ESCAPE.sub(lambda found: found[0].encode().decode("unicode_escape"), text.rstrip(ELLIPSIS))
-        forms = [text, "" if key_problem(stored) else stored, copied_value(text)]
-        forms += [str(UUID(text))] if _UUID_WITHOUT_HYPHENS.fullmatch(text) else []
-        forms = list(filter(None, dict.fromkeys(forms)))
+        readings = _readings(text)
         pairs = pairs_in(text)
-        patterns = [_preselecting(form.removeprefix("=") or form) for form in forms]  # A positional value has no "=".
-        for name, value in list(pairs.items())[:1]:  # Any one of the pairs is enough to preselect.
-            if isinstance(value, (list, dict)):  # The spacing inside the stored value is unknown.
-                patterns.append(_preselecting(name))
-            else:
-                end = '"?[],]' if len(_scalar(value)) <= MAX_PRESELECTED_CHARACTERS else ""
-                by_position = f'[[,] ?"?{_preselecting(_scalar(value))}{end}'
-                patterns += [_preselecting(f"{name}={_scalar(value)}"), by_position]
-        self.pattern = "|".join(dict.fromkeys(patterns))
+        self.pattern = _sql_pattern_of_term(readings, pairs)
+        self._regex = _python_regex(text, readings, has_pairs=bool(pairs))
         self._pairs = {_folded(name, value) for name, value in pairs.items()}
-        start = _NAME_START if pairs and text[0] not in '"{' else ""
-        end = _VALUE_END if _ENDS_WITH_VALUE.search(text) or (pairs and text[-1].isalnum()) else ""
-        phrase = "|".join("".join(map(_in_any_case, form)) for form in forms)
-        self._search = re.compile(f"{start}(?:{phrase}){end}").search
-        self._reads_event_id = len(text) >= MIN_EVENT_ID_PART
+        self._may_be_event_id = len(text) >= MIN_EVENT_ID_PART
 
-    def is_in(self, texts: list[Any]) -> bool:
-        missing = set(self._pairs)
-        for found in texts:
-            if not isinstance(found, tuple):
-                if (isinstance(found, str) or self._reads_event_id) and self._search(str(found)):
+    def is_in(self, parts: list[Part]) -> bool:
+        """Return whether one of a job's parts contains the term as text, or the job has all of the term's pairs."""
+        missing_pairs = set(self._pairs)
+        for part in parts:
+            if not isinstance(part, tuple):
+                if (isinstance(part, str) or self._may_be_event_id) and self._regex.search(str(part)):
                     return True
-            elif not self._pairs:
-                if any(map(self._search, _spellings(*found))):
+                continue
+
+            name, value = part
+            if not self._pairs:
+                if any(map(self._regex.search, _spellings(name, value))):
                     return True
-            elif any(found[0].casefold() == name for name, _value in missing):
-                missing.discard(_folded(*found))
-                if not missing:
+            # Compare the name first, so that only the values of those names are converted to text.
+            elif any(name.casefold() == missing_name for missing_name, _value in missing_pairs):
+                missing_pairs.discard(_folded(name, value))
+                if not missing_pairs:
                     return True
         return False
 
 
-def _preselecting(text: str) -> str:
-    return "".join(map(_as_stored, text[:MAX_PRESELECTED_CHARACTERS]))
+def _readings(text: str) -> list[str]:
+    """Return the text itself, and the stored texts from which an operator may have copied it."""
+    readings = [text]
+
+    # Pages escape control characters, and end a shortened text with an ellipsis.
+    unescaped = _SHOWN_ESCAPE.sub(lambda escape: escape[0].encode().decode("unicode_escape"), text.rstrip(ELLIPSIS))
+    if not key_problem(unescaped):  # PostgreSQL would reject a NUL, for example.
+        readings.append(unescaped)
+
+    readings.append(copied_value(text))
+    if _UUID_WITHOUT_HYPHENS.fullmatch(text):
+        readings.append(str(UUID(text)))
+    return [reading for reading in dict.fromkeys(readings) if reading]
 
 
-def _strings(pending: list[Any]) -> Iterator[str | tuple[str, Any]]:
-    """Yield the values in decoded JSON as strings, and the items of its dicts."""
-    while pending:
-        match value := pending.pop():
-            case list():
-                pending += value
-            case dict():
-                pending += value.values()
-                yield from value.items()
-            case _ if value is not MASK:
-                yield _scalar(value)
+def _python_regex(text: str, readings: list[str], *, has_pairs: bool) -> re.Pattern[str]:
+    """Return an expression for any of the readings, in any case. A pair's name and value must be whole words."""
+    starts_with_name = has_pairs and text[0] not in '"{'
+    ends_with_value = _ENDS_WITH_VALUE.search(text) or (has_pairs and text[-1].isalnum())
+    start = _NAME_START if starts_with_name else ""
+    end = _VALUE_END if ends_with_value else ""
+    any_reading = "|".join(map(_in_any_case, readings))
+    return re.compile(f"{start}(?:{any_reading}){end}")
 
 
-def _spellings(name: str, value: Any) -> Iterator[str]:
-    """Yield an item as a preview shows it, for texts such as `order_id=` that are not a complete pair."""
-    yield name if value is MASK or isinstance(value, (list, dict)) else f"{name}={_scalar(value)}"
-    if isinstance(value, str) and value is not MASK:
-        yield f'{name}="{value}"'
-
-
-def _folded(name: str, value: Any) -> tuple[str, str]:
-    try:
-        return name.casefold(), _scalar(value).casefold()
-    except RecursionError:
-        return name.casefold(), ""
-
-
-def _scalar(value: Any) -> str:
-    return value if isinstance(value, str) else str(value) if type(value) is int else json.dumps(value)
+def _in_any_case(text: str) -> str:
+    """Return "[Aa][Bb]" for "ab"."""
+    character_classes = ("".join(map(re.escape, _cases(character))) for character in text)
+    return "".join(f"[{cases}]" for cases in character_classes)
 
 
 def _cases(character: str) -> list[str]:
+    """Return a character in all its cases, except those that take several characters, as "SS" does for "ß"."""
     cases = {character, character.lower(), character.upper(), character.upper().lower()}
     return sorted(case for case in cases if len(case) == 1)
 
 
-def _in_any_case(character: str) -> str:
-    return f"[{''.join(map(re.escape, _cases(character)))}]"
+def _spellings(name: str, value: Any) -> Iterator[str]:
+    """Yield a job's pair as a preview shows it, for texts such as `order_id=` that are not a complete pair."""
+    if value is MASK or isinstance(value, (list, dict)):
+        yield name
+        return
+    yield f"{name}={_as_text(value)}"
+    if isinstance(value, str):
+        yield f'{name}="{value}"'
 
 
-def _as_stored(character: str) -> str:
+def _folded(name: str, value: Any) -> tuple[str, str]:
+    """Return a pair in the form in which it is compared, which ignores case."""
+    try:
+        return name.casefold(), _as_text(value).casefold()
+    except RecursionError:  # The value is nested too deeply.
+        return name.casefold(), ""
+
+
+# --- The regular expressions with which PostgreSQL preselects jobs, by their stored JSON --------------------
+
+
+def _sql_pattern_of_term(readings: list[str], pairs: dict[str, Any]) -> str:
+    # A positional value is stored without a name, so look for "42" if the text is "=42".
+    alternatives = [_sql_pattern(reading.removeprefix("=") or reading) for reading in readings]
+    if pairs:
+        name, value = next(iter(pairs.items()))  # A job needs all pairs, so any one of them is enough to preselect.
+        alternatives += _sql_patterns_of_pair(name, value)
+    return "|".join(dict.fromkeys(alternatives))
+
+
+def _sql_patterns_of_pair(name: str, value: Any) -> list[str]:
+    """Return patterns for an argument that is stored by name, as in `{"id": 42}`, or by position, as in `[7, 42]`."""
+    if isinstance(value, (list, dict)):  # The spacing inside the stored value is unknown.
+        return [_sql_pattern(name)]
+
+    text = _as_text(value)
+    by_name = _sql_pattern(f"{name}={text}")
+    item_start = '[[,] ?"?'
+    # The pattern for a long value covers only its beginning.
+    item_end = '"?[],]' if len(text) <= MAX_PRESELECTED_CHARACTERS else ""
+    return [by_name, item_start + _sql_pattern(text) + item_end]
+
+
+def _sql_pattern(text: str) -> str:
+    return "".join(map(_sql_pattern_of_character, text[:MAX_PRESELECTED_CHARACTERS]))
+
+
+def _sql_pattern_of_character(character: str) -> str:
     """
     Return a PostgreSQL regular expression for a character in any case, as plain text or inside a JSON string.
 
     The cases are spelled out, because the database's own case folding depends on its locale.
     """
-    if character < " ":
+    if character < " ":  # JSON escapes a control character, with up to six characters.
         return ".{1,6}"
-    if character == "=":
+    if character == "=":  # `id=42` is stored as `"id": 42` or `"id": "42"`.
         return '(?:=|"[[:space:]]*:[[:space:]]*"?)'
-    if character in '"\\/':
+    if character in '"\\/':  # JSON may put a backslash before these.
         return f"\\\\?\\{character}"
     if character.isascii():
         return f"[{character.lower()}{character.upper()}]" if character.isalnum() else f"\\{character}"
-    cases = [case for case in _cases(character) if first_missing(case) is None]
-    return f"(?:{'|'.join(cases)})" if cases else ".*"
+    # A character that the database's encoding lacks cannot be sent, so anything may stand in its place.
+    storable_cases = [case for case in _cases(character) if first_missing(case) is None]
+    return f"(?:{'|'.join(storable_cases)})" if storable_cases else ".*"
 
 
 # --- Recognize `name=value` in a search text, and JSON that was copied from a job's page --------------------
@@ -219,15 +333,17 @@ _PAIR: Final = re.compile(r"([\w.-]+) ?= ?([^=].*)", re.DOTALL)
 
 def pairs_in(text: str) -> dict[str, Any]:
     """Return the names and values of `order_id=42` or `"order_id": 42, "user": "ann"`, or {} for any other text."""
-    text = text.removesuffix(",")
+    text = text.removesuffix(",")  # A line that was copied from indented JSON ends with one.
     if pair := _PAIR.fullmatch(text):
         name, value = pair.groups()
-        if len(value) > 1 and value[0] == value[-1] == "'":
+        if len(value) > 1 and value[0] == value[-1] == "'":  # a string as Python prints it
             return {name: value[1:-1]}
         decoded = _decoded(value)
         # A number stays as it was typed, because "19.90" may be a stored Decimal.
         return {name: decoded if isinstance(decoded, (str, list, dict)) else value}
-    decoded = _decoded(text if text.startswith("{") else f"{{{text}}}")
+
+    json_object = text if text.startswith("{") else "{" + text + "}"
+    decoded = _decoded(json_object)
     return decoded if isinstance(decoded, dict) else {}
 
 
@@ -235,7 +351,9 @@ def copied_value(text: str) -> str:
     """Return the string or number in a line of a JSON list, such as `"ann",`, or "" for any other text."""
     text = text.removesuffix(",")
     decoded = _decoded(text)
-    return decoded if isinstance(decoded, str) else text if isinstance(decoded, (int, float)) else ""
+    if isinstance(decoded, str):
+        return decoded
+    return text if isinstance(decoded, (int, float)) else ""
 
 
 def _decoded(text: str) -> Any:

@@ -4,7 +4,8 @@ Find the names under which jobs are stored, given a name that an operator knows.
 A task's jobs are stored under its dotted path. An event handler's jobs are stored under the name that it had when the event
 was published, and a stream handler's under the path that it had when the entry was routed.
 
-The operator's text is only compared with declared names. It is never imported.
+The operator's text is only compared with declared names. It is never imported. Each *version* of the code has its own
+declarations: that of this process, and each release that is recorded in the database, which `known.view()` reads.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ def stored_names(text: str) -> list[str]:
     """Return `text` and, if it is a handler's name or path, that handler's other names. Return [] for an empty text."""
     if not text:
         return []
-    if text in task_modules:
+    if text in task_modules:  # A task has no other names.
         return [text]
     autodiscover(send_signal=False)
     view = known.view()
@@ -47,26 +48,35 @@ def declared_names() -> set[str]:
 
 def _event_handler_names(text: str, view: known.View) -> set[str]:
     """Return all names of the event handler that has this name or path, in the most current code that has one."""
-    first_names = handler_names.first_names(view)
+    first_names = handler_names.first_names(view)  # All names of one handler map to the name that it had first.
     for paths in _event_handlers(view):
-        # A handler that has moved may keep its old path as its name, while another handler now has that path.
-        name = text if text in paths else next((name for name, path in paths.items() if path == text), None)
+        name = _handler_name(text, paths)
         if name is None:
             continue
         first_name = first_names.get(name, name)
-        other_names = {other for other, first in first_names.items() if first == first_name}
-        # Before the handler had a name, its jobs were stored under its path. Another handler may have taken an old name.
-        return {name} | ({paths[name], *other_names} - paths.keys())
+        aliases = {alias for alias, first in first_names.items() if first == first_name}
+        aliases.add(paths[name])  # Before the handler had a name, its jobs were stored under its path.
+        return {name} | (aliases - paths.keys())  # Another handler may have taken an old name.
     return set()
+
+
+def _handler_name(text: str, paths: Paths) -> str | None:
+    """Return the name of the handler that has `text` as its name or else as its path, or None."""
+    # A handler that has moved may keep its old path as its name, while another handler now has that path.
+    if text in paths:
+        return text
+    return next((name for name, path in paths.items() if path == text), None)
 
 
 def _stream_handler_paths(text: str, view: known.View) -> set[str]:
     """Return the paths that the handler of the same consumer groups has had, apart from those of other handlers."""
     versions = _stream_handlers(view)
     for paths in versions:
-        if groups := {group for group, path in paths.items() if path == text}:
-            all_paths = {version[group] for version in versions for group in groups & version.keys()}
-            return all_paths - set(paths.values())
+        groups = {group for group, path in paths.items() if path == text}
+        if not groups:
+            continue
+        paths_in_any_version = {version[group] for version in versions for group in groups if group in version}
+        return paths_in_any_version - set(paths.values())
     return set()
 
 

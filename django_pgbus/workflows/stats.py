@@ -1,4 +1,4 @@
-"""Read-only queries about workflows. Names, keys and values are not masked; `reporting/job.py` does that."""
+"""Read-only queries about workflows. Names, keys and values are not masked; `reporting/job/` does that."""
 
 from __future__ import annotations
 

@@ -1,0 +1,115 @@
+"""
+Mask sensitive arguments in the names of a job's keys, such as "login-********".
+
+A job's `constraints` column is JSON with its *rules*, such as a uniqueness key and a concurrency limit. Each has a `key`,
+and a `name` to show instead. A job stores the masked name when it is enqueued. Jobs enqueued by version 0.1.0, or before
+their task declared the argument sensitive, have no masked name. This module computes it from their arguments.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+
+from django.apps import apps
+
+from django_pgbus.compat import AnyTask
+from django_pgbus.conf import database
+from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.formats.payload import decode_leniently
+from django_pgbus.jobs import constraints
+from django_pgbus.limits import concurrency_stats as concurrency_stats
+from django_pgbus.tasks.lookup import task_at
+from django_pgbus.tasks.masking import MASK, secrets_of
+from django_pgbus.tasks.policy import policy_of
+from django_pgbus.tasks.scrubbing import masked_key
+
+if TYPE_CHECKING:
+    from django_pgbus.jobs.stats import JobDetails, ListedJob
+
+
+J = TypeVar("J", "ListedJob", "JobDetails")
+
+# The models of all tables that can contain a job. They are listed by name and not imported, because a project's asgi.py
+# imports this module (through the MCP server) before Django is set up.
+JOB_MODELS: Final = ("Message", "Delayed", "BlockedExecution", "DeadLetter", "Archived")
+
+
+class _Job(NamedTuple):
+    id: int
+    task: str
+    constraints: constraints.Constraints
+
+
+def masked_constraints(jobs: Iterable[tuple[int, str, str | None]]) -> dict[int, str | None]:
+    """
+    Mask sensitive arguments in the uniqueness and concurrency key names of jobs.
+
+    Each job is given as (id, task path, constraints), where `constraints` is the JSON column that stores its keys.
+
+    Return {id: masked constraints} for the jobs that changed. Makes one query if any task has sensitive arguments.
+    """
+    jobs_with_keys = [_Job(id, path, constraints.parse_or_empty(text)) for id, path, text in jobs if text is not None]
+    sensitive_tasks = _sensitive_tasks({job.task for job in jobs_with_keys if job.constraints.rules})
+    sensitive_jobs = [job for job in jobs_with_keys if job.task in sensitive_tasks]
+    payloads = dict(job_columns([job.id for job in sensitive_jobs], "id", "payload"))
+
+    changed = {}
+    for job in sensitive_jobs:
+        secrets = _secrets(sensitive_tasks[job.task], payloads.get(job.id, ""))
+        masked = job.constraints.changed(partial(_masked_rule, secrets=secrets))
+        if masked != job.constraints:
+            changed[job.id] = masked.text()
+    return changed
+
+
+def _sensitive_tasks(paths: set[str]) -> dict[str, AnyTask]:
+    """Return those of the tasks that can be imported and declare sensitive arguments, by path."""
+    tasks = {path: task_at(path) for path in paths}
+    return {path: task for path, task in tasks.items() if task is not None and policy_of(task).sensitive}
+
+
+def masked_jobs(jobs: Sequence[J]) -> list[J]:
+    """Return the jobs with sensitive arguments masked in the names of their uniqueness and concurrency keys."""
+    changed = masked_constraints((job.id, job.task, job.constraints) for job in jobs)
+    return [replace(job, constraints=changed[job.id]) if job.id in changed else job for job in jobs]
+
+
+def names_of(ids: Collection[int]) -> dict[str, str]:
+    """Return {stored key: masked name} for the keys of these jobs that contain a secret. Makes at most two queries."""
+    jobs = job_columns(ids, "id", "task", "constraints")
+    constraints_by_id = {id: text for id, _task, text in jobs}
+    constraints_by_id |= masked_constraints(jobs)
+
+    names = {}
+    for text in constraints_by_id.values():
+        for rule in constraints.parse_or_empty(text).rules:
+            if MASK in rule.name:
+                names[rule.key] = rule.name
+    return names
+
+
+def job_columns(ids: Collection[int], *columns: str) -> list[Any]:
+    """Return a tuple of these columns for each job, from whichever table holds it, using one query."""
+    if not ids:
+        return []
+    models: Sequence[Any] = [apps.get_model("pgbus", name) for name in JOB_MODELS]
+    first, *rest = (model.objects.using(database()).filter(pk__in=ids).values_list(*columns) for model in models)
+    return list(first.union(*rest, all=True))
+
+
+def _secrets(task: AnyTask, payload: str) -> list[Any] | None:
+    """Return the values of a job's sensitive arguments, or None if its payload cannot be decoded."""
+    try:
+        return secrets_of(task, *decode_leniently(payload))
+    except InvalidPayload:
+        return None
+
+
+def _masked_rule(rule: Any, secrets: list[Any] | None) -> Any:
+    """Return a rule with the secrets masked in its name. If they are unknown (None), the whole name is masked."""
+    name = rule.name or rule.key
+    masked_name = MASK if secrets is None else masked_key(name, secrets)
+    return rule if masked_name == name else replace(rule, name=masked_name)
